@@ -1,4 +1,4 @@
-//! Two-phase commit as a pure state machine: what a coordinator sends, and what it makes of each answer.
+//! Two-phase commit as a pure state machine: the steps that a coordinator sends, and how it handles each response.
 //!
 //! ```text
 //! others   ── Prepare ──▶ held ──────────────── Resolve ──▶ done
@@ -6,12 +6,12 @@
 //! client                                 ◀── answered
 //! ```
 //!
-//! A transaction that lies in one partition needs only the `Commit`. Whoever drives the machine sends what [`Effect::Send`]
-//! says, reports every answer to [`Commit::answered`], and calls [`Commit::tick`] when [`Commit::wake`] says so. Time is the
-//! time since the commit began. Any step may be delivered several times, or late.
+//! A single-partition transaction needs only the `Commit`. The driver sends each [`Effect::Send`], passes
+//! every response to [`Commit::answered`], and calls [`Commit::tick`] at the time given by [`Commit::wake`].
+//! Times are relative to the start of the commit. Any step may be delivered late or more than once.
 //!
-//! Caveat: the machine is not replicated. When its node dies, the lease of what it prepared ends, and the anchor's leader
-//! resolves the transaction.
+//! Caveat: the state machine is not replicated. If its node fails, the lease on its prepared parts expires,
+//! and the anchor's leader resolves the transaction.
 
 mod staging;
 
@@ -28,21 +28,21 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a commit that has begun is pursued, whoever waits for it: less than outcomes are kept in any case.
+/// How long a commit is retried, whether or not a client is waiting. Always shorter than the retention of outcomes.
 pub const PURSUE_MAX: Duration = Duration::from_secs(30);
 
-/// How long the other partitions are told of the decision before the anchor's leader takes that over.
-const TELL_MAX: Duration = Duration::from_secs(10);
+/// How long the coordinator sends the decision to the other partitions before the anchor's leader takes over.
+const NOTIFY_MAX: Duration = Duration::from_secs(10);
 
-/// How long a step is tried again while another transaction blocks it that may go without having changed anything.
+/// How long a step is retried while it is blocked by a transaction that may end without changing the key.
 const BLOCKED_MAX: Duration = Duration::from_millis(50);
 
-/// The same where the transaction has the key's lock, or only needs the key to have a value: whoever is in the way has committed, or
-/// soon will, and need not have changed anything that matters.
+/// The retry limit if the transaction holds the key's lock, or only needs the key to exist. The blocker has
+/// committed or soon will, and its changes do not necessarily conflict.
 const LOCKED_MAX: Duration = Duration::from_secs(10);
 
-/// The same where the one in the way is older. It may have committed before this one read, and its partition was not told yet. The older of
-/// two does not wait for the younger, so that nobody waits in a circle.
+/// The retry limit if the blocker is older. It may have committed before this transaction read, without its partition having
+/// been notified yet. The older of two transactions does not wait for the younger, which prevents wait cycles.
 const OLDER_MAX: Duration = Duration::from_secs(1);
 
 /// How long a step waits for the end of a split or merge.
@@ -55,29 +55,29 @@ const STAGED_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Rerouted parts are numbered from here, above all planned ones.
 const FIRST_REROUTED_PART: u32 = 1 << 30;
 
-/// The pause before the first such retry; each further one is twice as long, up to [`BLOCKED_MAX`].
+/// The delay before the first retry of a blocked step. It doubles with each retry, up to [`BLOCKED_MAX`].
 const BLOCKED_PAUSE: Duration = Duration::from_millis(2);
 
-/// How often the anchor hears that the coordinator is alive while others prepare: a third of the lease.
+/// How often the coordinator extends its lease at the anchor during the prepare phase: a third of the lease.
 const EXTEND: Duration = Duration::from_secs(1);
 
-/// What the machine asks its driver to do, in order.
+/// An action for the driver. Effects are carried out in order.
 #[derive(Debug)]
 pub enum Effect {
-    /// Have a partition take a step.
+    /// Send a step to a partition.
     Send(Call),
-    /// Tell the client: committed as of then, or not. Comes once.
+    /// Respond to the client with the commit timestamp or the failure. Emitted once.
     Answer(Result<Timestamp, Failure>),
 }
 
-/// A step on its way to a partition. It is sent again until it is answered or its time is over.
+/// A step to be sent to a partition. It is resent until a response arrives or its deadline passes.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// Names it in [`Commit::answered`].
+    /// Identifies the call in [`Commit::answered`].
     pub id: u32,
-    /// Where to.
+    /// The destination.
     pub partition: PartitionId,
-    /// What is asked.
+    /// The step to execute.
     pub step: Arc<TxnStep>,
     /// When to send it.
     pub at: Duration,
@@ -85,21 +85,21 @@ pub struct Call {
     pub until: Duration,
 }
 
-/// Why a transaction was not committed, or not surely.
+/// Why a transaction did not commit, or why its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
     /// Aborted: a partition refused it.
     Refused(Conflict),
-    /// Aborted by somebody else, and why.
+    /// Aborted by another party, for this reason.
     Aborted(String),
-    /// Aborted: a partition did not answer in time whether it has prepared.
+    /// Aborted: a partition did not respond to the prepare in time.
     Unprepared(PartitionId, Error),
     /// It may have been committed.
     Unknown(Error),
 }
 
 impl Failure {
-    /// Why it is surely aborted; none where that is not known.
+    /// The reason for the abort; none if the outcome is unknown.
     pub fn aborted(&self) -> Option<String> {
         match self {
             Self::Refused(conflict) => Some(conflict.to_string()),
@@ -112,30 +112,30 @@ impl Failure {
     }
 }
 
-/// How far a commit is.
+/// The phase of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// Partitions check, and hold what they are to do.
+    /// Partitions validate their parts and store intents and guards.
     Preparing,
     /// The anchor is asked to commit or to abort.
     Deciding,
-    /// The client has its answer; partitions are told.
+    /// The client has its response, and the partitions are being notified of the decision.
     Telling,
 }
 
-/// What an answer is for.
+/// The purpose of a call, which determines how its response is handled.
 #[derive(Debug)]
 enum Purpose {
     Prepare,
-    /// To commit, or to abort after that was blocked.
+    /// To commit, or to abort after the commit was blocked.
     Decide,
-    /// To abort what failed, unless an earlier run has committed it.
+    /// To abort after a failure, unless an earlier run has committed the transaction.
     GiveUp(Failure),
-    /// To record at the anchor what the client was told already: that it is aborted.
+    /// To record at the anchor an abort that was already reported to the client.
     Record,
-    /// To resolve; when all have, the anchor may forget.
+    /// To resolve. Once all participants have resolved, the anchor may discard its record.
     Resolve,
-    /// Nobody waits for the answer.
+    /// The response is ignored.
     Nothing,
 }
 
@@ -162,7 +162,7 @@ pub struct Commit {
     anchor: PartitionId,
     /// The partitions besides the anchor.
     others: Vec<PartitionId>,
-    /// An earlier run of the same named batch may have committed it.
+    /// An earlier run of a batch with the same ID may have committed it.
     again: bool,
     /// See [`TxnStep::Commit`].
     is_replicated: bool,
@@ -170,23 +170,23 @@ pub struct Commit {
     locked_since: Option<Timestamp>,
     unlocked: Unlocked,
     phase: Phase,
-    /// What is still to be prepared: each partition takes one part after the other.
+    /// The parts that remain to be prepared. Each partition prepares one part at a time.
     parts: BTreeMap<PartitionId, VecDeque<Prepare>>,
     has_prepared: bool,
-    /// What the anchor checks and does when it commits.
+    /// The reads and writes that the anchor validates and applies when it commits.
     last: Effects,
-    /// When the first of the values ends that must be there at the commit.
+    /// The earliest expiry among the values that must still exist at the commit.
     before: Option<Timestamp>,
     pending: BTreeMap<u32, Pending>,
     next_id: u32,
-    /// The first thing that went wrong.
+    /// The first failure.
     failed: Option<Failure>,
     committed: Option<Timestamp>,
-    /// Whether all partitions that were told of the decision so far have heard it.
-    all_know: bool,
+    /// Whether no notification of the decision has failed so far.
+    all_notified: bool,
     extend_at: Duration,
     next_part: u32,
-    /// When a step is given up. It moves while the commit is known to be undecided.
+    /// The deadline for steps. It is extended while the commit is known to be undecided.
     deadline: Duration,
     staging: Option<Staging>,
     is_staged: bool,
@@ -197,7 +197,7 @@ pub struct Commit {
 }
 
 impl Commit {
-    /// The commit of a plan; none where the plan has nothing to do.
+    /// Creates the commit for a plan; none if the plan is empty.
     pub fn new(txn: TxnId, plan: Plan, again: bool) -> Option<Self> {
         let Plan::Commit { anchor, prepares, last } = plan else { return None };
         let others = prepares.keys().copied().filter(|&partition| partition != anchor).collect();
@@ -239,17 +239,17 @@ impl Commit {
         self.is_patient = true;
     }
 
-    /// Has the anchor retain a result with the outcome.
+    /// Makes the anchor retain a result with the outcome.
     pub fn set_result(&mut self, result: Option<Bytes>) {
         self.result = result;
     }
 
-    /// Has the anchor abort it if the locks that it has relied on since then are revoked.
+    /// Makes the anchor abort the transaction if the locks that it has relied on since `since` are revoked.
     pub fn set_locked_since(&mut self, since: Option<Timestamp>) {
         self.locked_since = since;
     }
 
-    /// One that its anchor has decided already, and whose coordinator is gone: `others` are told.
+    /// Resumes a transaction that its anchor has committed and whose coordinator is gone. It only notifies `others`.
     pub fn decided(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, at: Timestamp) -> Self {
         Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Telling) }
     }
@@ -273,7 +273,7 @@ impl Commit {
             next_id: 0,
             failed: None,
             committed: None,
-            all_know: true,
+            all_notified: true,
             extend_at: EXTEND,
             next_part: FIRST_REROUTED_PART,
             deadline: PURSUE_MAX,
@@ -284,7 +284,7 @@ impl Commit {
         }
     }
 
-    /// How far it is.
+    /// The current phase.
     pub fn phase(&self) -> Phase {
         self.phase
     }
@@ -294,7 +294,7 @@ impl Commit {
         self.has_prepared
     }
 
-    /// Whether no answer is awaited any more.
+    /// Whether no call is outstanding.
     pub fn is_over(&self) -> bool {
         self.pending.is_empty()
     }
@@ -305,7 +305,7 @@ impl Commit {
         (self.phase == Phase::Preparing || waits_at_anchor).then_some(self.extend_at)
     }
 
-    /// Begins. To be called once, first.
+    /// Starts the commit. Must be called once, before any other input.
     pub fn begin(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         match self.phase {
@@ -316,12 +316,12 @@ impl Commit {
                 }
             }
             Phase::Deciding => self.decide(Duration::ZERO, &mut effects),
-            Phase::Telling => self.tell(Duration::ZERO, &mut effects),
+            Phase::Telling => self.notify_participants(Duration::ZERO, &mut effects),
         }
         effects
     }
 
-    /// Time has passed: the anchor hears that the coordinator is alive.
+    /// Extends the coordinator's lease at the anchor, if that is due.
     pub fn tick(&mut self, now: Duration) -> Vec<Effect> {
         let mut effects = Vec::new();
         if self.wake().is_some_and(|at| now >= at) {
@@ -332,13 +332,13 @@ impl Commit {
         effects
     }
 
-    /// A call was answered, or its time is over and nobody knows whether the step was taken. An answer that comes twice
-    /// counts once.
+    /// Handles the response to a call, or its timeout, after which it is unknown whether the step was
+    /// applied. Duplicate responses are ignored.
     pub fn answered(&mut self, now: Duration, id: u32, answer: Result<TxnApplied, Error>) -> Vec<Effect> {
         let mut effects = Vec::new();
         let Some(mut pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer
-            && now < pending.since + self.patience(conflict, &pending.call.step)
+            && now < pending.since + self.retry_limit(conflict, &pending.call.step)
         {
             let is_staged = matches!(conflict, Conflict::Staged { .. });
             if is_staged && self.is_patient {
@@ -356,27 +356,27 @@ impl Commit {
                 let result = match answer {
                     Ok(TxnApplied::Committed(at)) => Ok(at),
                     Ok(TxnApplied::Aborted(_)) => Err(failure),
-                    other => Err(odd("an abort", other)),
+                    other => Err(unknown_failure("an abort", other)),
                 };
                 self.conclude(now, result, &mut effects);
             }
             Purpose::Record => match answer {
-                Ok(TxnApplied::Aborted(_)) => self.tell(now, &mut effects),
-                // The client has sent the same named batch again, and that run was faster.
+                Ok(TxnApplied::Aborted(_)) => self.notify_participants(now, &mut effects),
+                // The client has resent the batch with the same ID, and that run committed first.
                 Ok(TxnApplied::Committed(at)) => {
                     self.committed = Some(at);
-                    self.tell(now, &mut effects);
+                    self.notify_participants(now, &mut effects);
                 }
-                // The lease ends it.
+                // The transaction is aborted when its lease expires.
                 _ => {}
             },
             Purpose::Resolve => {
-                self.all_know &= answer.is_ok();
+                self.all_notified &= answer.is_ok();
                 let waits = self.pending.values().any(|other| matches!(other.purpose, Purpose::Resolve));
-                // Otherwise the anchor must not forget it: its leader tells those that do not know.
-                if !waits && self.all_know && self.committed.is_some() {
+                // After a failure the anchor must keep its record, so that its leader notifies the remaining participants.
+                if !waits && self.all_notified && self.committed.is_some() {
                     let step = TxnStep::Finish { txn: self.txn };
-                    self.send(now, now + TELL_MAX, self.anchor, step, Purpose::Nothing, &mut effects);
+                    self.send(now, now + NOTIFY_MAX, self.anchor, step, Purpose::Nothing, &mut effects);
                 }
             }
             Purpose::Nothing => {}
@@ -466,7 +466,7 @@ impl Commit {
         }
     }
 
-    /// One of the partitions has answered to a part.
+    /// Handles a partition's response to a prepare.
     fn prepared(
         &mut self,
         now: Duration,
@@ -484,7 +484,7 @@ impl Commit {
                 self.prepare_next(now, partition, effects);
             }
             Ok(TxnApplied::Prepared | TxnApplied::PreparedUntil(_)) => {}
-            // By an earlier run, which may stand in the way of this one elsewhere: that is no failure then.
+            // An earlier run committed it. That run may block this one in other partitions, which is then not a failure.
             Ok(TxnApplied::Committed(at)) => self.committed = Some(at),
             Ok(TxnApplied::Refused(conflict)) => self.fail(Failure::Refused(conflict)),
             Ok(TxnApplied::Aborted(why)) => self.fail(Failure::Aborted(why)),
@@ -492,7 +492,7 @@ impl Commit {
             // Only this coordinator could have decided to commit, and now it will not.
             Err(error) => self.fail(Failure::Unprepared(partition, error)),
         }
-        // All are waited for, also when one refuses: what is under way would be prepared after partitions were told to let go.
+        // Wait for all responses, even after a refusal. Otherwise a prepare in flight could be applied after its resolve.
         if self.is_preparing() || self.staging.is_some() && self.failed.is_none() && self.committed.is_none()
         {
             return;
@@ -503,7 +503,7 @@ impl Commit {
             (None, None) => self.decide(now, effects),
             (None, Some(failure)) => {
                 if self.again {
-                    let why = failure.aborted().expect("what fails before the decision is aborted");
+                    let why = failure.aborted().expect("a failure before the decision is an abort");
                     let step = TxnStep::Abort { txn: self.txn, why };
                     self.send(now, self.deadline, self.anchor, step, Purpose::GiveUp(failure), effects);
                 } else {
@@ -513,12 +513,12 @@ impl Commit {
         }
     }
 
-    /// The anchor has answered to the commit, or to the abort after that was blocked.
+    /// Handles the anchor's response to the commit, or to the abort that follows a blocked commit.
     fn decided_by(&mut self, now: Duration, answer: Result<TxnApplied, Error>, effects: &mut Vec<Effect>) {
         let result = match answer {
             Ok(TxnApplied::Committed(at)) => Ok(at),
             Ok(TxnApplied::Aborted(why)) => Err(Failure::Aborted(why)),
-            // What blocks it will go, and the commit may be delivered a second time, late: it must not pass then.
+            // The blocker will go away, and a late duplicate of the commit must not succeed then.
             Ok(TxnApplied::Refused(
                 conflict @ (Conflict::Blocked { .. } | Conflict::Staged { .. } | Conflict::Moved),
             )) => {
@@ -526,11 +526,11 @@ impl Commit {
                 self.send(now, self.deadline, self.anchor, step, Purpose::Decide, effects);
                 return;
             }
-            // It would be refused again.
+            // A duplicate would be refused too.
             Ok(TxnApplied::Refused(conflict)) => {
                 return self.give_up(now, Failure::Refused(conflict), effects);
             }
-            other => Err(odd("a commit", other)),
+            other => Err(unknown_failure("a commit", other)),
         };
         self.conclude(now, result, effects);
     }
@@ -548,7 +548,7 @@ impl Commit {
         }
     }
 
-    /// Has the anchor commit: all else is prepared.
+    /// Sends the commit to the anchor, once all other parts are prepared.
     fn decide(&mut self, now: Duration, effects: &mut Vec<Effect>) {
         let (participants, last) = (self.others.clone(), std::mem::take(&mut self.last));
         let step = TxnStep::Commit {
@@ -566,36 +566,36 @@ impl Commit {
         self.send(now, self.deadline, self.anchor, step, Purpose::Decide, effects);
     }
 
-    /// Answers the client that nothing was done: only this run could have committed, and it will not.
+    /// Reports the abort to the client. Only this run could have committed, and it will not.
     ///
-    /// Partitions let go of what they hold only once the anchor has recorded the abort. Otherwise the client could send the same
-    /// named batch again, that run could commit, and the late word of this one would undo a part of it.
+    /// Partitions release their intents only after the anchor has recorded the abort. Otherwise the client could resend the
+    /// batch with the same ID, that run could commit, and a late resolve from this run would undo part of it.
     fn give_up(&mut self, now: Duration, failure: Failure, effects: &mut Vec<Effect>) {
-        let why = failure.aborted().expect("what fails before the decision is aborted");
+        let why = failure.aborted().expect("a failure before the decision is an abort");
         self.phase = Phase::Telling;
         effects.push(Effect::Answer(Err(failure)));
         if self.has_prepared {
             let step = TxnStep::Abort { txn: self.txn, why };
-            self.send(now, now + TELL_MAX, self.anchor, step, Purpose::Record, effects);
+            self.send(now, now + NOTIFY_MAX, self.anchor, step, Purpose::Record, effects);
         }
     }
 
-    /// Answers the client with what the anchor has decided. Partitions are told only what is certain: whoever meets the rest
-    /// finds out.
+    /// Reports the anchor's decision to the client. Partitions are notified only if the outcome is known;
+    /// otherwise a request that runs into an intent resolves it.
     fn conclude(&mut self, now: Duration, result: Result<Timestamp, Failure>, effects: &mut Vec<Effect>) {
         let is_certain = !matches!(result, Err(Failure::Unknown(_)));
         self.phase = Phase::Telling;
         self.committed = result.as_ref().ok().copied();
         effects.push(Effect::Answer(result));
         if is_certain {
-            self.tell(now, effects);
+            self.notify_participants(now, effects);
         }
     }
 
-    fn tell(&mut self, now: Duration, effects: &mut Vec<Effect>) {
+    fn notify_participants(&mut self, now: Duration, effects: &mut Vec<Effect>) {
         for partition in self.others.clone() {
             let step = TxnStep::Resolve { txn: self.txn, committed: self.committed };
-            self.send(now, now + TELL_MAX, partition, step, Purpose::Resolve, effects);
+            self.send(now, now + NOTIFY_MAX, partition, step, Purpose::Resolve, effects);
         }
     }
 
@@ -614,8 +614,8 @@ impl Commit {
         self.pending.insert(call.id, Pending { call, purpose, since: now, pause: BLOCKED_PAUSE });
     }
 
-    /// For how long it helps to try a refused step again. In a cycle of waits with a spilled transaction, the small or the older one gives up.
-    fn patience(&self, conflict: &Conflict, step: &TxnStep) -> Duration {
+    /// How long to retry a refused step. In a wait cycle with a spilled transaction, the small or the older one gives up.
+    fn retry_limit(&self, conflict: &Conflict, step: &TxnStep) -> Duration {
         match *conflict {
             Conflict::Staged { .. } if !self.is_patient => LOCKED_MAX,
             Conflict::Staged { is_committed: true, .. } => STAGED_MAX,
@@ -626,7 +626,7 @@ impl Commit {
             }
             Conflict::Staged { .. } => STAGED_MAX,
             Conflict::Blocked { .. } if self.is_staged => LOCKED_MAX,
-            _ => patience(conflict, step, self.unlocked),
+            _ => retry_limit(conflict, step, self.unlocked),
         }
     }
 
@@ -664,9 +664,9 @@ fn distribute(
     parts
 }
 
-/// For how long it helps to try again: the transaction in the way has only read, or nothing that this one has read of the key is checked,
-/// or the key is locked.
-fn patience(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration {
+/// How long to retry a refused step. Retrying helps if the blocker has only read the key, if this
+/// transaction's write is unconditional, or if the key is locked.
+fn retry_limit(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration {
     let (TxnStep::Commit { txn, effects, .. } | TxnStep::Prepare(Prepare { txn, effects, .. })) = step else {
         return Duration::ZERO;
     };
@@ -676,7 +676,7 @@ fn patience(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration
     let Conflict::Blocked { key, by, writes } = conflict else { return Duration::ZERO };
     let write = effects.writes.iter().find(|write| write.key == *key);
     let read = effects.reads.iter().find(|read| read.key == *key);
-    // In a write skew, each of two transactions has locked what the other one has read.
+    // In a write skew, each of two transactions has locked a key that the other has read.
     let may_be_skew = !writes && unlocked.reads;
     let is_locked = write.is_some_and(|write| write.is_locked) || read.is_some_and(|read| read.is_locked);
     let is_reference = read.is_some_and(|read| read.reference.is_some() || read.only_exists);
@@ -693,8 +693,8 @@ fn patience(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration
     }
 }
 
-/// An answer that says nothing about the outcome.
-fn odd(what: &str, answer: Result<TxnApplied, Error>) -> Failure {
+/// The failure for a response that leaves the outcome unknown.
+fn unknown_failure(what: &str, answer: Result<TxnApplied, Error>) -> Failure {
     Failure::Unknown(match answer {
         Ok(other) => Error::internal(format!("unexpected response to {what}: {other:?}")),
         Err(error) => error,

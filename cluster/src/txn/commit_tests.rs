@@ -17,7 +17,7 @@ fn effects() -> Effects {
     Effects { writes: vec![write], ..Effects::default() }
 }
 
-/// A commit over the anchor and `others`, and the calls it begins with.
+/// Starts a commit over the anchor and `others`, and returns it with its first calls.
 fn begun(others: &[PartitionId], again: bool) -> (Commit, Vec<Call>) {
     let prepares = others.iter().map(|&other| (other, vec![effects()])).collect();
     let plan = Plan::Commit { anchor: ANCHOR, prepares, last: effects() };
@@ -68,89 +68,90 @@ fn resolves(calls: &[Call]) -> Vec<(PartitionId, Option<Timestamp>)> {
 fn one_partition_takes_one_step() {
     let (mut commit, calls) = begun(&[], false);
     assert!(matches!(&*calls[0].step, TxnStep::Commit { participants, .. } if participants.is_empty()));
-    let (told, calls) = answer(&mut commit, &calls[0], TxnApplied::Committed(AT));
-    assert_eq!((told, calls.len(), commit.is_over()), (Some(Ok(AT)), 0, true));
+    let (response, calls) = answer(&mut commit, &calls[0], TxnApplied::Committed(AT));
+    assert_eq!((response, calls.len(), commit.is_over()), (Some(Ok(AT)), 0, true));
 }
 
 #[test]
-fn the_anchor_decides_when_all_others_have_prepared_and_forgets_when_all_know() {
+fn anchor_commits_after_all_prepares_and_finishes_after_all_resolves() {
     let (mut commit, prepares) = begun(&[OTHER, THIRD], false);
     assert_eq!(answer(&mut commit, &prepares[1], TxnApplied::Prepared).1.len(), 0, "one is missing");
     let (_, decide) = answer(&mut commit, &prepares[0], TxnApplied::Prepared);
     assert!(
         matches!(&*decide[0].step, TxnStep::Commit { participants, .. } if *participants == [OTHER, THIRD])
     );
-    let (told, tells) = answer(&mut commit, &decide[0], TxnApplied::Committed(AT));
-    assert_eq!(told, Some(Ok(AT)));
-    assert_eq!(resolves(&tells), [(OTHER, Some(AT)), (THIRD, Some(AT))]);
-    assert_eq!(answer(&mut commit, &tells[0], TxnApplied::Resolved).1.len(), 0);
-    let (_, finish) = answer(&mut commit, &tells[1], TxnApplied::Resolved);
+    let (response, notifications) = answer(&mut commit, &decide[0], TxnApplied::Committed(AT));
+    assert_eq!(response, Some(Ok(AT)));
+    assert_eq!(resolves(&notifications), [(OTHER, Some(AT)), (THIRD, Some(AT))]);
+    assert_eq!(answer(&mut commit, &notifications[0], TxnApplied::Resolved).1.len(), 0);
+    let (_, finish) = answer(&mut commit, &notifications[1], TxnApplied::Resolved);
     assert!(matches!(*finish[0].step, TxnStep::Finish { .. }));
 }
 
 #[test]
-fn the_anchor_remembers_it_while_one_partition_does_not_know() {
+fn anchor_keeps_its_record_while_a_participant_is_unresolved() {
     let (mut commit, prepares) = begun(&[OTHER], false);
     let (_, decide) = answer(&mut commit, &prepares[0], TxnApplied::Prepared);
-    let (_, tells) = answer(&mut commit, &decide[0], TxnApplied::Committed(AT));
-    let effects = commit.answered(Duration::from_secs(11), tells[0].id, Err(Error::unavailable("away")));
+    let (_, notifications) = answer(&mut commit, &decide[0], TxnApplied::Committed(AT));
+    let effects =
+        commit.answered(Duration::from_secs(11), notifications[0].id, Err(Error::unavailable("away")));
     assert!(effects.is_empty() && commit.is_over());
 }
 
-/// Once a partition let go first. A client that sent its named batch again could then see it committed in part.
+/// If a partition released its intents first, a client that resent its batch could see it partially committed.
 #[test]
-fn partitions_let_go_only_after_the_abort_is_recorded() {
+fn partitions_resolve_only_after_the_abort_is_recorded() {
     for (recorded, committed) in
         [(TxnApplied::Aborted("refused".to_owned()), None), (TxnApplied::Committed(AT), Some(AT))]
     {
         let (mut commit, prepares) = begun(&[OTHER, THIRD], false);
-        let (told, calls) = answer(&mut commit, &prepares[0], TxnApplied::Refused(changed()));
-        assert_eq!((told, calls.len()), (None, 0), "the other prepare is still under way");
-        let (told, abort) = answer(&mut commit, &prepares[1], TxnApplied::Prepared);
-        assert_eq!(told, Some(Err(Failure::Refused(changed()))), "the client does not wait for it");
+        let (response, calls) = answer(&mut commit, &prepares[0], TxnApplied::Refused(changed()));
+        assert_eq!((response, calls.len()), (None, 0), "the other prepare is still under way");
+        let (response, abort) = answer(&mut commit, &prepares[1], TxnApplied::Prepared);
+        assert_eq!(response, Some(Err(Failure::Refused(changed()))), "the client does not wait for it");
         assert!(matches!(*abort[0].step, TxnStep::Abort { .. }) && abort.len() == 1);
-        let (_, tells) = answer(&mut commit, &abort[0], recorded);
-        assert_eq!(resolves(&tells), [(OTHER, committed), (THIRD, committed)]);
+        let (_, notifications) = answer(&mut commit, &abort[0], recorded);
+        assert_eq!(resolves(&notifications), [(OTHER, committed), (THIRD, committed)]);
     }
 }
 
 #[test]
-fn a_second_run_asks_the_anchor_before_it_says_that_it_failed() {
+fn resent_batch_checks_the_anchor_before_reporting_failure() {
     let (mut commit, prepares) = begun(&[OTHER], true);
-    let (told, abort) = answer(&mut commit, &prepares[0], TxnApplied::Refused(changed()));
-    assert_eq!(told, None);
-    let (told, tells) = answer(&mut commit, &abort[0], TxnApplied::Committed(AT));
-    assert_eq!((told, resolves(&tells)), (Some(Ok(AT)), vec![(OTHER, Some(AT))]));
+    let (response, abort) = answer(&mut commit, &prepares[0], TxnApplied::Refused(changed()));
+    assert_eq!(response, None);
+    let (response, notifications) = answer(&mut commit, &abort[0], TxnApplied::Committed(AT));
+    assert_eq!((response, resolves(&notifications)), (Some(Ok(AT)), vec![(OTHER, Some(AT))]));
 }
 
 #[test]
-fn a_blocked_commit_is_tried_again_for_a_while_and_then_taken_back() {
+fn blocked_commit_is_retried_and_then_aborted() {
     let (mut commit, calls) = begun(&[], false);
     let soon = Duration::from_millis(1);
     let refused = || Ok(TxnApplied::Refused(blocked(false)));
-    let (told, retry) = split(commit.answered(soon, calls[0].id, refused()));
-    assert_eq!((told, &retry[0].step, retry[0].at), (None, &calls[0].step, soon + BLOCKED_PAUSE));
-    let (told, abort) = answer(&mut commit, &retry[0], TxnApplied::Refused(blocked(false)));
-    assert_eq!(told, None, "the commit could still be delivered late, and pass");
-    let (told, _) = answer(&mut commit, &abort[0], TxnApplied::Aborted("blocked".to_owned()));
-    assert_eq!(told, Some(Err(Failure::Aborted("blocked".to_owned()))));
+    let (response, retry) = split(commit.answered(soon, calls[0].id, refused()));
+    assert_eq!((response, &retry[0].step, retry[0].at), (None, &calls[0].step, soon + BLOCKED_PAUSE));
+    let (response, abort) = answer(&mut commit, &retry[0], TxnApplied::Refused(blocked(false)));
+    assert_eq!(response, None, "the commit could still be delivered late, and pass");
+    let (response, _) = answer(&mut commit, &abort[0], TxnApplied::Aborted("blocked".to_owned()));
+    assert_eq!(response, Some(Err(Failure::Aborted("blocked".to_owned()))));
 
     let (mut commit, calls) = begun(&[], false);
     let (_, next) = split(commit.answered(soon, calls[0].id, Ok(TxnApplied::Refused(blocked(true)))));
-    assert!(matches!(*next[0].step, TxnStep::Abort { .. }), "what is being written will have changed");
+    assert!(matches!(*next[0].step, TxnStep::Abort { .. }), "the blocker will change the key");
 }
 
 #[test]
-fn nobody_is_told_what_is_not_known() {
+fn unknown_outcome_sends_no_resolves() {
     let (mut commit, prepares) = begun(&[OTHER], false);
     let (_, decide) = answer(&mut commit, &prepares[0], TxnApplied::Prepared);
     let lost = Error::unavailable("lost");
-    let (told, calls) = split(commit.answered(PURSUE_MAX, decide[0].id, Err(lost.clone())));
-    assert_eq!((told, calls.len()), (Some(Err(Failure::Unknown(lost))), 0));
+    let (response, calls) = split(commit.answered(PURSUE_MAX, decide[0].id, Err(lost.clone())));
+    assert_eq!((response, calls.len()), (Some(Err(Failure::Unknown(lost))), 0));
 }
 
 #[test]
-fn the_anchor_hears_that_the_coordinator_is_alive_while_others_prepare() {
+fn lease_is_extended_during_the_prepare_phase() {
     let (mut commit, prepares) = begun(&[OTHER], false);
     assert!(commit.tick(Duration::from_millis(10)).is_empty());
     let at = commit.wake().expect("it prepares");
@@ -161,10 +162,10 @@ fn the_anchor_hears_that_the_coordinator_is_alive_while_others_prepare() {
     assert_eq!(commit.wake(), None);
 }
 
-/// The transaction that blocks a locked key has already committed, and that of an older one may have. The partition may not have heard of
-/// that yet.
+/// The transaction that blocks a locked key has already committed, and an older blocker may have. The
+/// partition may not have been notified yet.
 #[test]
-fn who_will_be_gone_soon_is_waited_for() {
+fn commit_waits_for_an_older_blocker_or_on_a_locked_key() {
     for (is_locked, by, waits) in [(false, 10, false), (true, 10, true), (false, 8, true)] {
         let mut last = effects();
         last.writes[0].is_locked = is_locked;
@@ -196,7 +197,7 @@ fn a_locked_write_does_not_wait_long_in_a_write_skew() {
             result: None,
             locked_since: None,
         };
-        let waits = |reads, writes| patience(&blocked(false), &step, Unlocked { reads, writes });
+        let waits = |reads, writes| retry_limit(&blocked(false), &step, Unlocked { reads, writes });
         assert_eq!(waits(true, false), BLOCKED_MAX);
         assert_eq!(waits(false, true), OLDER_MAX);
         assert_eq!(waits(false, false), LOCKED_MAX);
@@ -217,6 +218,6 @@ fn of_two_commits_that_may_block_each_other_the_older_gives_up_soon() {
         result: None,
         locked_since: None,
     };
-    assert_eq!(patience(&blocked(true), &step, Unlocked { reads: true, writes: false }), OLDER_MAX);
-    assert_eq!(patience(&blocked(true), &step, Unlocked::default()), LOCKED_MAX);
+    assert_eq!(retry_limit(&blocked(true), &step, Unlocked { reads: true, writes: false }), OLDER_MAX);
+    assert_eq!(retry_limit(&blocked(true), &step, Unlocked::default()), LOCKED_MAX);
 }

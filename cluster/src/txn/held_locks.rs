@@ -23,7 +23,7 @@ const REPORTED_MAX: usize = 4096;
 /// Bytes of one answer to a new leader. From cluster version 12 on, further pages follow.
 const REPORT_BYTES_MAX: usize = 1 << 20;
 
-/// Stands for the term of a retired partition, whose grants no longer count.
+/// The term recorded for a retired partition, whose grants are no longer valid.
 const RETIRED: u64 = u64::MAX;
 
 /// A lock and its holder.
@@ -63,13 +63,13 @@ pub struct ClaimPage {
 
 type Modes = KeyMap<(LockMode, Grant)>;
 
-/// A transaction that has asked for a lock.
+/// A transaction that has requested a lock.
 #[derive(Debug, Default)]
 struct Holder {
     /// A timestamp from before its first request.
     asked_at: Timestamp,
     has_grants: bool,
-    /// The partitions that it has asked.
+    /// The partitions to which it has sent lock requests.
     partitions: BTreeMap<PartitionId, Modes>,
     spans: Option<LockSpans>,
     /// A new leader may restore its locks after it has applied its commit.
@@ -84,7 +84,7 @@ struct Holder {
 #[derive(Debug, Default)]
 pub struct HeldLocks {
     holders: BTreeMap<TxnId, Holder>,
-    /// The newest term in which each partition's leader has asked.
+    /// For each partition, the newest term whose leader has requested this node's locks.
     terms: BTreeMap<PartitionId, u64>,
 }
 
@@ -93,14 +93,14 @@ fn claim_bytes(key: &EncodedKey) -> usize {
 }
 
 impl HeldLocks {
-    /// A transaction is about to ask a partition. It may get a lock there even if the answer is lost. `now` is an issued timestamp.
+    /// Records a lock request before it is sent, since it may be granted even if the response is lost. `now` is an issued timestamp.
     pub fn asks(&mut self, txn: TxnId, partition: PartitionId, now: impl FnOnce() -> Timestamp) {
         let holder =
             self.holders.entry(txn).or_insert_with(|| Holder { asked_at: now(), ..Holder::default() });
         holder.partitions.entry(partition).or_default();
     }
 
-    /// The leader of a term has granted locks.
+    /// Records locks that a leader has granted.
     ///
     /// # Errors
     /// `unavailable` if a later leader has asked for this node's locks already.
@@ -183,8 +183,8 @@ impl HeldLocks {
         }
     }
 
-    /// Keeps a transaction's locks beyond its end, until a commit that relies on them is decided. Returns [`Self::locked_since`], and
-    /// does nothing without one.
+    /// Keeps a transaction's locks beyond its end, until a commit that relies on them is decided. Returns
+    /// [`Self::locked_since`], and does nothing if that is none.
     pub fn pin(&mut self, txn: TxnId) -> Option<Timestamp> {
         let holder = self.holders.get_mut(&txn).filter(|holder| holder.has_grants)?;
         holder.pins += 1;
@@ -204,7 +204,7 @@ impl HeldLocks {
         self.holders.get(&txn).is_some_and(|holder| holder.pins > 0)
     }
 
-    /// Forgets a transaction, unless it is pinned. Returns the partitions that it has asked, and whether it is known to hold locks there.
+    /// Removes a transaction, unless it is pinned. Returns the partitions it has contacted, and whether it is known to hold locks in each.
     pub fn end(&mut self, txn: TxnId) -> Vec<(PartitionId, bool)> {
         if let Some(holder) = self.holders.get_mut(&txn).filter(|holder| holder.pins > 0) {
             holder.has_ended = true;
@@ -242,14 +242,14 @@ impl HeldLocks {
         holder.spans = Some(spans);
     }
 
-    /// Each transaction with each partition that it has asked, and with its escalated locks.
+    /// Each transaction with each partition that it has contacted, and with its escalated locks.
     pub fn leases(&self) -> impl Iterator<Item = (TxnId, PartitionId, Option<&LockSpans>)> {
         self.holders.iter().flat_map(|(&txn, holder)| {
             holder.partitions.keys().map(move |&partition| (txn, partition, holder.spans.as_ref()))
         })
     }
 
-    /// Refuses the grants of earlier terms from now on, and returns the transactions that have asked the partition.
+    /// Refuses the grants of earlier terms from now on, and returns the transactions that have requested locks in the partition.
     fn begin_report(&mut self, partition: PartitionId, term: u64) -> Vec<(TxnId, &Holder, &Modes)> {
         let newest = self.terms.entry(partition).or_default();
         *newest = term.max(*newest);
@@ -260,7 +260,7 @@ impl HeldLocks {
         all.filter_map(|(&txn, holder)| Some((txn, holder, holder.partitions.get(&partition)?))).collect()
     }
 
-    /// An answer to a partition's new leader. It omits the transactions whose first request preceded `revoked_before`.
+    /// One page of the report to a partition's new leader. It omits the transactions whose first request preceded `revoked_before`.
     pub fn report_page(
         &mut self,
         (partition, term): (PartitionId, u64),
@@ -290,7 +290,7 @@ impl HeldLocks {
         page
     }
 
-    /// The only answer below cluster version 12. Small transactions come first, so that a large one cannot crowd them out.
+    /// The unpaged report below cluster version 12. Small transactions come first, so that a large one cannot crowd them out.
     pub fn report(&mut self, partition: PartitionId, term: u64) -> Vec<Claim> {
         let mut all = self.begin_report(partition, term);
         all.sort_by_key(|(.., modes)| modes.len());

@@ -8,16 +8,16 @@ use crate::wire::Versioned;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The lock that is wanted on one key.
+/// The lock requested on one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyLock {
     /// The key.
     pub key: EncodedKey,
     /// The strength of the lock.
     pub mode: LockMode,
-    /// Whether the lock is wanted if the key has a value, or if it has none.
+    /// Whether to keep the lock if the key has a value, or if it has none.
     pub keep: Keep,
-    /// The mode that the transaction already holds. An unwanted lock returns to it.
+    /// The mode that the transaction already holds. A lock that is not kept reverts to it.
     pub held: Option<LockMode>,
 }
 
@@ -31,13 +31,13 @@ impl KeyLock {
 /// The behavior of a request at a key that another transaction has locked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WhenBusy {
-    /// It ends there.
+    /// Stops at that key.
     Stop,
-    /// It goes on to the next key, until it holds so many.
+    /// Skips the key, and continues until it holds this many locks.
     Skip(usize),
-    /// It waits, and ends if the time is up.
+    /// Waits, and stops on timeout.
     Wait {
-        /// The time for all of its waits.
+        /// The total timeout for all waits.
         ms: u64,
         /// It continues a wait that has timed out, so it does not try the later keys first.
         is_resumed: bool,

@@ -1,6 +1,6 @@
 //! Key locks of one partition, as its leader keeps them.
 //!
-//! A request is granted as soon as no holder's [mode](LockMode) conflicts with it. Waiters are served in the order in which they came.
+//! A request is granted as soon as no holder's [mode](LockMode) conflicts with it. Waiters are served in arrival order.
 //!
 //! Locks are not replicated. They end at their holder's request, or after a [revocation](super::Revocations). Below cluster version 12
 //! they end with a lease instead, which the holder's node renews.
@@ -8,7 +8,7 @@
 //! A transaction's [spans](LockSpans) stand for a lock on each of their keys. It becomes the holder of such a key when another transaction
 //! waits for that, so queues and deadlock detection know only keys.
 //!
-//! **Caveat:** as in PostgreSQL, shared locks that overlap without end keep an exclusive waiter out.
+//! **Caveat:** as in PostgreSQL, a continuous series of overlapping shared locks starves an exclusive waiter.
 
 use super::{LockSpans, Tickets, TxnId};
 use crate::error::Error;
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 /// How long a node may be silent before it loses its locks, in milliseconds.
 pub const LOCK_LEASE_MS: u64 = 3_000;
 
-/// Transactions that may wait for locks of one partition; beyond it `overloaded`.
+/// Maximum number of lock waiters in one partition. Further requests fail with `overloaded`.
 pub const LOCK_WAITERS_MAX: usize = 8_192;
 
 /// The strength of a lock. Each mode includes those before it. They are PostgreSQL's four modes for rows.
@@ -48,7 +48,7 @@ impl LockMode {
     }
 }
 
-/// News for a transaction that asked for a lock.
+/// An event for a transaction that has requested a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockEvent {
     /// It holds the lock now.
@@ -58,7 +58,7 @@ pub enum LockEvent {
         /// The new holder.
         txn: TxnId,
     },
-    /// Its time to wait is over.
+    /// Its wait has timed out.
     TimedOut {
         /// The key.
         key: EncodedKey,
@@ -67,11 +67,11 @@ pub enum LockEvent {
         /// A transaction that holds the lock.
         holder: TxnId,
     },
-    /// It waits for other transactions than before. [`super::Waits`] finds deadlocks from this.
+    /// The set of transactions that it waits for has changed. [`super::Waits`] uses this to detect deadlocks.
     Behind {
         /// The waiter.
         txn: TxnId,
-        /// All of these must go first.
+        /// The transactions that it waits for.
         behind: Vec<TxnId>,
         /// Its place in the queue.
         tickets: Tickets,
@@ -86,7 +86,7 @@ struct Waiter {
     timeout_ms: Option<u64>,
     /// When it loses its place.
     until_ms: u64,
-    /// As the last [`LockEvent::Behind`] said.
+    /// The blockers reported in the last [`LockEvent::Behind`].
     behind: Vec<TxnId>,
     tickets: Tickets,
 }
@@ -141,10 +141,10 @@ pub struct Locks {
 }
 
 impl Locks {
-    /// Asks for a lock, to be waited for until `until_ms`. A transaction that asks again keeps its place.
+    /// Requests a lock, waiting until `until_ms` at most. A transaction that repeats its request keeps its place in the queue.
     ///
     /// # Errors
-    /// `overloaded` when too many wait.
+    /// `overloaded` if there are too many waiters.
     pub fn ask(
         &mut self,
         key: &EncodedKey,
@@ -204,7 +204,7 @@ impl Locks {
             .collect()
     }
 
-    /// The transactions that keep another one from a lock.
+    /// The transactions that block `txn` from acquiring a lock.
     pub fn blockers(&self, key: &EncodedKey, txn: TxnId, mode: LockMode) -> impl Iterator<Item = TxnId> {
         let holders = self.holders.get(key).into_iter().flat_map(move |all| all.blocking(txn, mode));
         holders.chain(self.spans_blocking(key, txn, mode).into_iter().map(|(holder, _)| holder))
@@ -215,7 +215,7 @@ impl Locks {
         self.keys.contains_key(&txn)
     }
 
-    /// All such transactions, each with the time for which nothing was heard of it.
+    /// Each transaction that holds or has requested a lock, with the time since its lease was last renewed.
     pub fn silences_ms(&self, now_ms: u64) -> impl Iterator<Item = (TxnId, u64)> {
         self.keys
             .iter()
@@ -273,14 +273,14 @@ impl Locks {
         self.queues.values().flatten().any(|waiter| waiter.txn == txn)
     }
 
-    /// The transaction's coordinator is alive.
+    /// Renews a transaction's lease.
     pub fn keep(&mut self, txn: TxnId, now_ms: u64) {
         if let Some((alive_ms, _)) = self.keys.get_mut(&txn) {
             *alive_ms = now_ms + LOCK_LEASE_MS;
         }
     }
 
-    /// Lets go of all that a transaction holds or waits for.
+    /// Releases all locks and queue positions of a transaction.
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
         let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
         self.spans.remove(&txn);
@@ -314,7 +314,7 @@ impl Locks {
         (released.chunk_by(|one, next| one.0 == next.0).count(), events)
     }
 
-    /// Ends a transaction's wait for a key. What it holds stays.
+    /// Cancels a transaction's wait for a key. It keeps any lock that it already holds.
     pub fn give_up(&mut self, key: &EncodedKey, txn: TxnId) -> Vec<LockEvent> {
         self.lower(key, txn, Some(LockMode::Exclusive))
     }
@@ -341,7 +341,7 @@ impl Locks {
         events
     }
 
-    /// Grants a key to the waiters that fit now, and tells the others whom they wait for.
+    /// Grants a key to the waiters that no longer conflict, and notifies the others of their blockers.
     fn serve(&mut self, key: &EncodedKey) -> Vec<LockEvent> {
         let Some(queue) = self.queues.get_mut(key) else { return Vec::new() };
         let holders = self.holders.get_mut(key).expect("a key with waiters has an entry");
@@ -349,7 +349,7 @@ impl Locks {
         let mut events: Vec<_> =
             granted.map(|Waiter { txn, .. }| LockEvent::Granted { key: key.clone(), txn }).collect();
         self.waiting -= events.len();
-        // Writers of one mode form a line, each behind the one before. So a new holder is news for the first of them only.
+        // Writers of one mode form a chain, each waiting for its predecessor. So a new holder affects only the first of them.
         let (mut last, mut behind) = (BTreeMap::new(), Vec::new());
         for waiter in queue.iter_mut() {
             let Waiter { txn, mode, .. } = *waiter;
@@ -373,7 +373,7 @@ impl Locks {
         events
     }
 
-    /// Frees what is held by transactions whose coordinators are gone, and ends waits whose time is over.
+    /// Releases the locks of transactions whose lease has expired, and times out overdue waits.
     pub fn expire(&mut self, now_ms: u64) -> Vec<LockEvent> {
         let gone: Vec<TxnId> =
             self.keys.iter().filter(|(_, (alive_ms, _))| *alive_ms < now_ms).map(|(&txn, _)| txn).collect();
@@ -382,7 +382,7 @@ impl Locks {
         events
     }
 
-    /// Ends waits whose time is over, and tells the other waiters of holders that have passed them.
+    /// Times out overdue waits, and notifies the other waiters of holders that have overtaken them.
     pub fn end_waits(&mut self, now_ms: u64) -> Vec<LockEvent> {
         let contended: Vec<EncodedKey> = self.queues.keys().cloned().collect();
         let mut events: Vec<LockEvent> = contended.iter().flat_map(|key| self.serve(key)).collect();
@@ -408,12 +408,12 @@ impl Locks {
         events
     }
 
-    /// When something is due next: a wait or a lease is over.
+    /// The time of the next wait timeout or lease expiry.
     pub fn next_due_ms(&self) -> Option<u64> {
         self.keys.values().map(|(alive_ms, _)| *alive_ms).chain(self.next_timeout_ms()).min()
     }
 
-    /// When the next wait is over.
+    /// The time of the next wait timeout.
     pub fn next_timeout_ms(&self) -> Option<u64> {
         self.queues.values().flatten().map(Waiter::due_ms).min()
     }
@@ -423,14 +423,14 @@ impl Locks {
         self.is_locked_besides(key, None)
     }
 
-    /// The same without the spans of one transaction.
+    /// Like [`Self::is_locked`], but ignores the spans of `txn`.
     pub fn is_locked_besides(&self, key: &EncodedKey, txn: Option<TxnId>) -> bool {
         let covers =
             |(holder, spans): (&TxnId, &LockSpans)| Some(*holder) != txn && spans.mode_of(key).is_some();
         self.holders.contains_key(key) || self.spans.iter().any(covers)
     }
 
-    /// Keys that are locked.
+    /// The number of locked keys.
     pub fn held(&self) -> usize {
         self.holders.len()
     }

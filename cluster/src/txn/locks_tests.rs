@@ -12,14 +12,14 @@ fn key() -> EncodedKey {
 }
 
 fn ask(locks: &mut Locks, number: u64, mode: LockMode) -> Vec<LockEvent> {
-    locks.ask(&key(), txn(number), mode, 0, 100).expect("there is room")
+    locks.ask(&key(), txn(number), mode, 0, 100).expect("below the limit")
 }
 
 fn granted(to: u64) -> LockEvent {
     LockEvent::Granted { key: key(), txn: txn(to) }
 }
 
-/// A waiter and the transactions in its way. `place` and `ahead` count the waiters in the order in which they joined.
+/// The event for a waiter and its blockers. `place` and `ahead` number the waiters in arrival order.
 fn behind(waiter: u64, others: &[u64], place: u64, ahead: Option<u64>) -> LockEvent {
     let ticket = |place| key().token().0.wrapping_add(place);
     let tickets = Tickets { own: ticket(place), ahead: ahead.map(ticket) };
@@ -58,7 +58,7 @@ fn waits_and_leases_end() {
     let mut locks = Locks::default();
     ask(&mut locks, 1, Exclusive);
     ask(&mut locks, 2, Exclusive);
-    locks.ask(&key(), txn(3), Exclusive, 0, 9_000).expect("there is room");
+    locks.ask(&key(), txn(3), Exclusive, 0, 9_000).expect("below the limit");
     locks.keep(txn(3), 2_000);
     let timed_out = LockEvent::TimedOut { key: key(), txn: txn(2), holder: txn(1) };
     assert_eq!(locks.expire(100), [behind(3, &[1], 1, None), timed_out]);
@@ -90,7 +90,7 @@ fn the_number_of_waiters_is_bounded() {
     for number in 1..=LOCK_WAITERS_MAX as u64 {
         let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes());
         assert!(locks.take_free(&key, txn(0), Exclusive, 0));
-        locks.ask(&key, txn(number), Exclusive, 0, 1).expect("there is room");
+        locks.ask(&key, txn(number), Exclusive, 0, 1).expect("below the limit");
     }
     let error = locks.ask(&key(), txn(1 << 20), Exclusive, 0, 1).expect_err("one too many");
     assert_eq!(error.message, "8192 transactions wait for locks in this partition, the limit");
@@ -104,7 +104,7 @@ fn releasing_a_node_skips_its_waiters_and_spares_one_keyspace() {
     let survivor = TxnId { node: NodeId(2), ..txn(3) };
     ask(&mut locks, 1, Exclusive);
     ask(&mut locks, 2, Exclusive);
-    locks.ask(&key(), survivor, Exclusive, 0, 100).expect("there is room");
+    locks.ask(&key(), survivor, Exclusive, 0, 100).expect("below the limit");
     assert_eq!(locks.release_node(NodeId(1), Some(KeyspaceId::DEFAULT)), (0, Vec::new()));
 
     let (count, mut events) = locks.release_node(NodeId(1), None);
@@ -145,7 +145,7 @@ fn a_weaker_span_blocks_where_the_stronger_one_cannot() {
 }
 
 #[test]
-fn a_waiter_learns_of_a_holder_that_has_passed_it() {
+fn waiter_is_notified_of_a_holder_that_overtook_it() {
     let mut locks = Locks::default();
     ask(&mut locks, 1, Share);
     ask(&mut locks, 2, Update);

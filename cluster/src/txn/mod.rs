@@ -1,4 +1,4 @@
-//! Transactions: what clients, doors, coordinators and partitions call things.
+//! Transactions: the types shared by clients, gateways, coordinators and partitions.
 
 pub mod commit;
 mod coordinator;
@@ -45,12 +45,12 @@ use std::fmt;
 /// The version that a transaction sees for its own uncommitted writes.
 pub const OWN_VERSION: Timestamp = Timestamp::ZERO;
 
-/// A transaction's name, unique in the cluster for good: the timestamp it began at, which the oracle gave to nobody
-/// else, and the node whose coordinator runs it, so that any node can find that. Shown as `<begin>-<node>`, both
-/// decimal. The larger id is the younger transaction.
+/// A transaction's ID, permanently unique in the cluster. It consists of the begin timestamp, which the
+/// oracle issues only once, and the coordinator's node, so that any node can route to it. Displayed as
+/// `<begin>-<node>`, both decimal. The larger ID is the younger transaction.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TxnId {
-    /// Its first read timestamp; of one that reads nothing, perhaps one from a little before ([`Names`]).
+    /// Its first read timestamp. For a write-only transaction it may be slightly earlier (see [`Names`]).
     pub begin: Timestamp,
     /// The node of its coordinator.
     pub node: NodeId,
@@ -102,20 +102,20 @@ impl Error {
     }
 }
 
-/// What a transaction may see of others that run at the same time. `read_uncommitted` is taken for
-/// `read_committed`: there is nothing uncommitted to see.
+/// The isolation level. `read_uncommitted` is treated as `read_committed`, because uncommitted writes are
+/// never visible to other transactions.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {
-    /// Each statement sees what was committed when it began.
+    /// Each statement sees the data that was committed when it began.
     #[serde(alias = "read_uncommitted")]
     ReadCommitted,
-    /// The same where a statement is several operations: [`TxnOp::Statement`] says when the next one begins.
+    /// Read committed for statements that consist of several operations. [`TxnOp::Statement`] starts the next one.
     Statements,
-    /// All statements see one snapshot; of two that write the same key one is refused. Also `repeatable_read`.
+    /// All statements see one snapshot. Of two concurrent writers of a key, one is aborted. Also `repeatable_read`.
     #[serde(alias = "repeatable_read")]
     Snapshot,
-    /// As if transactions ran one after the other, in an order that real time agrees with.
+    /// Equivalent to a serial execution, in an order that is consistent with real time.
     #[default]
     Serializable,
 }
@@ -132,16 +132,16 @@ impl Isolation {
     }
 }
 
-/// What is known of a transaction.
+/// The known status of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TxnOutcome {
-    /// It takes operations, or its commit is under way.
+    /// It accepts operations, or its commit is in progress.
     Open,
-    /// It is done, as of this timestamp.
+    /// It committed at this timestamp.
     Committed(Timestamp),
-    /// It did nothing and never will, and why.
+    /// It was aborted for this reason, and has no effect.
     Aborted(String),
-    /// It ended longer ago than outcomes are kept.
+    /// It ended before the retention period for outcomes.
     Unknown,
 }

@@ -1,37 +1,37 @@
-//! Names for transactions that read nothing, ahead of need.
+//! Preallocated IDs for write-only transactions.
 //!
-//! A transaction takes its name and its snapshot from one question to the oracle. One that only writes, unconditionally,
-//! has no use for a snapshot: it is as of whenever it commits. And a name need only be one that nobody else has, so a
-//! node keeps some timestamps for that.
+//! A transaction normally gets its ID and its snapshot from one request to the oracle. One that only writes
+//! unconditionally needs no snapshot, because it is serialized at its commit. Its ID only has to be unique,
+//! so each node reserves a block of timestamps for this purpose.
 //!
-//! **Caveat:** such a name says that the transaction began up to [`NAMES_MS_MAX`] before it did, which makes it that much
-//! older to all that goes by age: how long outcomes are kept, and how long it may take to commit.
+//! **Caveat:** such an ID can predate the transaction by up to [`NAMES_MS_MAX`]. The transaction appears that
+//! much older to all age limits: the retention of its outcome, and the time within which it must commit.
 
 use crate::timestamp::Timestamp;
 
-/// Names that are asked for at once: a busy node commits that many such transactions within a few hundred milliseconds.
+/// The number of IDs requested at once. A busy node uses that many within a few hundred milliseconds.
 pub const NAMES_PER_GRANT: u64 = 256;
 
-/// How old a name may be, in milliseconds of this node's time.
+/// The maximum age of an ID, in milliseconds of this node's clock.
 pub const NAMES_MS_MAX: u64 = 1_000;
 
-/// How long a node goes on renewing them after an SQL session has needed one.
+/// How long a node keeps renewing the block after an SQL session has needed an ID.
 const KEPT_FRESH_MS: u64 = 600_000;
 
-/// Timestamps that nobody else has, kept for transactions to come.
+/// A block of unique timestamps, reserved as IDs for future transactions.
 #[derive(Debug, Default)]
 pub struct Names {
     next: Timestamp,
     left: u64,
-    /// When they came.
+    /// When the block was requested.
     since_ms: u64,
     asking: bool,
-    /// Until then they are renewed even if none is taken.
+    /// Until this time the block is renewed even if no ID is used.
     fresh_until_ms: u64,
 }
 
 impl Names {
-    /// The next name, if there is one that is not too old.
+    /// Returns the next ID, unless the block is exhausted or too old.
     pub fn take(&mut self, now_ms: u64) -> Option<Timestamp> {
         if self.left == 0 || now_ms.saturating_sub(self.since_ms) > NAMES_MS_MAX {
             return None;
@@ -42,15 +42,15 @@ impl Names {
         Some(name)
     }
 
-    /// About what time it is at the oracle, by this node's clock since it was last asked: not earlier than it is there,
-    /// and later by no more than that question took. None if that was long ago.
+    /// Estimates the oracle's time from this node's clock and the last request. The estimate is never behind,
+    /// and is ahead by at most that request's latency. None if the request is too old.
     pub fn now(&self, now_ms: u64) -> Option<Timestamp> {
         let age_ms = now_ms.saturating_sub(self.since_ms);
         (self.next > Timestamp::ZERO && age_ms <= NAMES_MS_MAX).then(|| self.next.plus_millis(age_ms + 1))
     }
 
-    /// Whether [`NAMES_PER_GRANT`] more should be asked for, because few are left or they get old; true once until they
-    /// are added or were not to be had.
+    /// Whether to request [`NAMES_PER_GRANT`] more IDs, because the block is running low or aging. Returns
+    /// true only once until that request succeeds or fails.
     pub fn wants_more(&mut self, now_ms: u64) -> bool {
         let old = now_ms.saturating_sub(self.since_ms) > NAMES_MS_MAX / 2;
         let wants = !self.asking && (old || self.left < NAMES_PER_GRANT / 2);
@@ -63,17 +63,17 @@ impl Names {
         self.fresh_until_ms = now_ms + KEPT_FRESH_MS;
     }
 
-    /// As [`Self::wants_more`], for a caller that asks twice within [`NAMES_MS_MAX`] and takes none.
+    /// Like [`Self::wants_more`], for a caller that polls twice within [`NAMES_MS_MAX`] and takes no ID.
     pub fn wants_renewal(&mut self, now_ms: u64) -> bool {
         now_ms < self.fresh_until_ms && self.wants_more(now_ms + NAMES_MS_MAX / 4)
     }
 
-    /// They came: [`NAMES_PER_GRANT`] of them, asked for at `asked_ms`. Those that were left are forgotten.
+    /// Installs a block of [`NAMES_PER_GRANT`] IDs that was requested at `asked_ms`. Unused IDs are discarded.
     pub fn add(&mut self, first: Timestamp, asked_ms: u64) {
         *self = Self { next: first, left: NAMES_PER_GRANT, since_ms: asked_ms, asking: false, ..*self };
     }
 
-    /// They did not come.
+    /// Records that the request for a block has failed.
     pub fn failed(&mut self) {
         self.asking = false;
     }
@@ -84,11 +84,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_given_once_and_not_too_late() {
+    fn ids_are_unique_and_expire() {
         let mut names = Names::default();
         assert_eq!(names.take(5_000), None);
         assert!(names.wants_more(5_000));
-        assert!(!names.wants_more(5_000), "they are asked for");
+        assert!(!names.wants_more(5_000), "a request is pending");
         names.add(Timestamp(70), 5_000);
         assert_eq!(
             (names.take(5_001), names.take(5_000 + NAMES_MS_MAX)),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_goes_on_from_the_last_question() {
+    fn time_is_extrapolated_from_the_last_request() {
         let mut names = Names::default();
         assert_eq!(names.now(5_000), None);
         let asked = Timestamp::ZERO.plus_millis(9_000);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn more_are_asked_for_before_they_are_needed() {
+    fn block_is_renewed_before_it_runs_out() {
         let mut names = Names::default();
         names.add(Timestamp(1_000), 0);
         assert!(!names.wants_more(1));
@@ -120,11 +120,11 @@ mod tests {
         names.take(1);
         assert!(names.wants_more(1));
         names.failed();
-        assert!(names.wants_more(1), "they did not come");
+        assert!(names.wants_more(1), "the request failed");
         names.add(Timestamp(9_000), 2);
         assert_eq!(names.take(3), Some(Timestamp(9_000)));
         assert!(!names.wants_more(3));
-        assert!(names.wants_more(3 + NAMES_MS_MAX / 2), "they get old");
+        assert!(names.wants_more(3 + NAMES_MS_MAX / 2), "the block is aging");
         let all: Vec<_> = std::iter::from_fn(|| names.take(3)).collect();
         assert_eq!(all.len() as u64, NAMES_PER_GRANT - 1);
         assert!(all.is_sorted_by(|one, next| one < next));

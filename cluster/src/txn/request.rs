@@ -1,4 +1,4 @@
-//! What travels between a client and a transaction's coordinator.
+//! Requests and responses between a client and a transaction's coordinator.
 
 use super::{Isolation, SqlOp, TxnId, TxnOutcome};
 use crate::command::Condition;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
 use std::marker::PhantomData;
 
-/// A key as clients name it. Raw bytes, so that a bad one is answered by name.
+/// A key as a client specifies it. It is unvalidated, so that an invalid key gets a specific error.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnKey {
     /// The key.
@@ -30,15 +30,15 @@ pub struct TxnWrite {
     pub key: TxnKey,
     /// Its new value; none deletes.
     pub value: Option<Bytes>,
-    /// What must hold of the key as the transaction sees it; else the operation fails with `condition_failed`
-    /// and the transaction stays open.
+    /// A condition on the key as the transaction sees it. If it does not hold, the operation fails with
+    /// `condition_failed` and the transaction stays open.
     pub condition: Condition,
-    /// How long the value stays; none: as the keyspace says.
+    /// The value's time to live; none uses the keyspace's default.
     pub lifetime: Option<Lifetime>,
 }
 
-/// A write as it travels: the key's fields among its own. Serde's `flatten` makes the same of it, but copies each value
-/// twice on the way.
+/// The wire format of a write, with the key's fields inlined. Serde's `flatten` produces the same encoding,
+/// but copies each value twice.
 #[derive(Serialize, Deserialize)]
 struct FlatWrite {
     key: Bytes,
@@ -64,19 +64,19 @@ impl From<TxnWrite> for FlatWrite {
 }
 
 impl TxnWrite {
-    /// About how many bytes it takes on the wire.
+    /// Approximate encoded size in bytes.
     pub fn weight(&self) -> usize {
         self.key.key.len() + self.value.as_ref().map_or(0, Bytes::len) + 128
     }
 }
 
-/// One operation of a transaction that is open.
+/// One operation of an open transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnOp {
     /// A key's value as the transaction sees it, its own writes included.
     Get(TxnKey),
-    /// The same after taking the key's lock, which is held until the transaction ends: nobody else that locks the key
-    /// can change it in between, and this read sees what was committed when the lock was got.
+    /// Locks the key until the transaction ends, and reads the value that was committed when the lock was
+    /// acquired. No other transaction that locks the key can change it in the meantime.
     GetForUpdate(TxnKey),
     /// Takes the key's lock only.
     Lock(TxnKey),
@@ -84,40 +84,40 @@ pub enum TxnOp {
     Write(TxnWrite),
     /// One page of keys as the transaction sees them.
     Scan(ScanRequest),
-    /// A get, of several keys or one, or a scan whose answer must still be the same when the transaction commits, whatever its isolation level.
+    /// A get, multi-get or scan whose result is validated at the commit, regardless of the isolation level.
     Checked(Box<TxnOp>),
-    /// The next statement begins: where the isolation level is [`Isolation::Statements`], it sees what is committed now.
+    /// Starts the next statement. At the level [`Isolation::Statements`], it sees the data committed up to now.
     Statement,
-    /// Writes, in order, up to the first one whose condition does not hold. Answered with [`TxnResponse::Upto`]; after an error none is done.
+    /// Applies writes in order until a condition fails. The response is [`TxnResponse::Upto`]. After an error, none is applied.
     Writes(Vec<TxnWrite>),
     /// The values of several keys. Answered with [`TxnResponse::Values`].
     GetAll(Vec<TxnKey>),
-    /// Once the transaction has committed, a keyspace takes no writes any more, if all of it was read by scans that are [checked](Self::Checked).
+    /// Closes a keyspace to writes when the transaction commits, provided that [checked](Self::Checked) scans have read all of it.
     Close(String),
     /// An operation that only SQL needs.
     Sql(SqlOp),
 }
 
-/// Operations that are done together or not at all, in one request.
+/// Operations that are executed atomically, in one request.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnBatch {
-    /// Its name, one of [`TxnRequest::Names`], by which its outcome can be asked for: it is done on the node that the
-    /// name says, once, however often it is sent. None: the node names it.
+    /// An ID from [`TxnRequest::Names`], by which the outcome can be queried. The batch runs once, on the
+    /// node in the ID, however often it is sent. If none, the node assigns an ID.
     #[serde(default)]
     pub id: Option<TxnId>,
-    /// Which run of the same work it is, from zero on: for the metrics only.
+    /// The attempt number, starting at zero. Used only for metrics.
     #[serde(default)]
     pub run: u32,
-    /// How they see others.
+    /// The isolation level.
     #[serde(default)]
     pub isolation: Isolation,
-    /// In order; each sees those before it. One whose condition fails fails them all.
+    /// Executed in order; each sees the effects of the earlier ones. A failed condition fails the whole batch.
     #[serde(deserialize_with = "operations")]
     pub ops: Vec<TxnOp>,
 }
 
 impl TxnBatch {
-    /// Whether all that it does is to write, whatever is there.
+    /// Whether it consists only of unconditional writes.
     pub fn reads_nothing(&self) -> bool {
         let blind = |op: &TxnOp| matches!(op, TxnOp::Write(write) if write.condition == Condition::Any);
         !self.ops.is_empty() && self.ops.iter().all(blind)
@@ -125,7 +125,7 @@ impl TxnBatch {
 }
 
 impl TxnResponse {
-    /// At least as many bytes as it takes on the wire, as one of a batch's results.
+    /// An upper bound on its encoded size as one of a batch's results.
     pub fn weight(&self) -> usize {
         const FIELDS: usize = 64;
         match self {
@@ -149,11 +149,11 @@ impl TxnResponse {
     }
 }
 
-/// Decodes a batch's operations, of which no more are kept than tell that there are too many: small ones take many
-/// times their bytes once they are decoded.
+/// Decodes a batch's operations, keeping at most one more than the limit. Small operations take many times
+/// their encoded size once they are decoded.
 ///
 /// # Errors
-/// The decoder's.
+/// Any error of the deserializer.
 pub fn operations<'de, T, D>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     T: Deserialize<'de>,
@@ -169,7 +169,7 @@ where
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Vec<T>, A::Error> {
-            // What the sender says of their number is not believed: room is made as they come.
+            // The sender's length hint is not trusted, so nothing is preallocated.
             let mut operations = Vec::new();
             while operations.len() <= TXN_OPS_MAX
                 && let Some(operation) = seq.next_element()?
@@ -184,100 +184,100 @@ where
     deserializer.deserialize_seq(Operations(PhantomData))
 }
 
-/// What is asked of transactions.
+/// A transaction request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnRequest {
-    /// Opens one, on the node that is asked.
+    /// Begins a transaction on the node that receives the request.
     Begin {
-        /// What it may see.
+        /// The isolation level.
         #[serde(default)]
         isolation: Isolation,
-        /// It will write nothing: it then takes no locks and loses no conflict against others.
+        /// A read-only transaction takes no locks and is never aborted by a conflict.
         #[serde(default)]
         read_only: bool,
-        /// Read as of then instead of now; only for a read-only one.
+        /// Reads as of this timestamp instead of now. Only for a read-only transaction.
         #[serde(default)]
         at: Option<Timestamp>,
-        /// Aborted when nothing is asked of it for this long; zero means the node's `txn.idle_timeout_ms`, which is also
-        /// the most.
+        /// The transaction is aborted after being idle for this long. Zero means the node's
+        /// `txn.idle_timeout_ms`, which is also the maximum.
         #[serde(default)]
         idle_timeout_ms: u32,
-        /// Which run of the same work it is, from zero on: for the metrics only.
+        /// The attempt number, starting at zero. Used only for metrics.
         #[serde(default)]
         run: u32,
     },
-    /// Does one operation. Any node leads it to the coordinator.
+    /// Executes one operation. Any node forwards it to the coordinator.
     Op {
         /// The transaction.
         txn: TxnId,
-        /// What to do.
+        /// The operation.
         op: TxnOp,
     },
-    /// Ends it. Asked again, it answers the same.
+    /// Commits the transaction. A repeated request gets the same response.
     Commit {
         /// The transaction.
         txn: TxnId,
     },
-    /// Ends it without effect. An ended one stays as it is, which is answered.
+    /// Aborts the transaction. If it has already ended, the response is its unchanged outcome.
     Abort {
         /// The transaction.
         txn: TxnId,
     },
-    /// What became of it. One that nobody knows can never commit after this was answered.
+    /// Queries the outcome. A transaction that no node knows can never commit after this query.
     Outcome {
         /// The transaction.
         txn: TxnId,
     },
-    /// Begins, does, and commits in one request.
+    /// Begins, executes and commits a transaction in one request.
     Batch(TxnBatch),
-    /// Names for batches to come, which nobody else gets. They are good for [`TXN_NAME_MS_MAX`].
+    /// Reserves unique IDs for future batches. They are valid for [`TXN_NAME_MS_MAX`].
     ///
     /// [`TXN_NAME_MS_MAX`]: crate::limits::TXN_NAME_MS_MAX
     Names {
-        /// How many; [`TXN_NAMES_MAX`](crate::limits::TXN_NAMES_MAX) at the most.
+        /// The number of IDs, at most [`TXN_NAMES_MAX`](crate::limits::TXN_NAMES_MAX).
         count: u32,
     },
 }
 
-/// What is answered.
+/// The response to a [`TxnRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnResponse {
-    /// To a begin.
+    /// The response to a begin.
     Begun {
-        /// Its name.
+        /// The transaction's ID.
         txn: TxnId,
-        /// What it reads at.
+        /// Its read timestamp.
         read_at: Timestamp,
     },
-    /// To a get.
+    /// The response to a get.
     Value(Option<Versioned>),
-    /// To a lock or write.
+    /// The response to a lock or write.
     Done,
-    /// To a scan.
+    /// The response to a scan.
     Page(Page),
-    /// To a commit, abort, or outcome; to a batch that was done before. A commit that was refused is the error
-    /// `conflict`.
+    /// The response to a commit, abort or outcome query, and to a batch that was already executed. A refused
+    /// commit returns the error `conflict` instead.
     Outcome(TxnOutcome),
-    /// To a batch: when it was committed, and an answer per operation.
+    /// The response to a batch.
     Batch {
-        /// Its name.
+        /// The transaction's ID.
         txn: TxnId,
-        /// When.
+        /// The commit timestamp.
         committed: Timestamp,
-        /// In order.
+        /// One response per operation, in order.
         results: Vec<TxnResponse>,
     },
-    /// To a request for names: this one and those that follow it, counted up in `begin`. Any node may stand in them:
-    /// `begin` alone is given to nobody else.
+    /// The reserved IDs: `first` and its successors, obtained by incrementing `begin`. They may be combined
+    /// with any node, because `begin` alone is unique.
     Names {
-        /// The first.
+        /// The first ID.
         first: TxnId,
-        /// How many.
+        /// The number of IDs.
         count: u32,
     },
-    /// So many were done.
+    /// The number of writes that were applied.
     Upto(usize),
-    /// What several keys have.
+    /// The values of several keys.
     Values(Vec<Option<Versioned>>),
 }
 
@@ -287,7 +287,7 @@ mod tests {
     use crate::wire::{self, Entry};
 
     #[test]
-    fn results_take_no_more_than_they_weigh() {
+    fn weight_bounds_the_encoded_size() {
         let bytes = |count| Bytes::from(vec![0xff; count]);
         let version = Timestamp(u64::MAX);
         let entry = |count| Entry { key: bytes(count), value: bytes(count), version };
@@ -308,14 +308,14 @@ mod tests {
             assert!(encoded <= result.weight(), "{encoded} bytes, {} said: {result:?}", result.weight());
         }
         let txn = TxnId { begin: version, node: crate::NodeId(u64::MAX) };
-        // As many as there can be of what weighs most for its size.
+        // The maximum number of the result that is largest relative to its weight.
         let results = vec![TxnResponse::Value(None); TXN_OPS_MAX];
         let batch = TxnResponse::Batch { txn, committed: version, results };
         assert!(wire::generic::encode(&batch).len() <= batch.weight());
     }
 
     #[test]
-    fn a_write_travels_as_it_did_with_flattened_fields() {
+    fn write_encoding_matches_serde_flatten() {
         #[derive(Serialize)]
         struct Flattened {
             #[serde(flatten)]
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_operations_are_kept_than_tell_that_there_are_too_many() {
+    fn decoding_keeps_at_most_one_operation_over_the_limit() {
         let of = |count| {
             let get = TxnOp::Get(TxnKey { key: Bytes::from_static(b"k"), keyspace: None });
             TxnBatch { id: None, run: 0, isolation: Isolation::Snapshot, ops: vec![get; count] }

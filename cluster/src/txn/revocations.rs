@@ -24,7 +24,7 @@ pub const LOCKS_REVOKED: &str = "the transaction has lost its locks, because its
 /// a commit with locks that has been in flight for this long, and revoked locks are released only after this time.
 pub const REVOCATION_DELAY: Duration = Duration::from_millis(50);
 
-/// Commits that are revoked individually. Beyond it, the oldest one takes the earlier locks of its node with it.
+/// Maximum number of individually revoked commits. On overflow, the oldest is replaced by revoking its node's locks up to that time.
 const COMMITS_MAX: usize = 1024;
 
 /// A request to the system group.
@@ -46,7 +46,7 @@ pub struct Revocations {
 }
 
 impl Revocations {
-    /// Whether there has never been one.
+    /// Whether no lock has ever been revoked.
     pub fn is_empty(&self) -> bool {
         self.index == 0
     }

@@ -20,36 +20,36 @@ pub enum Keep {
 /// An operation that only SQL needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SqlOp {
-    /// Locks keys and answers their newest values, or `Done` if a lock is still taken after the wait. A transaction that asks again at once keeps
-    /// its place in the queue. A deadlock fails the operation and leaves the transaction open.
+    /// Locks keys and returns their newest values, or `Done` if a lock is still unavailable after the wait. A transaction that retries
+    /// immediately keeps its place in the queue. A deadlock fails the operation and leaves the transaction open.
     Lock {
         /// The keys.
         keys: Vec<TxnKey>,
-        /// How strong the locks are.
+        /// The lock mode.
         mode: LockMode,
-        /// Which of them stay.
+        /// Which locks to keep.
         keep: Keep,
-        /// How long to wait for locks that others hold; zero: not at all.
+        /// How long to wait for conflicting locks. Zero means no wait.
         wait_ms: u32,
         /// The other transactions of the same session, for deadlock detection.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         siblings: Vec<TxnId>,
     },
-    /// Values as constraints must see them: with the commits that the statement has waited for.
+    /// Reads values for constraint checks, including the commits that the statement has waited for.
     GetCurrent(Vec<TxnKey>),
-    /// A page of keys, seen the same way.
+    /// Scans a page of keys with the same visibility as [`Self::GetCurrent`].
     ScanCurrent(ScanRequest),
     /// The commit fails if another transaction commits a reference to the key that [`Self::ScanCurrent`] does not show now.
     ForbidReferences(TxnKey),
-    /// Sets or releases savepoints until there are so many.
+    /// Sets or releases savepoints until this many exist.
     Savepoints(usize),
-    /// Takes back the writes and locks since the last savepoint, which stays.
+    /// Undoes the writes and locks since the last savepoint, which remains set.
     RollBack,
     /// A page of the keys that the transaction has written or deleted, without values.
     Written(ScanRequest),
-    /// Takes back all writes to a keyspace. It goes by number, because it may have been dropped.
+    /// Undoes all writes to a keyspace. It is identified by ID, because it may have been dropped.
     Discard(KeyspaceId),
-    /// Doubles the size limits, to make room for automatic indexes. Repeating it has no effect.
+    /// Doubles the size limits, to allow for automatic indexes. Repeating it has no effect.
     DoubleBounds,
     /// Weakens locks, releases those without a mode, and ends waits for them. It is for a transaction that only holds locks and never commits.
     Unlock(Vec<(TxnKey, Option<LockMode>)>),
@@ -82,7 +82,7 @@ impl SqlOp {
         }
     }
 
-    /// Whether it keeps others from changing the values of its keys. That takes the right to write them.
+    /// Whether it blocks other transactions from updating its keys. This requires write permission on them.
     pub fn blocks_updates(&self) -> bool {
         matches!(self, Self::Lock { mode, .. } if *mode > LockMode::KeyShare)
     }

@@ -1,4 +1,4 @@
-//! What transactions put into the logs of partitions, and what is answered.
+//! The transaction steps in a partition's log, and their results.
 //!
 //! ```text
 //!  one partition      Commit ─▶ Committed | Refused
@@ -10,17 +10,17 @@
 //!
 //!  to give up         Abort   ─▶ Aborted | Committed         at the anchor; the first decision wins
 //!
-//!  whoever meets what another one prepared
+//!  a request that is blocked by a prepared transaction
 //!                     Push    ─▶ Committed | Aborted | Pushed    at the anchor
-//!  whoever asks for a transaction that its coordinator does not know
+//!  an outcome query for a transaction that its coordinator does not know
 //!                     Inquire ─▶ Committed | Aborted | Held | Forgotten     at every partition
 //! ```
 //!
-//! So the anchor needs one entry where the others need two. What it would have held between them is checked where it is
-//! decided. Nobody can tell the difference: a transaction that holds nothing at its anchor is in nobody's way there.
+//! The anchor thus needs one log entry where the others need two: it validates its part in the step that decides. This is
+//! not observable, because a transaction without intents or guards at its anchor blocks no request there.
 //!
-//! A partition knows nothing of isolation levels: the coordinator says, key by key, since when nothing may have
-//! changed.
+//! Partitions are unaware of isolation levels. For each key, the coordinator specifies the timestamp after
+//! which it must not have changed.
 
 use super::TxnId;
 use crate::forgotten::Forgotten;
@@ -38,17 +38,17 @@ use std::fmt;
 /// Steps of transactions that were proposed together. The i-th step's timestamp is `timestamp + i`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnEntry {
-    /// As of [`crate::command::WriteBatch::timestamp`].
+    /// See [`crate::command::WriteBatch::timestamp`].
     pub timestamp: Timestamp,
-    /// As of [`crate::command::WriteBatch::gc_floor`].
+    /// See [`crate::command::WriteBatch::gc_floor`].
     pub gc_floor: Timestamp,
     /// In order.
     pub steps: Vec<TxnStep>,
-    /// Outcomes of long ago are packed, as all leaders say now. Entries from before that was done lack this, and are applied as they
-    /// were then: not all replicas apply them a second time.
+    /// Whether old outcomes are packed. All current leaders set this. Older entries lack it and must be
+    /// applied as they originally were, because only some replicas replay them.
     #[serde(default)]
     pub packs_outcomes: bool,
-    /// What was decided of a large transaction is done in several steps. As above.
+    /// Whether a large transaction is resolved in several steps. A compatibility flag, like `packs_outcomes`.
     #[serde(default)]
     pub in_steps: bool,
     /// A transaction of any age can commit while the GC floor has not passed its start. Requires cluster version 12.
@@ -59,18 +59,18 @@ pub struct TxnEntry {
 /// A step of one transaction in one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnStep {
-    /// Checks and does everything that the transaction read and wrote in this partition, and thereby decides it, as of
-    /// this step's timestamp. At the anchor, which may be its only partition. Whoever asks for it has seen all that is to
-    /// be prepared prepared: so the timestamp is above all that was read there, and above every push before it.
+    /// Validates the transaction's reads and applies its writes in this partition, which commits it at this step's
+    /// timestamp. Sent to the anchor, which may be its only partition, and only after all other parts are prepared. So the
+    /// timestamp is above all earlier reads in those partitions, and above every earlier push.
     Commit {
         /// The transaction.
         txn: TxnId,
         /// The other partitions, which have prepared.
         #[serde(default)]
         participants: Vec<PartitionId>,
-        /// What it read and writes here, without what was prepared here in earlier parts.
+        /// Its reads and writes in this partition, except for the parts that are already prepared.
         effects: Effects,
-        /// When the first of the values ends that it has read in what was prepared: it can only commit before.
+        /// The earliest expiry among the values read in the prepared parts. The commit must precede it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         before: Option<Timestamp>,
         /// A former primary applies changes of the new one, which its fence admits.
@@ -83,71 +83,71 @@ pub enum TxnStep {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         locked_since: Option<Timestamp>,
     },
-    /// Checks, and holds on to what was read and is to be written until the anchor has decided.
+    /// Validates a part, and holds its guards and intents until the anchor has decided.
     Prepare(Prepare),
-    /// The coordinator is alive: nobody may take the transaction for abandoned for another lease. At the anchor, which
-    /// need not have anything of it yet.
+    /// Renews the coordinator's lease, so that the transaction is not considered abandoned. Sent to the
+    /// anchor, which need not have a record of it yet.
     Extend {
         /// The transaction.
         txn: TxnId,
         /// The partition that this is sent to.
         anchor: PartitionId,
     },
-    /// Someone met what the transaction holds. At the anchor: it answers the decision, decides to abort when the
-    /// coordinator's lease is over, or makes sure that the transaction commits above this step's timestamp, if it does.
+    /// Sent to the anchor when the transaction blocks a request. The anchor returns the decision, aborts the
+    /// transaction if its lease has expired, or ensures that it can commit only above this step's timestamp.
     Push {
         /// The transaction.
         txn: TxnId,
-        /// When its lease is over as the partition knows it where it was met; counts where the anchor has nothing of it
-        /// yet.
+        /// The lease expiry known to the partition where the request is blocked. Used if the anchor has no
+        /// record of the transaction yet.
         expires: Timestamp,
     },
-    /// Makes sure that it never commits, unless it has. At the anchor.
+    /// Aborts the transaction, unless it has committed. Sent to the anchor.
     Abort {
         /// The transaction.
         txn: TxnId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// Does what was decided with a part of what is held here. If more is left, the same step has to come again.
+    /// Applies the decision to some of the intents and guards in this partition. Must be repeated while any remain.
     Resolve {
         /// The transaction.
         txn: TxnId,
         /// When it was committed; none if it was aborted.
         committed: Option<Timestamp>,
     },
-    /// All other partitions have resolved: the anchor may forget in time. At the anchor.
+    /// Notifies the anchor that all other partitions have resolved, so that it may eventually discard its record.
     Finish {
         /// The transaction.
         txn: TxnId,
     },
-    /// What became of it. Where nothing is known of it, it can never commit afterwards.
+    /// Queries the outcome. If the partition does not know the transaction, it can never commit there afterwards.
     Inquire {
         /// The transaction.
         txn: TxnId,
     },
-    /// No step of a transaction, but it goes the same way: a keyspace was dropped, and so many of its keys go here that nobody has to
-    /// wait for long.
+    /// Removes keys of a dropped keyspace, few enough not to delay other requests. It is not part of a
+    /// transaction, but takes the same path.
     DropKeys {
         /// The keyspace.
         keyspace: KeyspaceId,
-        /// All keys go in this step.
+        /// Removes all keys in this step.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         at_once: bool,
         /// The keyspace is only closed, because a backup or standby still needs its history.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keeps_history: bool,
     },
-    /// No step of a transaction either: one of the split or merge with this ID.
+    /// A step of the split or merge with this ID. Not part of a transaction.
     Reshape(u64, ReshapeStep),
-    /// Nor is this: a sorted batch of a bulk load.
+    /// A sorted batch of a bulk load. Not part of a transaction.
     Ingest(Box<Ingest>),
     /// Shortens the list of dropped keyspaces, unless the partition is in a split or merge.
     Forget(Forgotten),
 }
 
 impl TxnStep {
-    /// The transaction that it is about.
+    /// The transaction that the step belongs to.
     pub fn txn(&self) -> TxnId {
         match self {
             Self::DropKeys { .. } | Self::Forget(_) | Self::Reshape(..) | Self::Ingest(_) => TxnId::default(),
@@ -162,7 +162,7 @@ impl TxnStep {
         }
     }
 
-    /// About how many bytes it takes in the log.
+    /// Approximate size in the log, in bytes.
     pub fn weight(&self) -> usize {
         match self {
             Self::Commit { effects, participants, result, .. } => {
@@ -178,7 +178,7 @@ impl TxnStep {
         }
     }
 
-    /// The keys that it reads or writes by themselves. Of a sorted batch, only the first and the last.
+    /// The individual keys that it reads or writes. For a sorted batch, only the first and the last.
     pub fn keys(&self) -> impl Iterator<Item = &EncodedKey> {
         let (reads, writes) = match self {
             Self::Commit { effects, .. } | Self::Prepare(Prepare { effects, .. }) => {
@@ -199,7 +199,7 @@ impl TxnStep {
         }
     }
 
-    /// The values that it puts, and about how many bytes they take.
+    /// The number of values that it puts, and their approximate size in bytes.
     pub fn puts(&self) -> (usize, usize) {
         if let Self::Reshape(_, ReshapeStep::Ingest(versions)) = self {
             return (versions.len(), self.weight());
@@ -220,11 +220,11 @@ impl TxnStep {
 pub struct Prepare {
     /// The transaction.
     pub txn: TxnId,
-    /// Where it is decided.
+    /// The partition that decides it.
     pub anchor: PartitionId,
-    /// Which part in this partition, from zero on. One that was prepared already is answered as such.
+    /// The part's number within this partition, starting at zero. A duplicate is reported as prepared.
     pub part: u32,
-    /// What is checked and held.
+    /// The reads and writes to validate and hold.
     pub effects: Effects,
     /// It is a part of a spilled transaction, which the partition keeps on disk. Such parts have numbers of their own, come in key order
     /// and have no ranges.
@@ -238,22 +238,22 @@ pub struct Prepare {
 /// The reason that a partition records when it gets a [`TxnStep::Inquire`] about a transaction that it does not know.
 pub const ABORTED_BY_INQUIRY: &str = "it was asked for before it was committed";
 
-/// What a transaction read and writes in one partition.
+/// A transaction's reads and writes in one partition.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effects {
     /// Keys that must not have changed, nor change until the commit.
     #[serde(default)]
     pub reads: Vec<ReadKey>,
-    /// Ranges of which the same is true.
+    /// Ranges with the same requirement.
     #[serde(default)]
     pub ranges: Vec<ReadRange>,
-    /// Each key once.
+    /// At most one write per key.
     #[serde(default)]
     pub writes: Vec<TxnPut>,
 }
 
 impl Effects {
-    /// About how many bytes they take in the log and in memory.
+    /// Approximate size in the log and in memory, in bytes.
     pub fn weight(&self) -> usize {
         let reads: usize = self.reads.iter().map(|read| read.key.as_bytes().len() + 32).sum();
         let ranges: usize = self.ranges.iter().map(ReadRange::weight).sum();
@@ -261,7 +261,7 @@ impl Effects {
         reads + ranges + writes
     }
 
-    /// Whether there is nothing.
+    /// Whether there are no reads, ranges or writes.
     pub fn is_empty(&self) -> bool {
         self.reads.is_empty() && self.ranges.is_empty() && self.writes.is_empty()
     }
@@ -272,20 +272,20 @@ impl Effects {
 pub struct ReadKey {
     /// The key.
     pub key: EncodedKey,
-    /// As of when.
+    /// The timestamp of the read.
     pub since: Timestamp,
     /// It may have changed, but must have a value.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_exists: bool,
-    /// Its part in a foreign key, if it has one.
+    /// Its role in a foreign key, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<Reference>,
-    /// The transaction has its lock. Only its coordinator knows.
+    /// The transaction holds the key's lock. Known only to the coordinator.
     #[serde(skip)]
     pub is_locked: bool,
 }
 
-/// The two sides of a foreign key. They meet at the key that is referred to.
+/// The two sides of a foreign key. They conflict at the referenced key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reference {
     /// The transaction refers to the key. Others may change its value meanwhile, but not delete it. Comes with [`ReadKey::only_exists`].
@@ -301,9 +301,9 @@ pub struct ReadRange {
     pub start: EncodedKey,
     /// Keys before this.
     pub end: EncodedKey,
-    /// As of when.
+    /// The timestamp of the read.
     pub since: Timestamp,
-    /// Once the transaction has committed, nobody writes in this keyspace any more.
+    /// The commit closes this keyspace to further writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closes: bool,
 }
@@ -314,7 +314,7 @@ impl ReadRange {
         self.start <= *key && *key < self.end
     }
 
-    /// About how many bytes it takes.
+    /// Approximate size in bytes.
     pub fn weight(&self) -> usize {
         self.start.as_bytes().len() + self.end.as_bytes().len() + 48
     }
@@ -328,12 +328,12 @@ pub struct TxnPut {
     /// Its new value; none deletes.
     #[serde(default, with = "crate::shared::option")]
     pub value: Option<Bytes>,
-    /// A version after this refuses the transaction; [`Timestamp::MAX`] where none does.
+    /// A version after this timestamp is a conflict. [`Timestamp::MAX`] disables the check.
     pub since: Timestamp,
-    /// How long the value stays; none: for ever.
+    /// The value's time to live; none if it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifetime: Option<Lifetime>,
-    /// As of [`ReadKey`].
+    /// See [`ReadKey`].
     #[serde(skip)]
     pub is_locked: bool,
 }
@@ -349,45 +349,45 @@ impl TxnPut {
         self.value.is_none() || self.lifetime.is_some()
     }
 
-    /// About how many bytes it takes.
+    /// Approximate size in bytes.
     pub fn weight(&self) -> usize {
         self.key.as_bytes().len() + self.value.as_ref().map_or(0, Bytes::len) + 48
     }
 }
 
-/// What a step answers. Every replica computes the same.
+/// The result of a step. It is the same on every replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnApplied {
-    /// It is committed, as of then.
+    /// The transaction committed at this timestamp.
     Committed(Timestamp),
-    /// It is not and never will be, and why.
+    /// The transaction was aborted for this reason.
     Aborted(String),
-    /// The part is held.
+    /// The part is prepared.
     Prepared,
-    /// Nothing was done by this step, and why. The transaction may still be tried, or must be aborted.
+    /// The step had no effect because of this conflict. Depending on the conflict, it can be retried or must be aborted.
     Refused(Conflict),
     /// It is undecided and, if it commits, does so above this timestamp.
     Pushed(Timestamp),
     /// Done, or there was nothing to do.
     Resolved,
-    /// It is prepared here and this partition decides it or has it decided.
+    /// The transaction is prepared in this partition, and its anchor must decide it.
     Held {
-        /// Where it is decided.
+        /// The partition that decides it.
         anchor: PartitionId,
-        /// When its coordinator's lease is over.
+        /// When its coordinator's lease expires.
         expires: Timestamp,
     },
-    /// It began so long ago that what became of it is not kept any more.
+    /// The transaction is so old that its outcome is no longer retained.
     Forgotten,
-    /// Keys of a dropped keyspace are gone.
+    /// Keys of a dropped keyspace were removed.
     KeysDropped {
-        /// Some are left.
+        /// More keys remain.
         has_more: bool,
         /// Other partitions have yet to resolve commits that were decided here.
         #[serde(default)]
         has_unresolved: bool,
     },
-    /// The part is held. A value that was read for it ends then by itself: only before can the transaction commit.
+    /// The part is prepared. A value that it has read expires at this time, so the transaction must commit earlier.
     PreparedUntil(Timestamp),
     /// A part was resolved, and there are more.
     ResolvedPart,
@@ -405,27 +405,27 @@ pub enum TxnApplied {
 /// Why a transaction's part was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Conflict {
-    /// A key has a version that the transaction does not know.
+    /// A key has a newer version than the transaction has seen.
     Changed {
         /// The key.
         key: EncodedKey,
         /// The version.
         version: Timestamp,
     },
-    /// Another transaction, undecided, holds a key or a range with it.
+    /// An undecided transaction holds the key, or a range that contains it.
     Blocked {
         /// The key.
         key: EncodedKey,
-        /// By whom.
+        /// The blocking transaction.
         by: TxnId,
-        /// It wants to write the key; else it has read it.
+        /// Whether the blocker writes the key. Otherwise it has read it.
         writes: bool,
     },
-    /// It began, or read, too long ago to commit: what has changed since may be forgotten.
+    /// The transaction began or read too long ago: the history needed to validate it may be gone.
     TooOld,
-    /// It has to do with a keyspace that was dropped.
+    /// The transaction accesses a dropped keyspace.
     Dropped,
-    /// A value that it has read has ended by itself.
+    /// A value that the transaction has read has expired.
     Ended,
     /// The partition is retired, or about to be. The step can be repeated, or sent to its successors.
     Moved,
@@ -474,13 +474,13 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// An undecided transaction that stands in the way of a write or read.
+/// An undecided transaction that blocks a write or read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blocker {
     /// The transaction.
     pub txn: TxnId,
-    /// Where it is decided.
+    /// The partition that decides it.
     pub anchor: PartitionId,
-    /// When its coordinator's lease is over, as known here.
+    /// When its coordinator's lease expires, as known to this partition.
     pub expires: Timestamp,
 }

@@ -1,8 +1,8 @@
-//! Who waits for whom, and how a cycle is found: edge chasing (Chandy, Misra, Haas: Distributed deadlock detection, 1983).
+//! The wait-for graph, and deadlock detection by edge chasing (Chandy, Misra, Haas: Distributed deadlock detection, 1983).
 //!
-//! A transaction waits for one lock at a time, and its coordinator's node knows which transactions are in its way. When it begins to wait, a
-//! *probe* goes to the node of each of them. If that one waits too, the path grows and the probe goes on. A probe that comes upon a transaction
-//! of its own path has found a cycle, whose youngest member gives way. First its node checks that it still waits as the cycle says.
+//! A transaction waits for one lock at a time, and its coordinator's node knows its blockers. When the wait begins, a *probe* is sent to
+//! each blocker's node. If the blocker is waiting too, the probe's path is extended and it is forwarded. A probe that reaches a transaction
+//! on its own path has found a cycle. The youngest member is the victim; its node first confirms that it is still waiting.
 //!
 //! A waiter that is queued behind another waiter depends on it only while that one keeps its place. Each place has a [ticket](Tickets), and a
 //! probe follows such an edge only if the ticket is still current. Otherwise a waiter that left the queue and joined it again would close a cycle.
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Transactions in a path after which a probe is given up: chains that long end by their deadlines.
+/// Maximum length of a probe's path. Longer wait chains are left to time out.
 pub const PROBE_MAX: usize = 64;
 
 /// Probes into which one probe may split at shared locks. Further paths are not followed.
@@ -53,24 +53,24 @@ pub struct Probe {
     ticket: Option<u64>,
 }
 
-/// What is to be done after a probe or a new wait.
+/// The action to take after a probe or a new wait.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Probed {
-    /// These probes go on; none if the chain ends here.
+    /// Forward these probes. Empty if the chain ends here.
     Forward(Vec<Probe>),
-    /// A cycle: the first of it gives way, and its node is to be told.
+    /// A cycle. Its first transaction is the victim, whose node must be notified.
     Deadlock(Vec<TxnId>),
 }
 
 impl Waits {
-    /// A transaction of this node waits behind others from now on.
+    /// Records the blockers of a local transaction, and starts a probe.
     pub fn set(&mut self, txn: TxnId, behind: Vec<TxnId>, tickets: Tickets) -> Probed {
         self.blockers.insert(txn, behind.clone());
         self.behind.insert(txn, (behind, tickets));
         self.probe(Probe { path: vec![txn], branches: BRANCHES_MAX, ticket: None })
     }
 
-    /// It waits no more.
+    /// Records that a transaction is no longer waiting.
     pub fn clear(&mut self, txn: TxnId) {
         self.behind.remove(&txn);
     }
@@ -105,7 +105,7 @@ impl Waits {
         self.blockers.remove(&txn);
     }
 
-    /// A probe has come whose last transaction is of this node.
+    /// Handles a probe whose last transaction runs on this node.
     pub fn probe(&self, Probe { path, branches, ticket }: Probe) -> Probed {
         let ended = Probed::Forward(Vec::new());
         let Some((last, before)) = path.split_last() else { return ended };
@@ -133,7 +133,7 @@ impl Waits {
         Probed::Forward(next[..count].iter().map(branch).collect())
     }
 
-    /// Whether the first of a cycle, a transaction of this node, still waits as the cycle says.
+    /// Whether a cycle's victim, a local transaction, is still waiting for the next transaction in the cycle.
     pub fn confirms(&self, cycle: &[TxnId]) -> bool {
         match cycle {
             [victim, next, ..] => {
@@ -152,7 +152,7 @@ fn deadlock(cycle: &[TxnId]) -> Probed {
     Probed::Deadlock(cycle)
 }
 
-/// A cycle in words.
+/// Describes a cycle for an error message.
 pub fn describe_cycle(cycle: &[TxnId]) -> String {
     let mut text = String::from(DEADLOCK);
     for txn in cycle {
@@ -164,7 +164,7 @@ pub fn describe_cycle(cycle: &[TxnId]) -> String {
     text
 }
 
-/// How the message of a deadlock begins. It tells deadlocks from other conflicts.
+/// The prefix of a deadlock's error message. It distinguishes deadlocks from other conflicts.
 pub const DEADLOCK: &str = "deadlock: ";
 
 #[cfg(test)]
@@ -177,7 +177,7 @@ mod tests {
         TxnId { begin: Timestamp(number), node: NodeId(number % 3) }
     }
 
-    /// Nodes that deliver probes to each other, in an order that `pick` chooses; answers the cycles found.
+    /// Delivers probes between the nodes in an order determined by `pick`. Returns the cycles found.
     fn deliver(nodes: &BTreeMap<NodeId, Waits>, mut probes: Vec<Probe>, mut pick: u64) -> Vec<Vec<TxnId>> {
         let mut found = Vec::new();
         while !probes.is_empty() {
@@ -261,7 +261,7 @@ mod tests {
     #[test]
     fn no_cycle_no_victim() {
         for pick in 0..50 {
-            // Everyone waits for an older one: chains and trees.
+            // Each transaction waits for an older one, which yields chains and trees.
             let edges: Vec<(u64, u64)> = (1..12).map(|from| (from, (from * 7 + pick) % from)).collect();
             let mut nodes = BTreeMap::new();
             let probes = wait(&mut nodes, &edges);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_no_more_is_no_victim() {
+    fn victim_that_stopped_waiting_is_not_confirmed() {
         let mut nodes = BTreeMap::new();
         let probes = wait(&mut nodes, &[(1, 2), (2, 1)]);
         let found = deliver(&nodes, probes, 1);

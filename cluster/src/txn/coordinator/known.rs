@@ -6,7 +6,7 @@ use crate::timestamp::Timestamp;
 use crate::txn::{LockMode, LockedValue, OWN_VERSION};
 use crate::wire::Versioned;
 
-/// Locked values that are remembered; the oldest go first. The same limit applies to those of a snapshot.
+/// Maximum number of cached locked values; the oldest are evicted first. The same limit applies to values read at the snapshot.
 pub const KNOWN_VALUES_MAX: usize = 64;
 
 /// A larger value is read again.
@@ -104,7 +104,7 @@ impl Coordinator {
         Some(Some(value.clone()))
     }
 
-    /// Whether a remembered value has stood in for the newest one. It is wrong if its lock was lost, which only a commit can tell.
+    /// Whether a cached value was used instead of a new read. It is stale if its lock was lost, which only a commit can detect.
     pub fn has_reused_values(&self) -> bool {
         self.known.has_reused
     }

@@ -48,7 +48,7 @@ use std::ops::Bound;
 struct Check {
     /// It must not have changed since then.
     read: Option<Timestamp>,
-    /// The same if it is written, in place of what the level says.
+    /// If it is written, it must not have changed since then. Overrides the isolation level's default.
     since: Option<Timestamp>,
     /// No reference to it may have been committed since then.
     unreferenced: Option<Timestamp>,
@@ -89,7 +89,7 @@ impl Check {
     }
 }
 
-/// A transaction that is open: what it has read and is going to write.
+/// An open transaction: its read set and its buffered writes.
 #[derive(Debug, Clone)]
 pub struct Coordinator {
     txn: TxnId,
@@ -110,7 +110,7 @@ pub struct Coordinator {
     /// It has locked a key or read one after its snapshot. A rollback to a savepoint does not reset this.
     has_read_past_snapshot: bool,
     writes: KeyMap<Option<Bytes>>,
-    /// How long what it writes stays, where that is not for ever.
+    /// The time to live of the written values that expire.
     lifetimes: BTreeMap<EncodedKey, Lifetime>,
     savepoints: Vec<Savepoint>,
     /// The last serial number of a savepoint.
@@ -125,12 +125,12 @@ pub struct Coordinator {
     has_doubled_bounds: bool,
 }
 
-/// How large a transaction may become.
+/// The size limits of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// Operations.
+    /// Maximum number of operations.
     pub ops: usize,
-    /// Bytes of keys and values that it writes and, apart from these, of keys and ranges that it has read.
+    /// Maximum bytes of written keys and values. The same limit applies separately to the keys and ranges read.
     pub bytes: usize,
 }
 
@@ -171,7 +171,7 @@ impl Coordinator {
         }
     }
 
-    /// The same with other bounds.
+    /// Replaces the size limits.
     #[must_use]
     pub fn with_bounds(self, bounds: Bounds) -> Self {
         Self { bounds, ..self }
@@ -215,17 +215,17 @@ impl Coordinator {
         self.read_only && self.read_at < self.txn.begin
     }
 
-    /// Whether it is going to write something.
+    /// Whether it has buffered any write.
     pub fn has_written(&self) -> bool {
         !self.writes.is_empty() || self.spilled.as_ref().is_some_and(|spilled| spilled.has_writes)
     }
 
-    /// Whether each operation wants a snapshot of its own.
+    /// Whether each operation needs a new snapshot.
     pub fn wants_own_snapshots(&self) -> bool {
         self.isolation == Isolation::ReadCommitted && !self.read_only
     }
 
-    /// Whether each statement wants one.
+    /// Whether each statement needs a new snapshot.
     pub fn wants_statement_snapshots(&self) -> bool {
         self.isolation == Isolation::Statements
     }
@@ -252,7 +252,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Whether it can take so much more, and counts the operations if so.
+    /// Checks that the additional operations and bytes fit within the limits, and counts the operations.
     ///
     /// # Errors
     /// `too_large` beyond its [`Bounds`].
@@ -271,7 +271,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Operations that were counted were not done, and may be asked for again.
+    /// Uncounts operations that were not executed and may be retried.
     pub fn uncount_ops(&mut self, ops: usize) {
         self.ops -= ops;
     }
@@ -325,7 +325,7 @@ impl Coordinator {
         self.checks.remove(key).inspect(|_| self.read_bytes -= check_bytes(key))
     }
 
-    /// A key was read as of `at`.
+    /// Records that a key was read at `at`.
     ///
     /// # Errors
     /// `too_large` beyond its [`Bounds`].
@@ -349,10 +349,10 @@ impl Coordinator {
         check.read.filter(|_| check.holds_value()).unwrap_or(at)
     }
 
-    /// A key was read as of `at`, and must not have changed since, whatever the level.
+    /// Records that a key was read at `at` and must be validated at the commit, regardless of the isolation level.
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn check(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if !self.read_only {
             self.has_read_past_snapshot |= at > self.read_at;
@@ -364,10 +364,10 @@ impl Coordinator {
         Ok(())
     }
 
-    /// The same for a range.
+    /// Like [`Self::check`], for a range.
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn check_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
         if self.read_only || end <= start {
             return Ok(());
@@ -379,18 +379,18 @@ impl Coordinator {
         self.remember_range(start, end, at)
     }
 
-    /// A key's lock is about to be asked for. A rollback to a savepoint releases it, even if the answer never comes.
+    /// Records a lock request before it is sent, so that a rollback to a savepoint releases the lock even if the response is lost.
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn will_lock(&mut self, key: &EncodedKey) -> Result<(), Error> {
         if self.savepoints.is_empty() { Ok(()) } else { self.check_mut(key).map(drop) }
     }
 
-    /// A key was locked, and its newest version was read at `at`. Writers without a lock do not wait, so the commit checks what the mode promises.
+    /// Records a lock and the read of the newest version at `at`. Writers without a lock do not wait, so the commit validates the key.
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
         self.has_read_past_snapshot = true;
         // A write that preceded the lock is checked from the snapshot on.
@@ -411,10 +411,10 @@ impl Coordinator {
         Ok(())
     }
 
-    /// As [`Self::locked`], if `keep` wants a key that was found with this version, or with none. False if the lock is to be given back.
+    /// Like [`Self::locked`], if `keep` matches the presence or absence of `version`. Returns false if the lock must be released.
     ///
     /// # Errors
-    /// As of [`Self::saw`]. `conflict` if a serializable transaction would learn of a key that is newer than its snapshot.
+    /// See [`Self::saw`]. Also `conflict` if a serializable transaction would observe a key that is newer than its snapshot.
     pub fn keep_lock(
         &mut self,
         key: &EncodedKey,
@@ -449,7 +449,7 @@ impl Coordinator {
     /// No other transaction may commit a reference to a key after [`Self::checks_at`].
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn forbid_references(&mut self, key: &EncodedKey) -> Result<(), Error> {
         let at = self.checks_at();
         self.check_mut(key)?.unreferenced.get_or_insert(at);
@@ -459,7 +459,7 @@ impl Coordinator {
     /// A write's condition held at `at`. The caller has reported the read to [`Self::saw`].
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn looked_at(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if self.lets_others_write() {
             self.check_mut(key)?.since.get_or_insert(at);
@@ -467,10 +467,10 @@ impl Coordinator {
         Ok(())
     }
 
-    /// A range was read.
+    /// Records that a range was read.
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn saw_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
         if end <= start {
             return Ok(());
@@ -484,8 +484,8 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Closes a keyspace when the transaction commits, if the transaction has read and checked all of it. A write that waited for the commit is
-    /// then refused. Otherwise it would go where nobody reads.
+    /// Closes a keyspace when the transaction commits, if the transaction has read and checked all of it. A
+    /// write that waited for the commit is then refused, because it would never be read.
     pub fn close(&mut self, keyspace: KeyspaceId) {
         let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
         let rows_end = EncodedKey::from_parts(keyspace, crate::keyspace::SQL_LARGE_VALUES);
@@ -511,7 +511,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Writes a key, or deletes it, when the transaction commits. No lifetime is for ever.
+    /// Buffers a write or delete until the commit. Without a lifetime, the value never expires.
     ///
     /// # Errors
     /// `invalid` in a read-only transaction, `too_large` beyond its [`Bounds`].
@@ -562,10 +562,10 @@ impl Coordinator {
         }
     }
 
-    /// Takes back all writes to a keyspace. Its reads are no longer checked, unless the transaction is serializable.
+    /// Undoes all writes to a keyspace. Its reads are no longer checked, unless the transaction is serializable.
     ///
     /// # Errors
-    /// As of [`Self::saw`].
+    /// See [`Self::saw`].
     pub fn discard(&mut self, keyspace: KeyspaceId) -> Result<(), Error> {
         self.known.forget_locked();
         if self.discards.iter().all(|(discarded, _)| *discarded != keyspace) {
@@ -594,7 +594,7 @@ fn write_bytes(key: &EncodedKey, value: Option<&Bytes>) -> usize {
     key.as_bytes().len() + value.map_or(0, Bytes::len)
 }
 
-/// Bytes of what was read, with some more.
+/// Adds `more` to the size of the read set, and checks the limit.
 fn added(read_bytes: usize, more: usize, bounds: Bounds) -> Result<usize, Error> {
     let bytes = read_bytes + more;
     if bytes > bounds.bytes {

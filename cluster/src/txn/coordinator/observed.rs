@@ -12,7 +12,7 @@ const KEYS_MAX: usize = 4096;
 /// The same for ranges.
 const RANGES_MAX: usize = 64;
 
-/// Beyond so many whole keyspaces, every key counts as observed.
+/// Beyond this number of whole keyspaces, every key counts as observed.
 const KEYSPACES_MAX: usize = 4096;
 
 /// See the [module](self).

@@ -1,4 +1,4 @@
-//! Parts a transaction's reads and writes into the log entries of its commit.
+//! Splits a transaction's reads and writes into the log entries of its commit.
 
 use super::{Check, Coordinator};
 use crate::compression;
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 /// How a transaction is to be committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
-    /// It wrote nothing and observed only its snapshot: it is done as of that snapshot.
+    /// It wrote nothing and observed only its snapshot, so it is serialized at that snapshot.
     Nothing,
     /// It has writes to install, or reads to validate.
     Commit {
-        /// Where it is decided: the first of the partitions that it writes in, so that of two that meet in the same two
-        /// partitions one comes first in both.
+        /// The partition that decides it: the first one that it writes in. If two transactions conflict in
+        /// the same two partitions, one of them therefore comes first in both.
         anchor: PartitionId,
         /// The parts that each partition prepares, one log entry each. The anchor's last part is not among them. Empty if the commit is one entry.
         prepares: BTreeMap<PartitionId, Vec<Effects>>,
@@ -83,7 +83,7 @@ impl Coordinator {
         self.has_read_past_snapshot
     }
 
-    /// How to commit the part in memory. `partition_of` says where a key lives, `partitions_in` where those from one on and before another may.
+    /// Plans the commit of the in-memory part. `partition_of` locates a key, and `partitions_in` a half-open range of keys.
     pub fn plan(
         &self,
         partition_of: impl Fn(&EncodedKey) -> Option<PartitionId>,
@@ -96,18 +96,18 @@ impl Coordinator {
         for (key, value) in self.writes.iter() {
             let write =
                 self.put_of(key, &self.check_of(key), value.clone(), self.lifetimes.get(key).copied());
-            all.entry(partition_of(key)?).or_default().with_room(write.weight()).writes.push(write);
+            all.entry(partition_of(key)?).or_default().part_for(write.weight()).writes.push(write);
         }
         let first_written = all.keys().next().copied();
         for (key, check) in self.checks.iter() {
             for read in self.reads_of(key, check, self.writes.contains_key(key)) {
                 let weight = read.key.as_bytes().len() + 32;
-                all.entry(partition_of(key)?).or_default().with_room(weight).reads.push(read);
+                all.entry(partition_of(key)?).or_default().part_for(weight).reads.push(read);
             }
         }
         for range in &self.ranges {
             for partition in partitions_in(&range.start, &range.end) {
-                all.entry(partition).or_default().with_room(range.weight()).ranges.push(range.clone());
+                all.entry(partition).or_default().part_for(range.weight()).ranges.push(range.clone());
             }
         }
         if all.is_empty() && self.has_spilled() {
@@ -118,7 +118,7 @@ impl Coordinator {
         Some(Plan::anchored(anchor, parts.collect()))
     }
 
-    /// A key's write as its partition gets it.
+    /// Builds the write that is sent to a key's partition.
     pub(super) fn put_of(
         &self,
         key: &EncodedKey,
@@ -142,7 +142,7 @@ impl Coordinator {
         [check.read, check.existed].into_iter().flatten().fold(since, Timestamp::min)
     }
 
-    /// What a key's partition checks besides the write.
+    /// The reads that a key's partition validates in addition to the write.
     pub(super) fn reads_of(
         &self,
         key: &EncodedKey,
@@ -156,7 +156,7 @@ impl Coordinator {
             reference,
             is_locked: reference.is_some() || check.holds_value(),
         };
-        // A write checks its key as well, and holds it against more than a read does.
+        // A write also validates its key, and its intent blocks more than a guard does.
         let is_checked_by_write = is_written && check.holds_value();
         let reads = [
             check.read.filter(|_| !is_checked_by_write).map(|since| read(since, None)),
@@ -179,7 +179,7 @@ struct Parts {
 
 impl Parts {
     /// The part to which the caller adds an item of this weight.
-    fn with_room(&mut self, weight: usize) -> &mut Effects {
+    fn part_for(&mut self, weight: usize) -> &mut Effects {
         if self.count > 0 && (self.count == BATCH_WRITES_MAX || self.bytes + weight > BATCH_BYTES_MAX) {
             let writes = Vec::with_capacity(self.last.writes.len());
             self.full.push(std::mem::replace(&mut self.last, Effects { writes, ..Effects::default() }));

@@ -43,12 +43,12 @@ impl Coordinator {
         (self.check_time, self.is_check_time_due) = (at, false);
     }
 
-    /// As of when constraints are read. They must see the commits that a statement has waited for, which its snapshot does not show.
+    /// The timestamp at which constraints are read. It includes the commits that a statement has waited for, unlike its snapshot.
     pub fn checks_at(&self) -> Timestamp {
         self.read_at.max(self.check_time)
     }
 
-    /// The same for the condition of a write. If its key is locked, the condition sees what the lock showed.
+    /// The timestamp at which a write's condition is evaluated. For a locked key, it sees the value read with the lock.
     pub fn condition_at(&self, key: &EncodedKey) -> Timestamp {
         let check = self.check_of(key);
         match check.since {

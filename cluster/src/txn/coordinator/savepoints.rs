@@ -1,4 +1,4 @@
-//! Savepoints. Before a key's write or check changes for the first time after a savepoint, the savepoint keeps what it was.
+//! Savepoints. Before a key's write or check first changes after a savepoint, the savepoint saves its previous state.
 
 use super::{Check, Coordinator, check_bytes, write_bytes};
 use crate::error::Error;
@@ -8,10 +8,10 @@ use crate::txn::LockMode;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Savepoints that a transaction has at once; beyond it `too_large`.
+/// Maximum number of savepoints in a transaction. Further ones fail with `too_large`.
 const SAVEPOINTS_MAX: usize = 1 << 18;
 
-/// A state to go back to.
+/// A state that the transaction can roll back to.
 #[derive(Debug, Clone)]
 pub(super) struct Savepoint {
     pub(super) keys: BTreeMap<EncodedKey, Saved>,
@@ -35,7 +35,7 @@ impl Saved {
 }
 
 impl Coordinator {
-    /// Sets or releases savepoints until there are so many.
+    /// Sets or releases savepoints until `count` exist.
     ///
     /// # Errors
     /// `too_large` for too many.
@@ -57,7 +57,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// To be called before anything about a key changes.
+    /// Must be called before a key's write or check changes.
     pub(super) fn save(&mut self, key: &EncodedKey) -> Result<(), Error> {
         if self.savepoints.last().is_none_or(|last| last.keys.contains_key(key)) {
             return Ok(());
@@ -69,12 +69,12 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Goes back to the last savepoint. Answers the locks to weaken, each with the mode that it had then.
+    /// Rolls back to the last savepoint. Returns the locks to weaken, each with its mode at the savepoint.
     ///
     /// # Errors
     /// `invalid` without a savepoint.
     pub fn roll_back(&mut self) -> Result<Vec<(EncodedKey, Option<LockMode>)>, Error> {
-        // The client has seen what was read, so a serializable transaction still depends on it.
+        // The client has seen the results of the reads, so a serializable transaction still depends on them.
         let keeps_reads = self.checks_reads();
         let last =
             self.savepoints.last_mut().ok_or_else(|| Error::invalid("the transaction has no savepoint"))?;

@@ -72,7 +72,7 @@ fn a_preferred_partition_is_the_anchor_only_if_it_is_written_in() {
 }
 
 #[test]
-fn what_wrote_nothing_needs_no_commit() {
+fn transaction_without_writes_needs_no_commit() {
     let mut txn = open(Isolation::Serializable);
     txn.saw(&key("a"), Timestamp(10)).expect("within bounds");
     assert_eq!(txn.plan(by_parity, everywhere), Some(Plan::Nothing));
@@ -108,7 +108,7 @@ fn a_write_must_fit_a_log_entry() {
 }
 
 #[test]
-fn levels_differ_in_what_is_checked() {
+fn validation_depends_on_the_isolation_level() {
     for (isolation, since, reads) in [
         (Isolation::ReadCommitted, Timestamp::MAX, 0),
         (Isolation::Snapshot, Timestamp(10), 0),
@@ -178,7 +178,7 @@ fn a_range_is_guarded_in_every_partition() {
 }
 
 #[test]
-fn a_rollback_takes_back_writes_and_locks_but_not_serializable_reads() {
+fn rollback_undoes_writes_and_locks_but_not_serializable_reads() {
     for (isolation, reads) in [(Isolation::Statements, 0), (Isolation::Serializable, 1)] {
         let mut txn = open(isolation);
         txn.write(key("a"), None, None).expect("within bounds");

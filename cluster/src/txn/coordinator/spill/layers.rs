@@ -46,7 +46,7 @@ crate::messages!(Layers);
 pub(super) struct Undone {
     /// Sorted and disjoint.
     scopes: Vec<Range<u64>>,
-    /// The transaction is serializable, so it still depends on what it has read in them.
+    /// The transaction is serializable, so it still depends on its reads in these scopes.
     pub(super) keeps_reads: bool,
 }
 

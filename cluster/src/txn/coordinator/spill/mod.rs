@@ -88,7 +88,7 @@ impl Spilled {
     }
 }
 
-/// What a spill takes from memory. The transaction must not change between [`Coordinator::begin_spill`] and [`Coordinator::end_spill`].
+/// The data that a spill evicts. The transaction must not change between [`Coordinator::begin_spill`] and [`Coordinator::end_spill`].
 #[derive(Debug)]
 pub struct Spill {
     /// Sorted.
@@ -111,7 +111,7 @@ impl Spill {
 }
 
 impl Coordinator {
-    /// About how much memory it takes.
+    /// Approximate memory usage in bytes.
     fn memory_bytes(&self) -> usize {
         self.bytes() + WRITE_OVERHEAD_BYTES * self.writes.len() + CHECK_OVERHEAD_BYTES * self.checks.len()
     }
@@ -223,7 +223,7 @@ impl Coordinator {
         self.spilled = Some(spilled);
     }
 
-    /// Describes the next merge, if one is due, with the positions of its inputs. The transaction may go on meanwhile.
+    /// Describes the next merge, if one is due, with the positions of its inputs. The transaction may continue meanwhile.
     pub fn begin_merge(&self) -> Option<(Range<usize>, SpillJob)> {
         let Files { all, undone } = &self.spilled.as_ref()?.files;
         let start =
