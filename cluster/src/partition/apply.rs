@@ -12,10 +12,10 @@ use crate::timestamp::Timestamp;
 use bytes::Bytes;
 
 impl PartitionState {
-    /// Applies the log entry at `index` and answers what its proposer is told.
+    /// Applies the log entry at `index`, and returns the result for its proposer.
     ///
     /// # Panics
-    /// When `index` is not above every one before: the log would have been applied twice.
+    /// If `index` is not above all earlier ones, because an entry would be applied twice.
     pub fn apply(&mut self, index: u64, command: Command) -> Applied {
         self.advance(index);
         self.reserved = Default::default();
@@ -24,15 +24,15 @@ impl PartitionState {
             Command::Txn(entry) => self.apply_txns(entry),
             Command::Unstamped(entry) => self.apply_unstamped(entry),
         };
-        self.end_values();
+        self.expire_values();
         self.history.record(index, self.digest(), self.counters.live_keys);
         applied
     }
 
-    /// Notes that the log entry at `index` holds nothing for this state: a blank or a membership entry.
+    /// Skips a blank or membership entry at `index`, which has no effect on this state.
     ///
     /// # Panics
-    /// When `index` is not above every one before.
+    /// If `index` is not above all earlier ones.
     pub fn skip(&mut self, index: u64) {
         self.advance(index);
         self.history.record(index, self.digest(), self.counters.live_keys);
@@ -48,7 +48,7 @@ impl PartitionState {
             return Applied::StaleTimestamp(self.last_timestamp);
         }
         self.raise_gc_floor(batch.gc_floor);
-        // A write that is refused uses its timestamp up, too: the next batch starts after all of this one.
+        // A refused write also consumes its timestamp, so the next batch starts after this whole batch.
         let used = (batch.writes.len() as u64).max(1);
         self.last_timestamp = batch.timestamp.plus(used - 1);
         let mut timestamp = batch.timestamp;
@@ -100,13 +100,13 @@ impl PartitionState {
         outcome
     }
 
-    /// Installs a version, newer than all of its key, at the index that is being applied. A tombstone for a key that
-    /// has no value is left out.
+    /// Installs a key's new newest version at the index that is being applied. A tombstone for a key without
+    /// a value is omitted.
     pub(super) fn install(&mut self, key: EncodedKey, timestamp: Timestamp, value: Option<Bytes>) {
         self.install_ending(key, timestamp, value, None);
     }
 
-    /// The same of a value that ends by itself.
+    /// Like [`Self::install`], with an optional expiry time.
     pub(super) fn install_ending(
         &mut self,
         key: EncodedKey,
@@ -117,7 +117,7 @@ impl PartitionState {
         self.install_found(self.keys.find(key.as_bytes()), key, timestamp, value, ends);
     }
 
-    /// The same where the key is or belongs.
+    /// Like [`Self::install_ending`], given the result of the key's lookup.
     pub(super) fn install_found(
         &mut self,
         place: Result<Place, Place>,
@@ -134,7 +134,7 @@ impl PartitionState {
         }
     }
 
-    /// Puts a version that is newer than all of its key where the key is or belongs, and forgets what that made superfluous.
+    /// Installs a key's new newest version at `place`, and prunes the versions that become obsolete.
     pub(super) fn install_at(
         &mut self,
         place: Result<Place, Place>,
@@ -181,14 +181,14 @@ impl PartitionState {
         self.counters.newest_changed(key, Some(self.ends.counted(key, newest)), counted);
         self.ends.remove(key, newest);
         self.ends.add(key, version);
-        // A newest version after the last checkpoint was marked when it came.
+        // If the newest version is later than the last checkpoint, the key is already marked.
         if newest.index <= self.checkpoints.dirty_since() {
             self.checkpoints.mark_dirty(key);
         }
         self.checkpoints.unflushed.history_bytes += (newest.weight() + PAST_OVERHEAD_BYTES) as u64;
         let had_garbage = chain.len() > 1 || chain.garbage_since(&self.ends).is_some();
         chain.push(version);
-        // A look at the oldest versions misses the processor's cache.
+        // Reading the oldest versions causes a cache miss.
         if had_garbage && !self.garbage.reaches(horizon) {
             return;
         }
@@ -200,8 +200,8 @@ impl PartitionState {
     }
 }
 
-/// Old versions that a write of their key forgets at the most. More than one, so that a chain that fell behind
-/// shrinks; few, so that no write pays for an hour of others. The sweep gets the rest.
+/// Maximum number of old versions that one write prunes. More than one, so that a long chain shrinks; few, so
+/// that no write pays for a large backlog. Background GC prunes the rest.
 const PRUNE_PER_WRITE_MAX: usize = 8;
 
 fn holds(condition: Condition, current: Option<Timestamp>) -> bool {

@@ -1,7 +1,7 @@
-//! Memory as a cache of the runs: takes loaded keys in, evicts unused ones, and warms up when there is room.
+//! Memory as a cache of the runs: inserts loaded keys, evicts unused ones, and warms up when memory is free.
 //!
-//! These stay in memory: versions that no checkpoint has, unpacked transaction records, keys with an intent, pinned keyspaces, and what
-//! the next log entry has [reserved](super::needs::Reserved). So do values with a TTL until a checkpoint has the expiry index.
+//! These stay in memory: versions that no checkpoint has, unpacked transaction records, keys with an intent, pinned keyspaces, and the keys
+//! that the next log entry has [reserved](super::needs::Reserved). So do values with a TTL until a checkpoint has the expiry index.
 
 use super::PartitionState;
 use super::chain::Chain;
@@ -27,7 +27,7 @@ pub(super) struct Cache {
     pub(super) floor: Timestamp,
     pinned: BTreeSet<KeyspaceId>,
     /// Ingested keys are cached.
-    pub(super) has_room: bool,
+    pub(super) has_spare_memory: bool,
     /// Running loads, counted by the index of the checkpoint that they read. Later versions stay in memory until they finish.
     loads: BTreeMap<u64, usize>,
     /// Where eviction continues.
@@ -62,9 +62,9 @@ impl PartitionState {
         self.cache.floor = floor;
     }
 
-    /// Sets whether memory has room for keys that no request has read.
-    pub fn set_spare_memory(&mut self, has_room: bool) {
-        self.cache.has_room = has_room;
+    /// Sets whether there is free memory for keys that no request has read.
+    pub fn set_spare_memory(&mut self, has_spare_memory: bool) {
+        self.cache.has_spare_memory = has_spare_memory;
     }
 
     /// Sets the keyspaces that are never evicted.
@@ -210,8 +210,8 @@ impl PartitionState {
         self.cache.pinned.contains(&keyspace) || bytes < self.counters.bytes / 4
     }
 
-    /// The next page of evicted keys to load: of any keyspace if memory has room for them, otherwise only of pinned ones.
-    pub fn warm_up(&mut self, has_room: bool) -> Option<Load> {
+    /// The next page of evicted keys to load: of any keyspace if there is free memory, otherwise only of pinned ones.
+    pub fn warm_up(&mut self, has_spare_memory: bool) -> Option<Load> {
         if self.is_all_in_memory() {
             return None;
         }
@@ -229,7 +229,7 @@ impl PartitionState {
         let mut pinned = self.cache.pinned.iter().map(|&keyspace| bounds_of(keyspace));
         let (start, end) = match pinned.find_map(|(start, end)| first_partial(start.as_bytes(), &end)) {
             Some(range) => range,
-            None if has_room => {
+            None if has_spare_memory => {
                 first_partial(&self.cache.warm_from, &internal).or_else(|| first_partial(&[], &internal))?
             }
             None => return None,

@@ -1,7 +1,7 @@
 //! A key with its versions, oldest first.
 //!
-//! The commit timestamps of one key grow with the log index, so versions that are sorted by timestamp are sorted by index,
-//! too, and "the state at log index i" and "the state at timestamp t" are both prefixes of them:
+//! A key's commit timestamps increase with the log index, so sorting its versions by timestamp also sorts
+//! them by index. Both "the state at log index i" and "the state at timestamp t" are therefore prefixes:
 //!
 //! ```text
 //!            v@10 i3    v@20 i5    tombstone@31 i9    v@32 i9
@@ -100,12 +100,12 @@ impl Chain {
         (self.count(|version| version.index <= from)..end).rev().map_while(|position| self.nth(position))
     }
 
-    /// How many versions, from the oldest on, are `within` a bound of time or of the log.
+    /// The number of versions, from the oldest on, that are `within` a timestamp or log index bound.
     fn count(&self, within: impl Fn(VersionView<'_>) -> bool) -> usize {
         match self {
             Self::Packed(packed) => usize::from(within(packed.version())),
             Self::Loose(loose) => {
-                // Bounds are mostly recent, and old versions are in no cache. So the search goes back from the newest, in growing steps.
+                // Bounds are usually recent, and old versions are not in the CPU cache. So gallop backward from the newest version.
                 let (mut low, mut high, mut step) = (0, loose.versions.len(), 1);
                 while low < high {
                     let tried = high.saturating_sub(step).max(low.midpoint(high));
@@ -120,7 +120,7 @@ impl Chain {
         }
     }
 
-    /// Since when there is something that a read of now does not need: an older version, a tombstone, or a value that has ended.
+    /// The time since which the key has had garbage: a superseded version, a tombstone or an expired value.
     pub(super) fn garbage_since(&self, ends: &Ends) -> Option<Timestamp> {
         match self.nth(1) {
             Some(second) => Some(second.timestamp),
@@ -131,10 +131,10 @@ impl Chain {
         }
     }
 
-    /// The newest version whose timestamp is not above `at`, a tombstone too.
+    /// The newest version at or below `at`, which may be a tombstone.
     #[inline]
     pub(super) fn visible(&self, at: Timestamp) -> Option<VersionView<'_>> {
-        // Nearly all reads want the latest: look there before searching.
+        // Nearly all reads need the latest version, so check it before searching.
         let newest = self.newest();
         if newest.timestamp <= at {
             return Some(newest);
@@ -155,7 +155,7 @@ impl Chain {
         (self.count(seen)..self.count(|version| version.index <= to)).map_while(|position| self.nth(position))
     }
 
-    /// The versions, for changes that leave one at least.
+    /// Converts to the unpacked form and returns the versions. The caller must leave at least one.
     fn loosen(&mut self) -> &mut VecDeque<Kept> {
         if let Self::Packed(packed) = self {
             *self = Self::loose(packed.key(), packed.version(), 2);
@@ -166,12 +166,12 @@ impl Chain {
         }
     }
 
-    /// Appends a version that is newer than all.
+    /// Appends a new newest version.
     pub(super) fn push(&mut self, version: VersionView<'_>) {
         self.loosen().push_back(Kept::new(version));
     }
 
-    /// Puts a version where its timestamp belongs; false if one with that timestamp is there already.
+    /// Inserts a version in timestamp order. Returns false if one with that timestamp already exists.
     pub(super) fn insert(&mut self, version: VersionView<'_>) -> bool {
         let position = self.count(|other| other.timestamp < version.timestamp);
         if self.nth(position).is_some_and(|other| other.timestamp == version.timestamp) {
@@ -181,7 +181,7 @@ impl Chain {
         true
     }
 
-    /// Removes the oldest version if `superseded_by` agrees to it and the one after it.
+    /// Removes the oldest version if `superseded_by` returns true for it and its successor.
     pub(super) fn pop_oldest_if(
         &mut self,
         superseded_by: impl FnOnce(VersionView<'_>, VersionView<'_>) -> bool,
@@ -199,7 +199,7 @@ impl Chain {
         oldest
     }
 
-    /// Changes the newest value behind everybody's back.
+    /// Replaces the newest value without updating any counter or digest, to simulate corruption.
     pub(super) fn damage(&mut self, value: bytes::Bytes) {
         use crate::mvcc::Value;
         let VersionView { timestamp, index, ends, .. } = self.newest();

@@ -1,11 +1,11 @@
-//! Whether the memory still is what was written: a walk that hashes the data anew, a few keys at a time, and holds it
-//! against the digest that applying keeps up to date.
+//! Memory scrubbing: a walk rehashes the data, a few keys at a time, and compares the result with the digest
+//! that apply maintains incrementally.
 //!
-//! A byte that changes by itself changes no digest: that of its replica goes on saying what was written. So all replicas
-//! agree, and one of them answers wrongly. The walk finds that.
+//! A bit flip in memory does not change the replica's incremental digest. So all digests still agree,
+//! although one replica returns wrong data. The walk detects this.
 //!
-//! Writes go on meanwhile. What they change before the place that the walk has come to is added to and taken from its sum
-//! as it is for the digest itself, and what they change after it is met later:
+//! Writes continue during the walk. A change before the walk's position updates its sum in the same way as
+//! the digest. A change after that position is hashed when the walk reaches it:
 //!
 //! ```text
 //!    walked: in the sum, kept up to date  │  to come
@@ -13,28 +13,28 @@
 //!                                         next
 //! ```
 //!
-//! A damaged value that is overwritten leaves its mark: it is not what is taken out of the digest again, so the digest
-//! belongs to no data any more, and the next walk to its end sees that, too.
+//! Overwriting a corrupt value does not hide it: the wrong hash is subtracted from the digest, which then
+//! matches no data, so the next complete walk detects the mismatch.
 //!
-//! **Caveats:** a walk says at its end *that* something is wrong, not where; and a byte behind the place where it is waits
-//! for the next one. Older versions, evicted keys and what undecided transactions hold are not walked.
+//! **Caveats:** a walk detects corruption only at its end, and does not locate it. Corruption of keys already walked is left
+//! to the next walk. Older versions, evicted keys and the parts of undecided transactions are not checked.
 
 use super::PartitionState;
 use crate::digest::Digest;
 use crate::key::EncodedKey;
 use std::ops::Bound;
 
-/// A walk under way.
+/// A walk in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Walk {
     /// All keys below this have been walked.
     next: EncodedKey,
-    /// The digest of these.
+    /// The digest of those keys.
     sum: Digest,
 }
 
 impl Walk {
-    /// A key's newest version changed: the digests of the live value before and after, where there were any.
+    /// Accounts for a change of a key's newest version, given the digests of the old and new live values, if any.
     pub(super) fn changed(&mut self, key: &[u8], old: Option<Digest>, new: Option<Digest>) {
         if *key >= **self.next.as_bytes() {
             return;
@@ -48,23 +48,23 @@ impl Walk {
     }
 }
 
-/// What a walk to the last key has found.
+/// The result of a complete walk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checked {
-    /// The data is what the digest says.
+    /// The data matches the digest.
     Sound,
-    /// It is not.
+    /// The data does not match the digest.
     Damaged {
-        /// The digest of the data as it is.
+        /// The digest computed from the data.
         found: Digest,
-        /// As applying has kept it.
+        /// The incrementally maintained digest.
         kept: Digest,
     },
 }
 
 impl PartitionState {
-    /// Walks on: over at most `keys_max` keys, and until about `bytes_max` bytes of values are hashed, one key at least.
-    /// Answers when it has come to the last key; the next call begins anew.
+    /// Continues the walk for at most `keys_max` keys and about `bytes_max` bytes of values, but at least one
+    /// key. Returns a result after the last key; the next call then starts a new walk.
     pub fn check_step(&mut self, keys_max: usize, bytes_max: usize) -> Option<Checked> {
         let walk = self.counters.walk.take();
         let (start, mut sum) = match walk {
@@ -89,12 +89,12 @@ impl PartitionState {
         Some(if sum == kept { Checked::Sound } else { Checked::Damaged { found: sum, kept } })
     }
 
-    /// Changes one byte of a key's newest value: behind the back of the digest, as faulty memory would, or with it, as a
-    /// write would that only this replica had. False if the key has no value, or an empty one. For tests.
+    /// For tests: changes one byte of a key's newest value. Without `with_digest` this simulates faulty memory; with it, a
+    /// write that only this replica has applied. Returns false if the key has no value or an empty one.
     pub fn flip_byte(&mut self, key: &EncodedKey, with_digest: bool) -> bool {
         let Some(chain) = self.keys.get_mut(key.as_bytes()) else { return false };
         let old = chain.newest().to_version();
-        // A copy: other owners of the same bytes, the log's cache among them, keep what was written.
+        // Change a copy, so that other owners of the bytes, such as the log cache, keep the original.
         let Some(mut bytes) = old.value.as_ref().map(|value| value.to_vec()) else { return false };
         let Some(last) = bytes.last_mut() else { return false };
         *last ^= 1;

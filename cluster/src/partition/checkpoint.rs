@@ -12,21 +12,20 @@
 //! checkpoint_removes, until empty ─▶ engine.remove, before the next engine.commit
 //! ```
 //!
-//! It may ask for the removals before it ends the checkpoint, as long as it removes nothing before the commit.
-//! Writes go on all the while. When the process dies on the way, the engine holds the header of the
-//! checkpoint before and perhaps some newer records, which restoring ignores and the next checkpoint puts again.
+//! The caller may request the removals before it ends the checkpoint, but must remove nothing before the
+//! commit. Writes continue throughout. After a crash, the engine holds the previous checkpoint's header and
+//! possibly some newer records, which a restore ignores and the next checkpoint writes again.
 //!
 //! # When a record may be removed
-//! What was pruned before a checkpoint began may go after that one is committed: its header carries
-//! the GC floor that pruning went by. Removal need not be durable by itself, and a record that comes back is
-//! pruned again, with one exception: a key's tombstone must not go while an older record could come
-//! back, or the key would rise from the dead. So a tombstone goes only when a whole checkpoint was committed
-//! after the removals before it were handed out, which made them durable. An engine that failed to remove
-//! what it was told to is therefore not to be used further.
+//! Versions pruned before a checkpoint began may be removed once it is committed, because its header carries
+//! the GC floor that pruning used. A removal need not be durable, since a record that reappears is pruned
+//! again. The exception is a tombstone: it must stay while an older record could reappear, or the key would
+//! be resurrected. So it is removed only after a complete checkpoint has made the earlier removals durable.
+//! An engine that has failed a removal must therefore not be used any further.
 //!
-//! # What never becomes a record
-//! A version that is superseded below the GC floor before a checkpoint that would hold it began is forgotten at once. So
-//! what a checkpoint puts is bounded by what is live and what history is asked for, however long ago the last one was.
+//! # Versions that are never written
+//! A version that is superseded below the GC floor before its checkpoint begins is discarded immediately. So a checkpoint's
+//! size is bounded by the live data and the retained history, however old the previous checkpoint is.
 
 use super::key_list::KeyList;
 use super::txn::records;
@@ -42,11 +41,11 @@ use std::sync::Arc;
 struct Removal {
     key: EncodedKey,
     timestamp: Timestamp,
-    /// It is a tombstone and the last that was known of its key.
+    /// It is a tombstone, and the last version of its key.
     tombstone: bool,
 }
 
-/// Keys that one step of a checkpoint looks at, whether they have something to put or not: well below a millisecond.
+/// Keys that one checkpoint step visits, whether or not they have versions to write. This takes well below a millisecond.
 const KEYS_MAX: usize = 256;
 
 /// Versions that no checkpoint has yet.
@@ -54,13 +53,13 @@ const KEYS_MAX: usize = 256;
 pub(super) struct Unflushed {
     /// Their size.
     pub(super) bytes: u64,
-    /// The memory that the versions take which they have superseded.
+    /// The memory used by the versions that they have superseded.
     pub(super) history_bytes: u64,
     /// A keyspace was purged.
     pub(super) has_purged: bool,
 }
 
-/// A checkpoint on its way.
+/// A checkpoint in progress.
 #[derive(Debug)]
 struct Running {
     index: u64,
@@ -68,23 +67,23 @@ struct Running {
     keys: Arc<KeyList>,
     is_flush: bool,
     unflushed: Unflushed,
-    /// Where in `keys` the next one is.
+    /// The offset of the next key in `keys`.
     next: usize,
-    /// The last version of that key that was handed out.
+    /// The last version of that key that was returned.
     after: Option<Timestamp>,
-    /// What transactions hold, as of the index: the records that are still to be put.
+    /// The records of the holdings as of the index that remain to be written.
     held: Vec<StoredVersion>,
-    /// All of these by name.
+    /// The keys and timestamps of all those records.
     held_names: Vec<(EncodedKey, Timestamp)>,
 }
 
-/// Which versions the engine lacks and which it has too many. The removals that wait are bounded by the
-/// versions of one checkpoint, since only what is in one needs any.
+/// Tracks the versions that the engine lacks, and the records that it no longer needs. Pending removals are
+/// bounded by the versions of one checkpoint, since only checkpointed versions need a removal.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
     /// The log index of the last committed checkpoint; zero if there is none.
     committed: u64,
-    /// The highest log index up to which any checkpoint was begun, committed or not: what came later has no record.
+    /// The highest log index at which any checkpoint has begun, committed or not. Later versions have no record.
     begun: u64,
     /// Every key whose newest version came after [`Self::dirty_since`], each once.
     dirty: KeyList,
@@ -97,22 +96,22 @@ pub(super) struct Checkpoints {
     pruned: Vec<Removal>,
     /// Tombstones pruned since the last checkpoint began.
     tombstones: Vec<Removal>,
-    /// Tombstones pruned before that, waiting until what was pruned with them is durably gone.
+    /// Tombstones pruned earlier, waiting until the versions pruned with them are durably removed.
     tombstones_waiting: Vec<Removal>,
     /// May be removed once the running checkpoint is committed; without one, at once.
     removable: Vec<Removal>,
-    /// Handed out to be removed after the running checkpoint's commit.
+    /// Returned to the caller, to be removed after the running checkpoint's commit.
     handed_out: Vec<Removal>,
-    /// The records of what transactions hold as of the last committed checkpoint.
+    /// The records of the holdings as of the last committed checkpoint.
     held: Vec<(EncodedKey, Timestamp)>,
-    /// Such records of other checkpoints. Restoring ignores them, so they may be removed whenever no checkpoint is
-    /// running, which might be about to put one of the same name.
+    /// Holdings records of other checkpoints. A restore ignores them, so they may be removed at any time,
+    /// except during a checkpoint, which might write a record with the same key.
     held_garbage: Vec<(EncodedKey, Timestamp)>,
 }
 
 impl Checkpoints {
-    /// As of a replica that was just restored from the checkpoint at `index`. There may be records of checkpoints that
-    /// were begun since, up to the index `begun`.
+    /// For a replica that was just restored from the checkpoint at `index`. Records of later, uncommitted
+    /// checkpoints may exist up to the index `begun`.
     pub(super) fn committed_at(
         index: u64,
         begun: u64,
@@ -122,7 +121,7 @@ impl Checkpoints {
         Self { committed: index, begun: begun.max(index), held, held_garbage, ..Self::default() }
     }
 
-    /// As of a replica that was just opened from the runs of the checkpoint at `index`.
+    /// For a replica that was just opened from the runs of the checkpoint at `index`.
     pub(super) fn of_runs(index: u64) -> Self {
         Self { committed: index, begun: index, has_runs: true, ..Self::default() }
     }
@@ -164,7 +163,7 @@ impl Checkpoints {
         keys
     }
 
-    /// As of a replica whose engine holds nothing; `keys` are all it has.
+    /// For a replica whose engine is empty. `keys` are all of its keys.
     pub(super) fn all_dirty(keys: KeyList) -> Self {
         Self { dirty: keys, ..Self::default() }
     }
@@ -173,7 +172,7 @@ impl Checkpoints {
         self.committed
     }
 
-    /// What came after this log index was never handed to the engine, so that no record of it needs to be removed.
+    /// Versions after this log index were never written to the engine, so they have no record to remove.
     pub(super) fn begun(&self) -> u64 {
         self.begun
     }
@@ -202,14 +201,14 @@ impl Checkpoints {
         let (keys, unflushed) =
             (Arc::new(std::mem::take(&mut self.dirty)), std::mem::take(&mut self.unflushed));
         let held_names: Vec<_> = held.iter().map(|one| (one.key.clone(), one.version.timestamp)).collect();
-        // What is put again under the same name is garbage no more.
+        // A record that is written again under the same key is no longer garbage.
         let again: BTreeSet<&(EncodedKey, Timestamp)> = held_names.iter().collect();
         self.held_garbage.retain(|name| !again.contains(name));
         self.begun = self.begun.max(index);
         self.running =
             Some(Running { index, keys, is_flush: false, unflushed, next: 0, after: None, held, held_names });
         if self.removable.is_empty() {
-            // All that waited was handed out before; this checkpoint's commit makes its removal durable.
+            // All pending removals were already returned, and this checkpoint's commit makes them durable.
             join(&mut self.removable, &mut self.tombstones_waiting);
         }
         join(&mut self.removable, &mut self.pruned);
@@ -239,7 +238,7 @@ impl Checkpoints {
         self.unflushed.bytes += running.unflushed.bytes;
         self.unflushed.has_purged |= running.unflushed.has_purged;
         self.unflushed.history_bytes += running.unflushed.history_bytes;
-        // Written meanwhile as well: once is enough.
+        // Deduplicate the keys that were written again during the checkpoint.
         let keys: BTreeSet<&[u8]> = self.dirty.iter().chain(running.keys.iter()).collect();
         self.dirty = keys.into_iter().collect();
         for removal in handed_out.into_iter().chain(std::mem::take(&mut self.removable)) {
@@ -265,7 +264,7 @@ impl Checkpoints {
     }
 }
 
-/// Adds all of `more`, of which nothing is left. Copies the fewer: one of the two is mostly empty, the other may have millions.
+/// Moves all of `more` into `all`. Copies the shorter vector, because one is usually empty and the other may have millions of elements.
 fn join<T>(all: &mut Vec<T>, more: &mut Vec<T>) {
     if all.len() < more.len() {
         std::mem::swap(all, more);
@@ -273,13 +272,13 @@ fn join<T>(all: &mut Vec<T>, more: &mut Vec<T>) {
     all.append(more);
 }
 
-/// The last ones, at most so many.
+/// Removes and returns up to `max` elements from the end.
 fn take_last<T>(all: &mut Vec<T>, max: usize) -> Vec<T> {
     if all.len() <= max { std::mem::take(all) } else { all.split_off(all.len() - max) }
 }
 
 impl PartitionState {
-    /// Begins a checkpoint of the state as it is now, in the record format. One that is still running is given up.
+    /// Begins a checkpoint of the current state in the record format. A running checkpoint is abandoned.
     pub fn begin_checkpoint(&mut self) -> PartitionHeader {
         assert!(!self.has_runs(), "a partition with runs never returns to the record format");
         self.checkpoints.end(false);
@@ -287,9 +286,9 @@ impl PartitionState {
         self.header()
     }
 
-    /// The next versions to put into the engine: none later than the checkpoint, none that an earlier one
-    /// put, about `bytes_max` bytes but at least one version, or none where many keys in a row have gone. `None` when
-    /// all were handed out.
+    /// The next versions to write to the engine, from after the previous checkpoint up to this one. Returns
+    /// about `bytes_max` bytes and at least one version, unless many consecutive keys were removed. `None`
+    /// when all versions have been returned.
     pub fn checkpoint_puts(&mut self, bytes_max: usize) -> Option<Vec<StoredVersion>> {
         let committed = self.checkpoints.committed;
         let running = self.checkpoints.running.as_mut()?;
@@ -324,15 +323,14 @@ impl PartitionState {
         Some(puts)
     }
 
-    /// The engine records that are no longer needed, by key and timestamp, each handed out once: to be removed
-    /// now that the last checkpoint is committed or, while one is running, after its commit. They are no more
-    /// than that checkpoint and those before it hold; when nobody asks, they wait. At most `max`, which is more than
-    /// zero; empty when all were handed out.
+    /// Returns up to `max` (at least 1) obsolete engine records, by key and timestamp, each once; empty when
+    /// none is left. They may be removed immediately or, if a checkpoint is running, after its commit. They
+    /// accumulate until requested, bounded by the contents of that checkpoint and the earlier ones.
     pub fn checkpoint_removes(&mut self, max: usize) -> Vec<(EncodedKey, Timestamp)> {
         self.checkpoints.removes(max)
     }
 
-    /// Ends the running checkpoint. If it was not committed, the next one hands out all of its puts and
+    /// Ends the running checkpoint. If it was not committed, the next one returns all of its puts and
     /// removals again.
     pub fn end_checkpoint(&mut self, committed: bool) {
         self.checkpoints.end(committed);

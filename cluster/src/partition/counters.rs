@@ -1,4 +1,4 @@
-//! Sums over all keys that are kept up to date with each change, so that asking costs nothing.
+//! Totals over all keys. They are maintained incrementally, so reading them is free.
 
 use super::check::Walk;
 use crate::digest::Digest;
@@ -27,18 +27,18 @@ pub(super) struct Counters {
     /// The digest of the live keys in memory.
     pub(super) resident: Digest,
     pub(super) live_keys: u64,
-    /// Of keys and their newest values, without overheads.
+    /// The bytes of live keys and their newest values, without overhead.
     pub(super) live_bytes: u64,
-    /// The same by keyspace.
+    /// The totals of each keyspace.
     pub(super) keyspaces: BTreeMap<KeyspaceId, Totals>,
     pub(super) versions: u64,
     pub(super) bytes: u64,
-    /// The walk over the memory that is under way.
+    /// The memory check in progress.
     pub(super) walk: Option<Walk>,
 }
 
 impl Counters {
-    /// Of a partition whose keys are all on disk.
+    /// The counters of a partition whose keys are all on disk.
     pub(super) fn of(totals: &[KeyspaceTotals]) -> Self {
         let mut counters = Self::default();
         for &KeyspaceTotals(keyspace, keys, bytes, digest) in totals {
@@ -99,7 +99,7 @@ impl Counters {
         self.bytes += (key.len() + KEY_OVERHEAD_BYTES) as u64;
     }
 
-    /// A key left the map; its versions are counted apart.
+    /// A key left the map. Its versions are counted separately.
     pub(super) fn key_removed(&mut self, key: &[u8]) {
         self.bytes -= (key.len() + KEY_OVERHEAD_BYTES) as u64;
     }
@@ -116,7 +116,7 @@ impl Counters {
         self.bytes -= version.weight() as u64;
     }
 
-    /// A key's newest version changed, which is what live data is about; both as [`Ends::counted`](super::expiry::Ends::counted) has them.
+    /// Accounts for a key's new newest version. Both versions are as returned by [`Ends::counted`](super::expiry::Ends::counted).
     pub(super) fn newest_changed(&mut self, key: &[u8], old: Option<VersionView<'_>>, new: VersionView<'_>) {
         let (freed, taken) = (old.map_or(0, |old| live_bytes(key, old)), live_bytes(key, new));
         self.live_bytes = self.live_bytes + taken - freed;
@@ -140,7 +140,7 @@ impl Counters {
     }
 }
 
-/// What a key's newest version adds to live data.
+/// The bytes that a key's newest version adds to the live data.
 fn live_bytes(key: &[u8], version: VersionView<'_>) -> u64 {
     version.value_bytes().map_or(0, |bytes| (key.len() + bytes) as u64)
 }

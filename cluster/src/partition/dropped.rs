@@ -1,7 +1,7 @@
-//! Dropped keyspaces: nobody reads or writes their keys any more, and these go step by step.
+//! Dropped keyspaces. Their keys can no longer be read or written, and are removed incrementally.
 //!
-//! The first step is what counts for clients: a request that somebody sends who still knows the keyspace by its old number is refused from
-//! then on. So a new keyspace of the same name never loses a write to the old one.
+//! For clients, the drop takes effect with the first step: from then on, a request that still uses the old
+//! keyspace ID is refused. So a write meant for a new keyspace of the same name is never lost in the old one.
 //!
 //! From cluster version 3 on, one step *purges* the keyspace: it subtracts the keyspace's totals and reads no key. Each replica then frees the
 //! memory in the background, and compaction frees the disk. Earlier versions write a tombstone for each key.
@@ -19,10 +19,10 @@ use crate::txn::ReadRange;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// Keys that one step removes. Others wait for less than a millisecond.
+/// Keys that one step removes. This delays other requests by less than a millisecond.
 pub const DROP_KEYS_MAX: usize = 1024;
 
-/// For each dropped keyspace the key at which its removal goes on.
+/// For each dropped keyspace, the key at which its removal continues.
 pub(super) type Dropped = BTreeMap<KeyspaceId, EncodedKey>;
 
 /// Keyspaces that were purged.
@@ -47,7 +47,7 @@ impl Purged {
 }
 
 impl PartitionHeader {
-    /// Whether the stored versions of a keyspace count for nothing.
+    /// Whether the stored versions of a keyspace are ignored.
     pub fn has_purged(&self, keyspace: KeyspaceId) -> bool {
         self.purged.contains(&keyspace) || self.forgotten.contains(keyspace)
     }
@@ -70,7 +70,7 @@ pub(super) fn closed(ranges: &[ReadRange]) -> Vec<KeyspaceId> {
 }
 
 impl PartitionState {
-    /// Whether the key is of a keyspace that was dropped.
+    /// Whether the key belongs to a dropped keyspace.
     pub fn is_dropped(&self, key: &EncodedKey) -> bool {
         (!self.dropped.is_empty() || !self.purged.forgotten.is_empty())
             && (self.dropped.contains_key(&key.keyspace()) || self.purged.forgotten.contains(key.keyspace()))
@@ -141,7 +141,7 @@ impl PartitionState {
         (before - self.counters.versions) as usize
     }
 
-    /// Removes keys of a keyspace. Whether there are more.
+    /// Removes some keys of a keyspace. Returns whether more remain.
     pub(super) fn drop_keys(&mut self, keyspace: KeyspaceId, now: Timestamp) -> bool {
         if self.purged.contains(keyspace) {
             return false;

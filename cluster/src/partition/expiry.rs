@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub const ENDED_MAX: usize = 256;
 
 /// Bytes of values after which an entry expires no more of them, since their digests are computed.
-const ENDED_BYTES_MAX: usize = 1 << 20;
+const EXPIRED_BYTES_MAX: usize = 1 << 20;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ impl Ends {
         Self { index: ExpiryIndex::default(), last }
     }
 
-    /// As of a checkpoint that consists of runs.
+    /// The state as of a checkpoint that consists of runs.
     pub(super) fn of(header: &PartitionHeader, manifest: &Manifest) -> Self {
         let mut ends = Self::after(header.ended.clone());
         if let Some(keyspaces) = &manifest.expiring {
@@ -59,7 +59,7 @@ impl Ends {
         self.last.as_ref().map(|(end, key)| (*end, EncodedKey::copied(key)))
     }
 
-    /// A key's version as it counts: one that has expired is a tombstone, and so is a change record.
+    /// The effective form of a key's version: an expired version counts as a tombstone, and so does a change record.
     pub(super) fn counted<'a>(&self, key: &[u8], version: VersionView<'a>) -> VersionView<'a> {
         match (version.ends, &self.last) {
             (Some(end), Some((last, last_key))) if (end, key) <= (*last, last_key) => {
@@ -156,7 +156,7 @@ impl PartitionState {
         used.max(self.last_timestamp)
     }
 
-    /// Takes the result of [`Load::ExpiryIndex`].
+    /// Handles the result of [`Load::ExpiryIndex`].
     pub(super) fn extend_expiry_window(&mut self, start: &EncodedKey, checkpoint: u64, page: &RunPage) {
         // After another checkpoint, memory no longer has the changes that the page lacks.
         let is_next = self.ends.index.next_page().is_some_and(|next| next.start == *start);
@@ -181,10 +181,10 @@ impl PartitionState {
     }
 
     /// Expires the values that are due.
-    pub(super) fn end_values(&mut self) {
+    pub(super) fn expire_values(&mut self) {
         let mut bytes = 0;
         for _ in 0..ENDED_MAX {
-            if bytes > ENDED_BYTES_MAX {
+            if bytes > EXPIRED_BYTES_MAX {
                 break;
             }
             let Some(((end, key), stub)) = self.ends.index.pop_expired(self.last_timestamp) else {
@@ -228,7 +228,7 @@ mod tests {
     use crate::times::Lifetime;
 
     #[test]
-    fn an_entry_ends_as_many_values_as_it_may_and_the_next_one_the_rest() {
+    fn expiry_beyond_the_limit_continues_in_the_next_entry() {
         let write = |number: usize| {
             let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes());
             let write = Write::new(key, Some("v".into()), Condition::Any);

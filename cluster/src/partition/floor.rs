@@ -1,10 +1,10 @@
-//! Up to where history may be forgotten: what is older than the time for which it is kept, unless an open transaction still
-//! reads there.
+//! Computes the GC floor. History older than the retention period may be discarded, unless an open
+//! transaction still reads it.
 
 use crate::timestamp::Timestamp;
 
-/// The GC floor that an entry with the timestamp `now` carries. It lies `history_ms` back, or further back at
-/// `oldest_snapshot`, the oldest point in time that an open transaction is known to read at.
+/// The GC floor for an entry with the timestamp `now`: `history_ms` earlier, or `oldest_snapshot` if that is
+/// older. The latter is the oldest known read timestamp of an open transaction.
 pub fn gc_floor(now: Timestamp, history_ms: u64, oldest_snapshot: Option<Timestamp>) -> Timestamp {
     now.minus_millis(history_ms).min(oldest_snapshot.unwrap_or(Timestamp::MAX))
 }

@@ -1,4 +1,4 @@
-//! Hands out the versions of a checkpoint in the order of a run.
+//! Yields the versions of a checkpoint in the order of a run.
 //!
 //! ```text
 //! begin_flush ─▶ Flush::sort ─▶ Flush::next, until none ─▶ commit header and manifest ─▶ end_checkpoint
@@ -18,7 +18,7 @@ use crate::run::{BlockBuilder, ENTRY_OVERHEAD_BYTES, Entry, RunInfo};
 use crate::timestamp::Timestamp;
 use std::sync::Arc;
 
-/// Keys that one step looks at: about half a millisecond.
+/// Keys that one step visits. This takes about half a millisecond.
 const KEYS_MAX: usize = 1024;
 
 /// A checkpoint that is being written as a run.
@@ -33,7 +33,7 @@ pub struct Flush {
     keys: Arc<KeyList>,
     /// Offsets of the remaining keys, in descending key order.
     remaining: Vec<usize>,
-    /// The last key's versions from this timestamp on were handed out.
+    /// The last key's versions from this timestamp on were already returned.
     before: Timestamp,
     /// Each is older than the versions that memory has of its key.
     ingested: IngestedEntries,
@@ -111,7 +111,7 @@ impl Flush {
         self.remaining.reverse();
     }
 
-    /// The next entries, about `bytes_max` bytes or possibly none. `None` when all were handed out.
+    /// The next entries, about `bytes_max` bytes or possibly none. `None` when all have been returned.
     pub fn next(&mut self, state: &PartitionState, bytes_max: usize) -> Option<BlockBuilder> {
         let mut entries = BlockBuilder::default();
         if self.remaining.is_empty() {

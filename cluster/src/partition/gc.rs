@@ -17,8 +17,8 @@ use crate::mvcc::{PAST_OVERHEAD_BYTES, VersionView};
 use crate::timestamp::Timestamp;
 use std::collections::BTreeSet;
 
-/// Up to where history is settled and no longer asked for: a version at or before it makes older ones of its
-/// key superfluous.
+/// The bound below which history is no longer needed. A version at or before it makes the older versions of
+/// its key obsolete.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Horizon {
     /// The GC floor, or that of the oldest pinned snapshot. With runs, the memory floor if that is higher.
@@ -29,14 +29,14 @@ pub(super) struct Horizon {
     pub(super) index: u64,
     /// Some snapshot is being streamed.
     pinned: bool,
-    /// What came after this log index was never handed to the engine.
+    /// Versions after this log index were never written to the engine.
     begun: u64,
     /// Versions up to `index` can be read from runs.
     pub(super) has_runs: bool,
 }
 
 impl Horizon {
-    /// That of one key: nobody reads the history of what a partition keeps for itself.
+    /// The horizon for one key. The history of internal keys is never read.
     pub(super) fn of(self, key: &[u8]) -> Self {
         if is_internal(key) {
             Self { timestamp: Timestamp::MAX, gc_floor: Timestamp::MAX, ..self }
@@ -56,7 +56,7 @@ impl Horizon {
         is_unwritten || is_in_runs || self.covers(newer)
     }
 
-    /// Takes out of `chain` the oldest versions that a newer one makes superfluous, at most `max`.
+    /// Removes up to `max` of the oldest obsolete versions from `chain`.
     pub(super) fn prune(self, chain: &mut Chain, max: usize) -> Vec<Kept> {
         let mut pruned = Vec::new();
         while pruned.len() < max
@@ -67,32 +67,32 @@ impl Horizon {
         pruned
     }
 
-    /// Whether all that `chain` still says is that its key has had no value for long. A snapshot being streamed
-    /// may have sent an older version of the key already, so while there is one the last one stays.
+    /// Whether `chain` is only a tombstone below the horizon, and can be removed. It must stay while a
+    /// snapshot is being streamed, which may already have sent an older version of the key.
     pub(super) fn is_spent(self, chain: &Chain, ends: &Ends) -> bool {
         let newest = ends.counted(chain.key(), chain.newest());
         chain.len() == 1 && newest.value.is_none() && self.covers(newest) && !self.pinned
     }
 }
 
-/// The keys that hold garbage, or what will be when the floor has moved, by age: since when they do.
+/// The keys that have garbage, or will once the floor advances, ordered by the time since which they have had it.
 ///
-/// Every such key is here, at the time when its oldest version was superseded or it was deleted, or at an earlier one: to
-/// keep up with writes, which forget a few versions of their own key, would cost more than to look once in vain. So a
-/// key costs something while it has a past, and nothing otherwise.
+/// Each such key is listed at the time when its oldest version was superseded or deleted, or earlier. Writes
+/// prune a few versions of their own key, and updating the entry each time would cost more than one needless
+/// visit. So only keys with history have a cost.
 #[derive(Debug, Default)]
 pub(super) struct Garbage {
     due: BTreeSet<(Timestamp, Box<[u8]>)>,
 }
 
 impl Garbage {
-    /// Of all keys.
+    /// Builds the queue from all keys.
     pub(super) fn of<'a>(keys: impl Iterator<Item = &'a Chain>, ends: &Ends) -> Self {
         let due = keys.filter_map(|chain| Some((chain.garbage_since(ends)?, chain.key().into())));
         Self { due: due.collect() }
     }
 
-    /// What keys take more for having a past.
+    /// The memory overhead of the keys with history.
     pub(super) fn bytes(&self) -> u64 {
         (self.due.len() * PAST_OVERHEAD_BYTES) as u64
     }
@@ -111,7 +111,7 @@ impl Garbage {
         self.due.remove(&(since, key));
     }
 
-    /// The first `max` keys up to a time, the oldest first.
+    /// The oldest `max` keys up to `floor`, oldest first.
     fn upto(&self, floor: Timestamp, max: usize) -> Vec<(Timestamp, Box<[u8]>)> {
         self.due.iter().take_while(|(since, _)| *since <= floor).take(max).cloned().collect()
     }
@@ -143,9 +143,9 @@ impl PartitionState {
         horizon
     }
 
-    /// Forgets what may go, the longest superseded first. A key looked at and a version forgotten each count one step; it
-    /// ends after `steps_max` of them, and the next call goes on. Answers how many versions went: zero when there is nothing
-    /// below the floor, or a checkpoint or snapshot still needs it ([`Self::has_garbage`] tells which).
+    /// Removes obsolete versions, oldest first. Each key visited and each version removed counts as one step; after `steps_max` steps it
+    /// stops, and the next call continues. Returns the number of versions removed. That is zero if nothing is below the floor, or if a
+    /// checkpoint or snapshot still needs it; [`Self::has_garbage`] distinguishes the two.
     pub fn gc_step(&mut self, steps_max: usize) -> usize {
         let horizon = self.horizon();
         let (mut steps, mut count) = (0, self.free_purged(steps_max));
@@ -189,7 +189,7 @@ impl PartitionState {
         self.garbage_since().is_some_and(|since| since <= floor) || !self.purged.in_memory.is_empty()
     }
 
-    /// Since when the longest superseded version is: it may go once the floor is there. None if nothing is superseded.
+    /// When the oldest garbage was superseded. It can be removed once the floor reaches that time. None if there is no garbage.
     pub fn garbage_since(&self) -> Option<Timestamp> {
         self.garbage.due.first().map(|(since, _)| *since)
     }

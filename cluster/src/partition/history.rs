@@ -1,11 +1,11 @@
-//! The digests of the last log indices, so that replicas that are not equally far can be compared at an index
-//! that all of them have passed.
+//! The digests at the most recent log indexes, so that replicas with different progress can be compared at an
+//! index that all have applied.
 
 use crate::digest::Digest;
 use std::collections::VecDeque;
 
-/// Log entries whose digests are remembered: 160 KiB per partition at the most, and some tenths of a second
-/// of writes at full speed, which is what asking all replicas takes. What is further back cannot be compared.
+/// Log entries whose digests are retained. They take at most 160 KiB per partition, and cover a few tenths of
+/// a second at full write speed, enough to query all replicas. Older indexes cannot be compared.
 pub const DIGEST_HISTORY_MAX: usize = 4096;
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ struct Point {
     live_keys: u64,
 }
 
-/// Never empty: it starts with the state that the replica was made with.
+/// Never empty: it starts with the replica's initial state.
 #[derive(Debug)]
 pub(super) struct History {
     points: VecDeque<Point>,

@@ -78,7 +78,7 @@ impl PartitionState {
         })
     }
 
-    /// Whether nothing in memory keeps a batch from becoming a block.
+    /// Whether the contents of memory allow a batch to become a block.
     fn may_be_block(&self, batch: &SortedBatch) -> bool {
         let [first, last] = batch.bounds();
         self.has_runs()
@@ -93,7 +93,7 @@ impl PartitionState {
             return TxnApplied::Refused(conflict);
         }
         if self.may_be_block(&ingest.batch) {
-            self.add_block(&ingest.batch, now, must_cache || self.cache.has_room);
+            self.add_block(&ingest.batch, now, must_cache || self.cache.has_spare_memory);
             return TxnApplied::Ingested { duplicates: 0 };
         }
 

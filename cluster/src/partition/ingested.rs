@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Blocks that wait for a checkpoint. Further batches are installed key by key.
 const BLOCKS_MAX: usize = if cfg!(test) { 6 } else { 4096 };
 
-/// A step of a flush makes room for the entries of so many blocks at once.
+/// A flush step reserves memory for the entries of up to this many blocks at once.
 const RESERVED_BLOCKS_MAX: usize = 16;
 
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Ingested {
     }
 }
 
-/// The ingested entries that a flush has yet to hand out, in key order.
+/// The ingested entries that a flush has yet to return, in key order.
 #[derive(Debug)]
 pub(super) struct IngestedEntries {
     blocks: VecDeque<Block>,

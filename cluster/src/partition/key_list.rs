@@ -1,13 +1,13 @@
-//! Many keys in one allocation: what a checkpoint still has to look at.
+//! A list of keys in one allocation, used for the keys that a checkpoint must visit.
 
-/// Keys one after the other, each behind its length in two bytes.
+/// Concatenated keys, each preceded by its two-byte length.
 #[derive(Debug, Default)]
 pub(super) struct KeyList(Vec<u8>);
 
 const LENGTH_BYTES: usize = 2;
 
 impl KeyList {
-    /// Keys are far shorter than what two bytes can say ([`crate::limits::KEY_BYTES_MAX`]).
+    /// Appends a key. Its length always fits in two bytes ([`crate::limits::KEY_BYTES_MAX`]).
     pub(super) fn push(&mut self, key: &[u8]) {
         let length = u16::try_from(key.len()).expect("keys have a limit");
         self.0.extend_from_slice(&length.to_le_bytes());

@@ -1,4 +1,4 @@
-//! Keys in order: sorted arrays, each of up to [`LEAF_MAX`] keys, in one sorted array.
+//! The ordered key directory: a sorted array of leaves, each a sorted array of up to [`LEAF_MAX`] keys.
 //!
 //! ```text
 //! leaves     from ""          from "d"        from "n"
@@ -6,11 +6,11 @@
 //!            [ a │ b │ c ]    [ d │ f │ k ]   [ n │ z ]        each 16 bytes that point to a key with its versions
 //! ```
 //!
-//! A leaf takes hardly more memory than it has keys: it grows by a few places at a time, and is cut to size when it is split. The
-//! standard library's tree leaves a third of its places free, has nodes of eleven, and cannot change an element that is its own
-//! key.
+//! A leaf has little unused capacity: it grows by a few slots at a time, and is shrunk to fit when it is
+//! split. The standard library's B-tree leaves a third of its slots empty, has nodes of only eleven, and
+//! cannot mutate an element that is its own key.
 //!
-//! A leaf also has a byte of each key's hash. To find a key that is there, one looks at this byte, and then at that key alone.
+//! A leaf also stores one byte of each key's hash. A lookup scans these bytes, and compares only the keys that match.
 //!
 //! Each leaf records how much of its range is in memory ([`coverage`]).
 //!
@@ -30,12 +30,12 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Keys in a leaf before it is split. Few in tests, so that there are many leaves.
 const LEAF_MAX: usize = if cfg!(test) { 8 } else { 128 };
 
-/// Places by which a leaf grows.
+/// The number of slots by which a leaf grows.
 const LEAF_GROWTH: usize = 8;
 
 #[derive(Debug)]
 struct Leaf {
-    /// Not above its keys, and above those of all leaves before.
+    /// The lower bound: at or below its keys, and above the keys of all earlier leaves.
     from: Box<[u8]>,
     /// A byte of the hash of each key, in the same order.
     tags: Vec<u8>,
@@ -51,7 +51,7 @@ fn tag(key: &[u8]) -> u8 {
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Keys {
-    /// The first is from the empty key.
+    /// The first leaf starts at the empty key.
     #[allow(clippy::vec_box, reason = "a split moves all later elements")]
     leaves: Vec<Box<Leaf>>,
     heads: Heads,
@@ -74,7 +74,7 @@ impl Default for Keys {
     }
 }
 
-/// Where a key is, or belongs, until the next one is added or removed.
+/// A key's position or insertion point. Valid until a key is added or removed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Place {
     leaf: usize,
@@ -82,7 +82,7 @@ pub(super) struct Place {
 }
 
 impl Keys {
-    /// The key's place, or as an error the one where it belongs.
+    /// The key's position, or as an error its insertion point.
     pub(super) fn find(&self, key: &[u8]) -> Result<Place, Place> {
         self.look_up(key).map_err(|leaf| {
             let chains = &self.leaves[leaf].chains;
@@ -95,7 +95,7 @@ impl Keys {
         })
     }
 
-    /// The key's place, or as an error the number of the leaf where it belongs.
+    /// The key's position, or as an error the index of the leaf where it belongs.
     fn look_up(&self, key: &[u8]) -> Result<Place, usize> {
         let candidates = self.heads.candidates(key);
         let leaf = candidates.start + self.leaves[candidates].partition_point(|leaf| *leaf.from <= *key) - 1;
@@ -120,7 +120,7 @@ impl Keys {
         self.look_up(key).ok().map(|place| self.at_mut(place))
     }
 
-    /// Adds a key that is not there, where [`Self::find`] said that it belongs.
+    /// Inserts a new key at the insertion point that [`Self::find`] returned.
     pub(super) fn insert(&mut self, Place { mut leaf, mut nth }: Place, chain: Chain) {
         if self.leaves[leaf].chains.len() == LEAF_MAX {
             let from = self.leaves[leaf].chains[LEAF_MAX / 2].key().into();
@@ -249,7 +249,7 @@ impl Keys {
         })
     }
 
-    /// The place behind a key, whether it is there or not.
+    /// The position just after a key, whether or not the key exists.
     fn behind(&self, key: &[u8]) -> Place {
         match self.find(key) {
             Ok(Place { leaf, nth }) => Place { leaf, nth: nth + 1 },
@@ -278,7 +278,7 @@ mod tests {
     }
 
     proptest! {
-        /// More keys come than go at first, then the other way round, so that leaves are split and joined.
+        /// Insertions dominate in the first half and removals in the second, so that leaves are split and joined.
         #[test]
         fn it_is_a_sorted_set(
             changes in proptest::collection::vec((any::<u8>(), 0..4_u8), 0..600),

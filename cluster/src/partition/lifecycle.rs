@@ -16,7 +16,7 @@ impl PartitionState {
         matches!(self.lifecycle.stage, Stage::Serving | Stage::Copying { .. })
     }
 
-    /// The same for reads.
+    /// Whether it accepts reads of its keys.
     #[inline]
     pub fn serves_reads(&self) -> bool {
         self.is_serving() || is_planted(Planted::RetiredServesReads)
@@ -28,7 +28,7 @@ impl PartitionState {
             || matches!(self.lifecycle.stage, Stage::Retired { at, is_cleared: false, .. } if upto <= at)
     }
 
-    /// The floor stands still while history is copied. It stays below a commit that is being installed, which no feed could read yet.
+    /// The floor does not advance while history is copied. It stays below a commit that is being installed, which no feed could read yet.
     pub(super) fn raise_gc_floor(&mut self, floor: Timestamp) {
         if matches!(self.lifecycle.stage, Stage::Serving | Stage::Retired { is_cleared: true, .. }) {
             let floor =

@@ -50,7 +50,7 @@ pub enum Load {
     },
     /// The first keys that may have changed.
     Changes {
-        /// Where, and since when.
+        /// The range and its read timestamp.
         range: ChangedSince,
         /// The search begins at this key.
         from: EncodedKey,

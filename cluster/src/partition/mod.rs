@@ -1,15 +1,15 @@
 //! The deterministic state machine of one data partition.
 //!
-//! Every replica applies the same log to the same state and answers the same. The state is an ordered map from
-//! key to its versions ([`crate::mvcc`]), owned by one actor, so there are no locks.
+//! Every replica applies the same log to the same state and computes the same results. The state is an
+//! ordered map from each key to its versions ([`crate::mvcc`]). One actor owns it, so there are no locks.
 //!
-//! # One order
-//! The timestamps of entries grow strictly with the log index; one that would break that is refused
-//! whole ([`crate::command::Applied::StaleTimestamp`]). A write is committed at its entry's timestamp. A transaction over
-//! several partitions is committed at one that was given out after all of them had prepared; until it is resolved, nobody
-//! else writes its keys and whoever reads them asks what became of it. So *per key* timestamps grow with the log index, and
-//! the state at a log index, which is what a checkpoint or snapshot of that index holds, is a prefix of every key's
-//! versions together with what is held by transactions that are undecided.
+//! # Timestamp order
+//! Entry timestamps increase strictly with the log index; an entry that would violate this is rejected as a
+//! whole ([`crate::command::Applied::StaleTimestamp`]). A write commits at its entry's timestamp. A
+//! multi-partition transaction commits at a timestamp issued after all its partitions have prepared. Until it
+//! is resolved, its keys cannot be written, and readers query its status. So *per key*, timestamps increase
+//! with the log index. The state at a log index, which a checkpoint or snapshot stores, is a prefix of every
+//! key's versions plus the intents and guards of undecided transactions.
 //!
 //! An [unstamped](crate::command::Command::Unstamped) entry has no timestamp of its own. Its resolutions raise the applied timestamp to
 //! their commit timestamps, so no version is newer than the applied timestamp, and no later entry is older.
@@ -30,7 +30,7 @@
 //! read by key. All data and history then stay in memory.
 //!
 //! # Caveats
-//! - The caller must reject reads below the GC floor: here they would see too few versions.
+//! - The caller must reject reads below the GC floor: they could miss versions.
 //! - A scan steps over tombstones in memory without counting them against a limit.
 
 mod apply;
@@ -108,32 +108,32 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use txn::{Holdings, Outcomes};
 
-/// What a checkpoint or snapshot says about itself. With the versions up to its index it is the whole state.
+/// The metadata of a checkpoint or snapshot. Together with the versions up to its index, it is the whole state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct PartitionHeader {
-    /// The last log index that it holds.
+    /// The last log index that it includes.
     pub index: u64,
-    /// The highest commit timestamp that the log had used up to there.
+    /// The highest commit timestamp in the log up to that index.
     pub last_timestamp: Timestamp,
-    /// Reads below this are not answered truthfully any more.
+    /// Reads below this timestamp may return wrong results.
     pub gc_floor: Timestamp,
     /// The digest of its live data.
     pub digest: Digest,
-    /// Its live keys.
+    /// The number of live keys.
     pub live_keys: u64,
-    /// Of transactions that began at or before this, commits may be forgotten.
+    /// Commit records may have been discarded for transactions that began at or before this timestamp.
     #[serde(default)]
     pub commit_floor: Timestamp,
-    /// Keyspaces that were dropped, and where the removal of their keys goes on.
+    /// Dropped keyspaces, each with the key at which its removal continues.
     #[serde(default)]
     pub dropped: BTreeMap<KeyspaceId, EncodedKey>,
-    /// The last value that has ended by itself: when, and its key.
+    /// The expiry time and key of the last value that has expired.
     #[serde(default)]
     pub ended: Option<(Timestamp, EncodedKey)>,
-    /// Dropped keyspaces whose stored versions count for nothing.
+    /// Dropped keyspaces whose stored versions are ignored.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub purged: BTreeSet<KeyspaceId>,
-    /// Further ones, which are in neither list.
+    /// Further purged keyspaces, which are in neither `dropped` nor `purged`.
     #[serde(default, skip_serializing_if = "Forgotten::is_empty")]
     pub forgotten: Forgotten,
     /// Its part in splits and merges.
@@ -186,7 +186,7 @@ impl PartitionState {
         self.last_timestamp
     }
 
-    /// Reads below this are not answered truthfully any more.
+    /// Reads below this timestamp may return wrong results.
     pub fn gc_floor(&self) -> Timestamp {
         self.gc_floor
     }
@@ -198,14 +198,14 @@ impl PartitionState {
         digest
     }
 
-    /// The digest and number of live keys right after log index `index`; an index between two known ones
-    /// answers as the one before it. None for the future, and for what is further back than
-    /// [`DIGEST_HISTORY_MAX`] entries.
+    /// The digest and number of live keys just after log index `index`. An index between two recorded ones
+    /// gets the values of the earlier. None if the index is not yet applied, or more than
+    /// [`DIGEST_HISTORY_MAX`] entries old.
     pub fn digest_at(&self, index: u64) -> Option<(Digest, u64)> {
         if index > self.applied { None } else { self.history.at(index) }
     }
 
-    /// The digest with the keys in memory hashed again: a check on the incremental one.
+    /// The digest with the keys in memory rehashed, to verify the incremental digest.
     pub fn recompute_digest(&self) -> Digest {
         let mut digest = self.digest();
         digest.remove(if self.is_all_in_memory() { self.counters.digest } else { self.counters.resident });
@@ -217,13 +217,13 @@ impl PartitionState {
         digest
     }
 
-    /// Keys that have a value now, or had one until a moment ago that has ended by itself.
+    /// The number of keys that have a value, including expired values that the log has not removed yet.
     pub fn live_keys(&self) -> u64 {
         self.counters.live_keys
     }
 
-    /// Bytes of keys that have a value now and of those values, and of what is kept about transactions among them: what
-    /// there is without history and overheads.
+    /// Bytes of live keys and values, including transaction records. History and memory overhead are not
+    /// counted.
     pub fn live_bytes(&self) -> u64 {
         self.counters.live_bytes
     }
@@ -233,22 +233,22 @@ impl PartitionState {
         crate::log_bounds::measure(self.counters.live_bytes, self.holdings.bytes())
     }
 
-    /// What live data there is of each keyspace, and of what is kept about transactions.
+    /// The live data of each keyspace, including the internal one with the transaction records.
     pub fn usage(&self) -> BTreeMap<KeyspaceId, Usage> {
         self.counters.keyspaces.iter().map(|(&keyspace, totals)| (keyspace, totals.usage)).collect()
     }
 
-    /// Bytes that undecided transactions hold, which every checkpoint writes again.
+    /// Bytes of the parts of undecided transactions, which every checkpoint rewrites.
     pub fn held_bytes(&self) -> u64 {
         self.holdings.bytes()
     }
 
-    /// Versions in memory, tombstones and old ones too.
+    /// The number of versions in memory, including tombstones and superseded versions.
     pub fn versions(&self) -> u64 {
         self.counters.versions
     }
 
-    /// About how many bytes of memory the data takes: keys, values, and the overheads that [`crate::mvcc`] names.
+    /// Approximate memory usage in bytes: keys, values, and the overheads defined in [`crate::mvcc`].
     pub fn bytes(&self) -> u64 {
         self.counters.bytes
             + self.garbage.bytes()

@@ -1,10 +1,10 @@
 //! A key and a small version of it, in one allocation.
 //!
 //! ```text
-//! timestamp (8) │ log index, and whether it ends (8) │ length of the key, and whether there is a value (2) │ end (8), if so │ key │ value
+//! timestamp (8) │ log index, and expiry flag (8) │ key length, and value flag (2) │ expiry (8), if flagged │ key │ value
 //! ```
 //!
-//! **Caveat:** whoever reads the value copies it.
+//! **Caveat:** every read copies the value.
 
 use crate::limits::BINARY_KEY_BYTES_MAX;
 use crate::mvcc::{Value, Version, VersionView};
@@ -18,7 +18,7 @@ const HEADER_BYTES: usize = 8 + 8 + 2;
 /// Set in the length of a key whose version has a value; without it the version is a tombstone.
 const HAS_VALUE: u16 = 1 << 15;
 
-/// Set in the log index of a version whose value ends by itself.
+/// Set in the log index of a version whose value has an expiry time.
 const HAS_END: u64 = 1 << 63;
 
 /// Encoded keys have four bytes more than their limit.
@@ -91,7 +91,7 @@ impl Packed {
 pub(super) enum Kept {
     /// With an empty key.
     Packed(Packed),
-    /// Its value is shared with whoever reads it.
+    /// Its value is shared with readers.
     Large(Box<Version>),
 }
 

@@ -1,4 +1,4 @@
-//! Point reads. Callers make sure that what they read is settled: applied far enough, and not below the GC floor.
+//! Point reads. The caller must ensure that the log is applied far enough, and that the read is not below the GC floor.
 
 use super::PartitionState;
 use crate::compression;
@@ -13,8 +13,8 @@ use bytes::Bytes;
 pub struct NotInMemory;
 
 impl PartitionState {
-    /// The value that `key` had at `at`; none if it had none. [`Timestamp::MAX`] is for the latest: if that ends by itself, it may have
-    /// done so since the last entry, and the caller has to find out what time it is.
+    /// The value of `key` at `at`, if it had one. [`Timestamp::MAX`] reads the latest value. If that has a
+    /// TTL, it may have expired since the last entry, so the caller must check it against the current time.
     ///
     /// # Errors
     /// When the version is on disk.
@@ -25,7 +25,7 @@ impl PartitionState {
         }
     }
 
-    /// The same for the latest value, which is left out.
+    /// Like [`Self::get`] for the latest version, but omits the value.
     ///
     /// # Errors
     /// When the version is on disk.
@@ -63,12 +63,12 @@ impl PartitionState {
         Some(Versioned { value, version: version.timestamp, ends: version.ends })
     }
 
-    /// What time it is for a read at `at`, at the least.
+    /// A lower bound on the current time for a read at `at`.
     pub(super) fn time_of(&self, at: Timestamp) -> Timestamp {
         if at == Timestamp::MAX { self.last_timestamp } else { at }
     }
 
-    /// How long the value is that `key` has now; zero if it is not in memory.
+    /// The length of the current value of `key`; zero if it is not in memory.
     pub fn value_bytes(&self, key: &EncodedKey) -> usize {
         let newest =
             self.keys.get(key.as_bytes()).map(|chain| chain.newest()).filter(|newest| !newest.is_stub());

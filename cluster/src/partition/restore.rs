@@ -17,7 +17,7 @@ use crate::mvcc::StoredVersion;
 use crate::timestamp::Timestamp;
 use std::collections::BTreeMap;
 
-/// Where the versions come from, which decides what the next checkpoint must put.
+/// The source of the versions, which determines what the next checkpoint must write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
     /// The engine: it holds all of them.
@@ -26,7 +26,7 @@ enum Origin {
     Snapshot,
 }
 
-/// A state in the making. Versions come in any order and may come twice.
+/// A state that is being restored. Versions may arrive in any order, and more than once.
 #[derive(Debug)]
 pub struct PartitionRestore {
     header: PartitionHeader,
@@ -34,7 +34,7 @@ pub struct PartitionRestore {
     keys: Keys,
     ends: Ends,
     counters: Counters,
-    /// The highest log index of any version that was there.
+    /// The highest log index of any version seen.
     begun: u64,
     /// All keys, for a snapshot.
     dirty: KeyList,
@@ -76,8 +76,8 @@ impl PartitionRestore {
         }
     }
 
-    /// Takes one version. One that is later than the header is ignored: a checkpoint that was never committed
-    /// left it, and the log holds its entry.
+    /// Adds one version. A version later than the header is ignored: it is left over from an uncommitted
+    /// checkpoint, and its entry is still in the log.
     pub fn add(&mut self, stored: StoredVersion) {
         if records::is_holding(stored.key.as_bytes()) {
             self.add_holding(&stored);
@@ -132,8 +132,8 @@ impl PartitionRestore {
     /// The state at the header's index.
     ///
     /// # Errors
-    /// `internal` when the versions are not those that the header was written for: something was lost or
-    /// damaged, and the replica must be rebuilt from another one.
+    /// `internal` if the versions do not match the header. Data was lost or corrupted, and the replica must
+    /// be rebuilt from another one.
     pub fn finish(self) -> Result<PartitionState, Error> {
         let Self {
             header,

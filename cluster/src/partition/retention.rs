@@ -12,7 +12,7 @@ use crate::timestamp::Timestamp;
 use crate::txn::TxnId;
 use std::collections::BTreeMap;
 
-/// Keeps what a replica needs that restarts from a checkpoint, or from a later one.
+/// Keeps the versions that a replica needs to restart from a given checkpoint or a later one.
 #[derive(Debug)]
 pub struct Retention {
     floor: Timestamp,

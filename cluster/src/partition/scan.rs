@@ -1,4 +1,4 @@
-//! Scans. Callers make sure that what they read is settled: applied far enough, and not below the GC floor.
+//! Scans. The caller must ensure that the log is applied far enough, and that the read is not below the GC floor.
 //!
 //! A scan reads memory until it reaches a leaf that does not cover its snapshot. From there a [`DiskScan`] merges pages of the runs with memory,
 //! where a version in memory overrides the one on disk.
@@ -23,18 +23,18 @@ const LOADED_KEYS_MIN: usize = if cfg!(test) { 1 } else { 32 };
 /// Scans with a limit up to this always cache what they load.
 const SHORT_SCAN_KEYS: u32 = 256;
 
-/// A page of keys alone ends once so many bytes of values were read from disk for it, so that it meets its deadline.
+/// A keys-only page ends once this many bytes of values were read from disk for it, so that it meets its deadline.
 const SKIPPED_BYTES_MAX: usize = 8 << 20;
 
-/// How much more a page can take.
+/// The remaining capacity of a page.
 #[derive(Debug, Clone, Copy)]
-struct Room {
+struct Budget {
     entries: usize,
     bytes: usize,
     is_empty: bool,
 }
 
-impl Room {
+impl Budget {
     /// A limit of zero entries counts as one, so that paging always ends.
     fn of(scan: &RangeScan) -> Self {
         Self { entries: scan.limit.max(1) as usize, bytes: scan.bytes_max as usize, is_empty: true }
@@ -64,7 +64,7 @@ fn end_of(scan: &RangeScan) -> EncodedKey {
 impl PartitionState {
     /// One page of a range, in key order or its reverse. None if it is not all in memory.
     pub fn scan(&self, scan: &RangeScan) -> Option<RangePage> {
-        let (entries, more) = self.collect(scan, &mut Room::of(scan));
+        let (entries, more) = self.collect(scan, &mut Budget::of(scan));
         Some(RangePage { entries, more: more.ok()? })
     }
 
@@ -73,7 +73,7 @@ impl PartitionState {
         let (mut page, prefix) =
             (PackedPage::default(), EncodedKey::from_parts(scan.start.keyspace(), b"").as_bytes().len());
         let limit = scan.limit as usize;
-        let more = self.visit(scan, &mut Room::of(scan), |key, version| {
+        let more = self.visit(scan, &mut Budget::of(scan), |key, version| {
             let value = version.value.as_deref().unwrap_or_default();
             if page.ends.len() == PREFETCHED {
                 page.bytes
@@ -91,10 +91,10 @@ impl PartitionState {
     fn collect(
         &self,
         scan: &RangeScan,
-        room: &mut Room,
+        budget: &mut Budget,
     ) -> (Vec<(EncodedKey, Versioned)>, Result<bool, EncodedKey>) {
         let mut found = Vec::new();
-        let more = self.visit(scan, room, |key, version| {
+        let more = self.visit(scan, budget, |key, version| {
             found.push((key, VersionView { value: version.value.filter(|_| !scan.keys_only), ..version }));
         });
         (copy_out(&found), more)
@@ -104,7 +104,7 @@ impl PartitionState {
     fn visit<'a>(
         &'a self,
         scan: &RangeScan,
-        room: &mut Room,
+        budget: &mut Budget,
         mut visit: impl FnMut(&'a [u8], VersionView<'a>),
     ) -> Result<bool, EncodedKey> {
         let end = end_of(scan);
@@ -112,12 +112,12 @@ impl PartitionState {
             return Ok(false);
         }
         let (keyspace, now) = (scan.start.keyspace(), self.time_of(scan.at));
-        let batch_len = PREFETCHED.min(room.entries + 1);
+        let batch_len = PREFETCHED.min(budget.entries + 1);
         let mut leaves = self.keys.parts(scan.start.as_bytes(), end.as_bytes());
         while let Some(leaf) = if scan.is_reverse { leaves.next_back() } else { leaves.next() } {
             if !leaf.coverage.answers(scan.at) {
                 let bound = if scan.is_reverse { leaf.end } else { leaf.start };
-                return if room.entries == 0 { Ok(true) } else { Err(EncodedKey::copied(bound)) };
+                return if budget.entries == 0 { Ok(true) } else { Err(EncodedKey::copied(bound)) };
             }
             leaf.touch();
             let mut batches = leaf.chains.chunks(batch_len);
@@ -140,7 +140,7 @@ impl PartitionState {
                             chain.to_key()
                         });
                     }
-                    if !room.take(scan, keyspace, chain.key(), &value) {
+                    if !budget.take(scan, keyspace, chain.key(), &value) {
                         return Ok(true);
                     }
                     visit(chain.key(), version);
@@ -156,7 +156,7 @@ impl PartitionState {
 pub struct DiskScan {
     /// The remaining range.
     rest: RangeScan,
-    room: Room,
+    budget: Budget,
     entries: Vec<(EncodedKey, Versioned)>,
     /// See [`SKIPPED_BYTES_MAX`].
     skipped_bytes: usize,
@@ -165,7 +165,7 @@ pub struct DiskScan {
 impl DiskScan {
     /// Nothing is read yet.
     pub fn new(scan: RangeScan) -> Self {
-        Self { room: Room::of(&scan), rest: scan, entries: Vec::new(), skipped_bytes: 0 }
+        Self { budget: Budget::of(&scan), rest: scan, entries: Vec::new(), skipped_bytes: 0 }
     }
 
     /// The remaining range and the snapshot.
@@ -178,7 +178,7 @@ impl DiskScan {
     /// # Errors
     /// When the next keys are not in memory.
     pub fn advance(&mut self, state: &PartitionState) -> Result<RangePage, Box<Load>> {
-        let (entries, more) = state.collect(&self.rest, &mut self.room);
+        let (entries, more) = state.collect(&self.rest, &mut self.budget);
         self.entries.extend(entries);
         match more {
             Ok(more) => return Ok(self.finish(more)),
@@ -190,7 +190,7 @@ impl DiskScan {
             end: end_of(&self.rest),
             at,
             is_reverse,
-            limit: LOADED_KEYS_MIN.max(self.room.entries + 1),
+            limit: LOADED_KEYS_MIN.max(self.budget.entries + 1),
             bytes_max: self.rest.bytes_max as usize,
             access: Access::Request,
         };
@@ -221,7 +221,7 @@ impl DiskScan {
                 memory.next_if(|_| order.is_le()).map(|(chain, version)| (chain.to_key(), version));
             let Some((key, version)) = from_memory.or(from_disk) else { break };
             let Some(mut found) = state.live(version, scan.at) else { continue };
-            if !self.room.take(&self.rest, scan.start.keyspace(), key.as_bytes(), &found.value) {
+            if !self.budget.take(&self.rest, scan.start.keyspace(), key.as_bytes(), &found.value) {
                 return Some(self.finish(true));
             }
             if self.rest.keys_only {

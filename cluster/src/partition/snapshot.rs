@@ -1,8 +1,8 @@
-//! Snapshots for other replicas: streamed in chunks while the partition goes on serving.
+//! Snapshots for other replicas, streamed in chunks while the partition continues to serve requests.
 //!
-//! A snapshot at log index i is the versions with an index up to i. Pinning makes pruning keep, per key, the newest of
-//! those, and every one that a read above the snapshot's GC floor can see: until the receiver has applied the log behind the
-//! snapshot, it answers reads of the past down to that floor, however far the sender's has moved meanwhile.
+//! A snapshot at log index i consists of the versions with an index up to i. While it is pinned, pruning keeps each key's
+//! newest such version, and all that a read above the snapshot's GC floor can see. Until the receiver has applied the log
+//! after the snapshot, it serves historical reads down to that floor, however far the sender's floor has advanced.
 
 use super::txn::records;
 use super::{PartitionHeader, PartitionState};
@@ -12,11 +12,11 @@ use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
-/// What a key without anything for the snapshot counts against a chunk's bytes, so that a chunk's work is
-/// bounded also where there is nothing to send.
+/// The bytes charged to a chunk for a key without versions in the snapshot. This bounds the work of a chunk
+/// even if there is nothing to send.
 const EMPTY_KEY_BYTES: usize = 64;
 
-/// Where a snapshot stream stands: it goes on after this version of this key.
+/// The position of a snapshot stream: it continues after this version of this key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotCursor {
     key: EncodedKey,
@@ -26,17 +26,17 @@ pub struct SnapshotCursor {
 /// A snapshot that is being streamed.
 #[derive(Debug)]
 pub(super) struct Pin {
-    /// How many hold on to it.
+    /// The reference count.
     count: u32,
-    /// What transactions held then. Their keys are above all others.
+    /// The records of the holdings at that index. Their keys sort after all others.
     held: Vec<StoredVersion>,
-    /// The GC floor then: the receiver's, at first.
+    /// The GC floor at that index, which becomes the receiver's initial floor.
     pub(super) gc_floor: Timestamp,
 }
 
 impl PartitionState {
-    /// Holds on to the state as it is now until [`Self::unpin_snapshot`] with the header's index. Several pins
-    /// of one index are counted.
+    /// Pins the current state until [`Self::unpin_snapshot`] is called with the header's index. Pins of the
+    /// same index are counted.
     pub fn pin_snapshot(&mut self) -> PartitionHeader {
         let gc_floor = self.gc_floor;
         let pin = || Pin { count: 0, held: records::encode(&self.holdings, self.applied), gc_floor };
@@ -44,7 +44,7 @@ impl PartitionState {
         self.header()
     }
 
-    /// Lets go of a pinned snapshot; of one that is not pinned, nothing happens.
+    /// Releases a pin. Does nothing if the index is not pinned.
     pub fn unpin_snapshot(&mut self, index: u64) {
         if let Some(pins) = self.pins.get_mut(&index) {
             pins.count -= 1;
@@ -54,9 +54,9 @@ impl PartitionState {
         }
     }
 
-    /// The next versions of the snapshot pinned at `header_index`, after `after`: about `bytes_max` bytes, at
-    /// least one version if there is one within reach. Goes on from the cursor that it answers, until that is
-    /// none. A chunk can be empty before the end, where many keys are younger than the snapshot.
+    /// The next versions after `after` of the snapshot pinned at `header_index`: about `bytes_max` bytes, and
+    /// at least one version if one is found. Continue from the returned cursor until it is none. A chunk can
+    /// be empty before the end, if many keys are newer than the snapshot.
     pub fn snapshot_chunk(
         &self,
         header_index: u64,
@@ -72,7 +72,7 @@ impl PartitionState {
             if bytes >= bytes_max && cursor != after.cloned() {
                 return (chunk, cursor);
             }
-            // The key that the last chunk ended in may just be through.
+            // The previous chunk may have ended with this key's last version.
             let mut empty = sent.is_none();
             for version in chain.between(0, header_index, sent) {
                 if bytes >= bytes_max && !chunk.is_empty() {

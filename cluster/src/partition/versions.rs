@@ -10,7 +10,7 @@ use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::mvcc::VersionView;
 
-/// Keys in memory that one page looks at: about half a millisecond.
+/// Keys in memory that one page visits. This takes about half a millisecond.
 const KEYS_MAX: usize = if cfg!(test) { 5 } else { 8192 };
 
 /// The same for a snapshot, whose pages follow each other for a long time.

@@ -209,7 +209,7 @@ impl ExpiryIndex {
         self.window_bytes = self.window.keys().map(|(_, key)| memory_bytes(key)).sum();
     }
 
-    /// Forgets a keyspace. Loads and compaction skip its stored entries.
+    /// Removes a keyspace. Loads and compaction skip its stored entries.
     pub(in crate::partition) fn purge(&mut self, keyspace: KeyspaceId) {
         if self.keyspaces.remove(&keyspace).is_some() {
             self.retain_window(|(_, key)| keyspace_of(key) != keyspace);
@@ -243,7 +243,7 @@ impl ExpiryIndex {
         self.trim_to(WINDOW_BYTES_MAX);
     }
 
-    /// Shrinks the window to so many bytes, if the runs have the index.
+    /// Shrinks the window to `bytes_max`, if the runs have the index.
     pub(in crate::partition) fn trim_to(&mut self, bytes_max: usize) {
         if let Some(end) = self.thinned_from.take() {
             self.retain_window(|position| *position < end);
@@ -335,7 +335,7 @@ impl ExpiryIndex {
 #[derive(Debug)]
 pub(in crate::partition) struct IndexFlush {
     changes: Arc<Changes>,
-    /// The changes up to here were handed out.
+    /// The changes up to here were already returned.
     after: Bound<Position>,
     /// See [`Manifest::expiring`](crate::partition::Manifest::expiring).
     pub(in crate::partition) keyspaces: Vec<(KeyspaceId, u64)>,

@@ -16,7 +16,7 @@ use crate::txn::{Effects, TxnEntry, TxnId, TxnStep};
 
 const END: Timestamp = Timestamp(1_000_000);
 
-/// One whose checkpoints have the expiry index.
+/// A test bench whose checkpoints have the expiry index.
 fn indexed() -> Bench {
     let mut bench = run(0, 0);
     (0..=UNINDEXED_ENTRIES).for_each(|_| bench.write_at(Timestamp::ZERO, Vec::new()));

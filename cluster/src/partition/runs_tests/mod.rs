@@ -22,7 +22,7 @@ use replica::{Pending, Subject};
 enum Read {
     Get(Timestamp, Option<Versioned>),
     Scan(DiskScan, RangeScan, RangePage),
-    /// Nobody waits for it.
+    /// No request waits for it.
     Prefetch,
 }
 

@@ -55,9 +55,9 @@ pub(super) struct Subject {
     manifest: Manifest,
     runs: Vec<Arc<Run>>,
     flush: Option<(Flush, RunBuilder)>,
-    /// A flush is committed, and the state has not been told yet.
+    /// A flush is committed, and the state has not been notified yet.
     is_committed: bool,
-    /// Chooses the merges, instead of the dice.
+    /// If set, chooses the merges. Otherwise they are random.
     pub(super) leveled: Option<Leveled>,
     last_id: u64,
 }

@@ -27,7 +27,7 @@ impl PartitionState {
         self.outcomes.has_evicted = true;
     }
 
-    /// The same for all pages of a state that was just opened.
+    /// Replaces all pages of a newly opened state with stubs.
     pub(in crate::partition) fn evict_outcome_pages(&mut self) {
         let pages = self.keys.range(all_of(COMMITS).start..all_of(ABORTS).end);
         for key in pages.map(Chain::to_key).collect::<Vec<_>>() {
@@ -58,7 +58,7 @@ impl PartitionState {
         }
     }
 
-    /// Packs outcomes beyond `loose_max`, and forgets those beyond `all_max`.
+    /// Packs outcomes beyond `loose_max`, and discards those beyond `all_max`.
     #[cfg(test)]
     pub(in crate::partition) fn limit_outcomes(&mut self, loose_max: usize, all_max: usize) {
         self.outcomes.bounds = super::outcome::Bounds { loose_max, all_max };

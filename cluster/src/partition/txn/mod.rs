@@ -1,25 +1,24 @@
-//! What transactions hold in a partition, and what became of them.
+//! The transaction state of a partition: intents, guards and outcomes.
 //!
-//! Two kinds of state, both replicated, checkpointed, streamed to new replicas, and part of the digest:
+//! There are two kinds of state. Both are replicated, checkpointed, streamed to new replicas, and included in the digest:
 //! - **Outcomes** ([`outcome`]) are records of the internal keyspace, in the same map as all keys.
-//! - **Holdings** ([`Holdings`]) are what is prepared and undecided, and commits whose other partitions have not all
-//!   resolved. They come and go within milliseconds, so they stand in a table of their own, which each checkpoint and each
-//!   snapshot carries whole, as records that belong to its index alone ([`records`]). The parts of spilled transactions are an
-//!   exception: see [`staged`].
+//! - **Holdings** ([`Holdings`]) are the prepared parts of undecided transactions, and the commits whose participants have
+//!   not all resolved. They last only milliseconds, so they have their own table. Each checkpoint and snapshot stores all of
+//!   it, as records specific to its index ([`records`]). The parts of spilled transactions are an exception: see [`staged`].
 //!
-//! # Why keys' versions still grow
-//! A transaction over several partitions is committed at the timestamp of its decision, after all others have prepared, which install its
-//! versions later. By then the partition may have used higher timestamps for other keys. Not for these: from the
-//! preparation to the resolution nobody else writes them, and before it every version was below.
+//! # Why a key's timestamps still increase
+//! A multi-partition transaction commits at the timestamp of its decision, after all participants have prepared. They
+//! install its versions later, and may by then have used higher timestamps, but only for other keys. The transaction's keys
+//! cannot be written between prepare and resolve, and all their earlier versions are below the commit timestamp.
 //!
-//! # Why the anchor prepares nothing
-//! What preparations are for is that all checks hold at one moment, that of the decision. At the anchor the decision checks
-//! in its own entry; at the others what was checked is held from before it until after it. Its timestamp is given out when
-//! the others have prepared, so it is above every snapshot that was read there before. Whoever reads there later asks by
-//! an entry of the anchor's log (`Push`), above which the decision comes; whoever reads at the anchor waits for entries that
-//! have a lower timestamp, as always. The first outcome that the anchor records counts, also when it has nothing of the
-//! transaction yet. A refused decision leaves no outcome: it may be tried again while something else is in the way, and
-//! must be aborted before anyone is told of the refusal, unless it is one that would be refused for ever.
+//! # Why the anchor does not prepare
+//! Preparing ensures that all checks hold at one instant, that of the decision. The anchor validates in the deciding entry
+//! itself, and the participants hold their intents and guards from before the decision until after it. The commit timestamp
+//! is issued after they have prepared, so it is above every snapshot read there earlier. A later reader there appends a
+//! `Push` to the anchor's log, and the decision gets a higher timestamp. A reader at the anchor waits for entries with lower
+//! timestamps, as usual. The first outcome that the anchor records is final, even if it had no record of the transaction. A
+//! refused commit records no outcome, so it can be retried while it is blocked. It must be aborted before the refusal is
+//! reported, unless the refusal is permanent.
 
 mod evicted_pages;
 mod outcome;
@@ -48,28 +47,28 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::{Bound, RangeInclusive};
 
-/// What one prepared transaction holds here.
+/// The lease and parts of one prepared transaction in this partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Held {
     pub(super) anchor: PartitionId,
-    /// When its coordinator's lease is over.
+    /// When its coordinator's lease expires.
     pub(super) expires: Timestamp,
-    /// When the first of the values ends that were read for it.
+    /// The earliest expiry among the values that it has read.
     pub(super) before: Option<Timestamp>,
     pub(super) parts: BTreeMap<u32, Part>,
 }
 
-/// A part of what it reads and writes here.
+/// One part of a transaction's reads and writes in this partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Part {
     pub(super) effects: Effects,
-    /// Their [weight](Effects::weight), which takes a look at each.
+    /// Their cached [weight](Effects::weight), which takes linear time to compute.
     weight: u64,
     /// An earlier part was released, which ended the guards of all ranges.
     pub(super) are_ranges_released: bool,
 }
 
-/// A commit that some of its other partitions have perhaps not resolved yet. At the anchor.
+/// At the anchor, a commit that some participants may not have resolved yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Unresolved {
     pub(super) committed: Timestamp,
@@ -85,20 +84,20 @@ pub(super) struct Holdings {
     intents: KeyMap<(TxnId, bool)>,
     /// The transactions that refer to a key, in ascending order.
     referrers: KeyMap<Vec<TxnId>>,
-    /// The same for those that have read it.
+    /// The transactions that have read a key, in ascending order.
     guards: KeyMap<Vec<TxnId>>,
-    /// Who has read ranges, and which.
+    /// The ranges that each transaction has read.
     ranges: BTreeMap<TxnId, Vec<ReadRange>>,
     /// Each of their transactions is also in `held`.
     pub(super) stages: Stages,
-    /// Of all but the stages; added to the digest of the keys.
+    /// The digest of everything but the stages. It is added to the digest of the keys.
     digest: Digest,
     bytes: u64,
-    /// See [`TxnEntry::in_steps`](crate::txn::TxnEntry::in_steps); as the entry says that is being applied.
+    /// The [`TxnEntry::in_steps`](crate::txn::TxnEntry::in_steps) flag of the entry that is being applied.
     pub(super) in_steps: bool,
 }
 
-/// Something held, as a number for the digest: that a replica holds it, and until when. Values are compared once they are versions.
+/// The digest of a prepared transaction: its parts and its lease. Values are covered only once they are installed as versions.
 fn held_digest(txn: TxnId, held: &Held) -> Digest {
     let mut value = held.anchor.0.to_be_bytes().to_vec();
     for (number, part) in &held.parts {
@@ -123,12 +122,12 @@ impl Holdings {
         self.bytes
     }
 
-    /// Keys that have an intent.
+    /// The number of keys that have an intent.
     pub(super) fn intents(&self) -> usize {
         self.intents.len()
     }
 
-    /// Whether nothing is held by anyone.
+    /// Whether no transaction is prepared or has a lease here.
     pub(super) fn is_empty(&self) -> bool {
         self.held.is_empty()
     }
@@ -166,7 +165,7 @@ impl Holdings {
         self.unresolved.range(of).next().is_some()
     }
 
-    /// Changes what is held of a transaction, which begins with nothing.
+    /// Updates a transaction's record, which is created empty if it does not exist.
     pub(super) fn change(&mut self, txn: TxnId, change: impl FnOnce(&mut Held)) {
         let held = match self.held.entry(txn) {
             Entry::Occupied(occupied) => {
@@ -183,7 +182,7 @@ impl Holdings {
         if read.reference == Some(Reference::Added) { &mut self.referrers } else { &mut self.guards }
     }
 
-    /// Holds one more part.
+    /// Adds a prepared part with its intents and guards.
     pub(super) fn hold(&mut self, txn: TxnId, part: u32, effects: Effects, are_ranges_released: bool) {
         for write in &effects.writes {
             self.intents.insert(write.key.clone(), (txn, write.removes()));
@@ -204,7 +203,7 @@ impl Holdings {
         });
     }
 
-    /// Lets go of a part of what a transaction holds that was decided, and of all with the last one.
+    /// Releases the next part of a decided transaction, and the transaction itself with its last part.
     pub(super) fn release_part(&mut self, txn: TxnId) -> Option<Effects> {
         let mut held = self.held.remove(&txn)?;
         self.digest.remove(held_digest(txn, &held));
@@ -243,7 +242,7 @@ impl Holdings {
         }
     }
 
-    /// Which other transaction is going to write the key.
+    /// The transaction other than `own` that has an intent on the key.
     pub(super) fn writer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
         let of_key = self.intents.get(key).map(|&(txn, _)| txn).filter(|&txn| Some(txn) != own);
         of_key.or_else(|| self.stages.user(key, Use::Writes, own))
@@ -260,7 +259,7 @@ impl Holdings {
             || self.stages.user(key, Use::Removes, None).is_some()
     }
 
-    /// Which other transaction refers to the key.
+    /// A transaction other than `own` that refers to the key.
     pub(super) fn referrer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
         let of_key =
             self.referrers.get(key).and_then(|all| all.iter().copied().find(|&txn| Some(txn) != own));
@@ -272,7 +271,7 @@ impl Holdings {
         self.writer(key, None).or_else(|| self.reader(key, None)).or_else(|| self.referrer(key, None))
     }
 
-    /// Which other transaction has read the key, or a range with it.
+    /// A transaction other than `own` that has read the key, or a range that contains it.
     pub(super) fn reader(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
         let of_key = self.guards.get(key).and_then(|readers| readers.iter().find(|&&txn| Some(txn) != own));
         if let Some(txn) = of_key.copied().or_else(|| self.stages.user(key, Use::Reads, own)) {
@@ -285,7 +284,7 @@ impl Holdings {
             .map(|(&txn, _)| txn)
     }
 
-    /// The first key in the range that another transaction is going to write, and which.
+    /// The first key in the range with an intent of a transaction other than `own`, and that transaction.
     pub(super) fn writer_in(
         &self,
         start: &EncodedKey,

@@ -1,7 +1,7 @@
-//! What became of transactions: records of the internal keyspace, in the order of the transactions' age.
+//! Transaction outcomes: records in the internal keyspace, ordered by transaction age.
 //!
-//! The newest have a record each, of about 250 bytes. When there are many, the oldest of these are packed into pages, where they take
-//! some ten bytes each ([`super::pages`]):
+//! Each recent outcome is *loose*: it has its own record of about 250 bytes. When there are many, the oldest
+//! are packed into pages, where they take about ten bytes each ([`super::pages`]):
 //!
 //! ```text
 //!  pages of commits   [ ……………… ][ ……………… ][ ……………… ]     │    a record each
@@ -9,13 +9,13 @@
 //! ───────────────────────────────────────────────── packed_upto ─────────────────▶ begin of the transaction
 //! ```
 //!
-//! The outcome of a transaction that began before `packed_upto` and ends late goes into its page at once.
+//! The outcome of a transaction that began before `packed_upto` and ends late goes directly into its page.
 //!
-//! # What is forgotten
-//! An outcome goes after [`TXN_OUTCOME_MS_MAX`], or when [`TXN_OUTCOMES_MAX`] of newer transactions are kept, but in no case before
-//! [`TXN_OUTCOME_MS_MIN`]. A commit that is forgotten raises the *commit floor*: of a transaction that began at or before it and has no
-//! record, nobody can say any more that it did not commit. An abort is kept for as long as the transaction could still try to
-//! commit: see [`PartitionState::has_expired`]. Once it is packed, its reason is lost.
+//! # Retention
+//! An outcome is discarded after [`TXN_OUTCOME_MS_MAX`], or once there are [`TXN_OUTCOMES_MAX`] newer ones,
+//! but never before [`TXN_OUTCOME_MS_MIN`]. Discarding a commit raises the *commit floor*: a transaction that
+//! began at or before it and has no record may have committed. An abort is kept for as long as the
+//! transaction could still try to commit: see [`PartitionState::has_expired`]. Packing discards its reason.
 
 use super::super::PartitionState;
 use super::super::chain::Chain;
@@ -33,30 +33,30 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
-/// The first byte of the key of an outcome that has a record of its own.
+/// The first byte of the key of a loose outcome.
 pub(super) const LOOSE: u8 = b'o';
 
-/// The first byte of the key of a page of commits, which goes on with the first transaction in it.
+/// The first byte of the key of a page of commits. The ID of the page's first transaction follows.
 pub(super) const COMMITS: u8 = b'p';
 
-/// The same of transactions that did not commit.
+/// The first byte of the key of a page of transactions that did not commit.
 pub(super) const ABORTS: u8 = b'q';
 
-/// Outcomes that are packed at once. A page that late ones make twice as long is cut in two.
+/// Outcomes that are packed at once. A page that late outcomes grow to twice this size is split.
 pub(super) const PAGE: usize = 256;
 
-/// Pages that may be made and forgotten for each [`PAGE`] outcomes that are new: one more than come, to catch up.
+/// Pages that may be created and discarded per [`PAGE`] new outcomes: one more than needed, so that a backlog shrinks.
 pub(super) const PAGES_AT_ONCE: usize = 2;
 
-/// Aborts are kept a while longer than a transaction may live: clocks of different leaders made the timestamps.
+/// Aborts are kept this much longer than a transaction may live, because the timestamps come from different leaders' clocks.
 pub(super) const MARGIN_MS: u64 = 60_000;
 
-/// How many outcomes there are. All of it but the last four follows from the records.
+/// Bookkeeping for the outcomes. All but the last four fields are derived from the records.
 #[derive(Debug)]
 pub(in crate::partition) struct Outcomes {
-    /// That have a record of their own.
+    /// The number of loose outcomes.
     pub(super) loose: usize,
-    /// Commits in pages.
+    /// The number of commits in pages.
     packed: usize,
     /// The youngest transaction in a page.
     pub(super) packed_upto: Option<TxnId>,
@@ -69,7 +69,7 @@ pub(in crate::partition) struct Outcomes {
     pub(super) bounds: Bounds,
 }
 
-/// After how many outcomes what is done.
+/// The numbers of outcomes beyond which they are packed and discarded.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
     /// See [`TXN_OUTCOMES_LOOSE_MAX`].
@@ -97,7 +97,7 @@ impl Default for Outcomes {
 pub(super) enum Outcome {
     Committed(Timestamp),
     Aborted(String),
-    /// Nobody can say any more; from now on it cannot commit.
+    /// The outcome is no longer known. The transaction cannot commit from now on.
     Forgotten,
     /// With the result of forwarded work. Packing discards the result.
     CommittedWith(Timestamp, Bytes),
@@ -125,7 +125,7 @@ impl Outcome {
         matches!(self, Self::Committed(_) | Self::CommittedWith(..))
     }
 
-    /// In which kind of page it goes, and as what number.
+    /// The kind of page that stores it, and its encoding there.
     fn packed(&self, txn: TxnId) -> (u8, u64) {
         match self {
             Self::Committed(at) | Self::CommittedWith(at, _) => (COMMITS, at.0.wrapping_sub(txn.begin.0)),
@@ -163,7 +163,7 @@ pub(in crate::partition) fn all_outcomes() -> std::ops::Range<EncodedKey> {
 }
 
 impl PartitionState {
-    /// Whether a transaction is too old to commit, which then stays so. An open transaction holds the GC floor for as long as its node lives.
+    /// Whether a transaction is permanently too old to commit. An open transaction holds the GC floor for as long as its node lives.
     pub(super) fn has_expired(&self, txn: TxnId, now: Timestamp) -> bool {
         age_ms(txn.begin, now) > TXN_LIFE_MS_MAX && (!self.outcomes.has_leases || txn.begin < self.gc_floor)
     }
@@ -183,7 +183,7 @@ impl PartitionState {
         })
     }
 
-    /// Keeps an outcome that is not kept yet, at the index that is being applied.
+    /// Records a new outcome, at the index that is being applied.
     pub(super) fn keep_outcome(&mut self, txn: TxnId, outcome: &Outcome, now: Timestamp) {
         if self.outcomes.packed_upto.is_some_and(|upto| txn <= upto) {
             self.keep_in_page(txn, outcome, now);
@@ -209,10 +209,10 @@ impl PartitionState {
         }
     }
 
-    /// The outcomes that have records of their own, the oldest transaction's first: when each was kept, and what it is.
+    /// The loose outcomes, oldest transaction first, each with the time at which it was recorded.
     fn loose(&self) -> impl Iterator<Item = (TxnId, Timestamp, Outcome)> {
         let all = all_of(LOOSE);
-        // All up to there are tombstones, if they are not forgotten yet.
+        // Any records up to `packed_upto` are tombstones.
         let start = match self.outcomes.packed_upto {
             Some(upto) => Bound::Excluded(name(LOOSE, upto)),
             None => Bound::Included(all.start),
@@ -224,7 +224,7 @@ impl PartitionState {
         })
     }
 
-    /// Forgets the oldest outcome that has a record of its own, if it has been kept for long enough.
+    /// Discards the oldest loose outcome, if its retention period is over.
     fn forget_loose(&mut self, now: Timestamp) {
         let Some((txn, kept, outcome)) = self.loose().next() else { return };
         if age_ms(kept, now) <= TXN_OUTCOME_MS_MAX || self.holdings.is_unresolved(txn) {
@@ -239,7 +239,7 @@ impl PartitionState {
         self.outcomes.loose -= 1;
     }
 
-    /// Packs the oldest outcomes that have records of their own, if there are too many and these are old enough.
+    /// Packs the oldest loose outcomes, if there are too many and they are old enough.
     fn pack(&mut self, now: Timestamp) {
         if self.outcomes.loose <= self.outcomes.bounds.loose_max {
             return;
@@ -280,7 +280,7 @@ impl PartitionState {
         self.outcomes.packed += usize::from(kind == COMMITS);
     }
 
-    /// The page where a transaction has its place: the last that begins at or before it.
+    /// The page where a transaction belongs: the last one that begins at or before it.
     fn page_of(&self, kind: u8, txn: TxnId) -> Option<(EncodedKey, Page)> {
         let upto = all_of(kind).start..=name(kind, txn);
         self.keys.range(upto).rev().find_map(read_page)
@@ -294,12 +294,12 @@ impl PartitionState {
         last_of(COMMITS).max(last_of(ABORTS))
     }
 
-    /// Forgets the oldest page of a kind, if all of it may go.
+    /// Discards the oldest page of a kind, if none of its outcomes must be retained.
     fn forget_page(&mut self, kind: u8, now: Timestamp) {
         let oldest = self.keys.range(all_of(kind)).find_map(read_page);
         let Some((key, page)) = oldest else { return };
         let (Some(&(first, _)), Some(&(last, _))) = (page.first(), page.last()) else { return };
-        let may_go = if kind == COMMITS {
+        let can_discard = if kind == COMMITS {
             let decided = page.iter().map(|&(txn, after)| committed_at(txn, after)).max();
             let age_ms = decided.map_or(0, |decided| age_ms(decided, now));
             let newer = self.outcomes.loose + self.outcomes.packed - page.len();
@@ -308,7 +308,7 @@ impl PartitionState {
         } else {
             self.has_expired(last, now.minus_millis(MARGIN_MS))
         };
-        if !may_go {
+        if !can_discard {
             return;
         }
         if kind == COMMITS {
@@ -327,7 +327,7 @@ impl PartitionState {
         self.outcomes = Outcomes { loose, packed, packed_upto, ..Outcomes::default() };
     }
 
-    /// Forgets the tombstones of outcomes, which all lie at the front of their kind: the sweep over all keys would take too long.
+    /// Removes the tombstones of outcomes, which are all at the start of their key range. A sweep over all keys would take too long.
     pub fn gc_outcomes(&mut self, keys_max: usize) -> usize {
         let horizon = self.horizon();
         let mut count = 0;
@@ -349,7 +349,7 @@ impl PartitionState {
         count
     }
 
-    /// Outcomes that are kept, but for aborts that are packed.
+    /// The number of retained outcomes, excluding packed aborts.
     pub fn outcomes(&self) -> usize {
         self.outcomes.loose + self.outcomes.packed
     }

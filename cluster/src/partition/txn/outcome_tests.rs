@@ -1,4 +1,4 @@
-//! Outcomes: known for as long as is promised, and the same on a replica that was made anew in between.
+//! Outcomes are retained for the promised time, and are identical on a replica that was restored from a snapshot.
 
 use super::super::PartitionState;
 use super::outcome::{Bounds, Outcome};
@@ -11,7 +11,7 @@ use crate::wire;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Small enough for many transactions to pass them.
+/// Small enough for a test to exceed them.
 const BOUNDS: Bounds = Bounds { loose_max: 300, all_max: 3000 };
 
 /// A few pages more than the bound are kept.
@@ -57,7 +57,7 @@ impl Bench {
         apply(&mut self.state, entry)
     }
 
-    /// Commits one that has just begun.
+    /// Begins and commits a transaction.
     fn commit(&mut self) -> (TxnId, Timestamp) {
         let txn = self.begin();
         match self.apply(vec![commit(txn)])[..] {
@@ -86,7 +86,7 @@ fn commit(txn: TxnId) -> TxnStep {
     }
 }
 
-/// Commits until the first outcome is forgotten; answers after how many.
+/// Commits transactions until the first outcome is discarded, and returns their number.
 fn forgotten_after(bench: &mut Bench, pause_ms: u64, max: usize) -> usize {
     let (first, at) = bench.commit();
     for newer in 0..max {
@@ -105,7 +105,7 @@ fn forgotten_after(bench: &mut Bench, pause_ms: u64, max: usize) -> usize {
 }
 
 #[test]
-fn an_outcome_is_kept_until_there_are_so_many_newer_ones() {
+fn outcome_is_kept_until_the_count_limit() {
     let after = forgotten_after(&mut Bench::new(BOUNDS), 100, 10_000);
     assert!((BOUNDS.all_max..BOUNDS.all_max + PAGES).contains(&after), "after {after}");
 }
@@ -122,7 +122,7 @@ fn an_outcome_is_kept_for_a_minute_however_many_there_are() {
     for (txn, at) in &known {
         assert_eq!(bench.state.outcome(*txn), Some(Outcome::Committed(*at)));
     }
-    // Then as many go as must.
+    // After the minimum retention, the excess outcomes are discarded.
     bench.pass(1000);
     for _ in 0..commits {
         bench.commit();
@@ -174,13 +174,13 @@ fn a_million_newer_outcomes_take_16_mib() {
     assert!(bytes < 16 << 20, "{bytes} bytes");
 }
 
-/// A number that follows from the one before.
+/// The next pseudorandom number below `below`.
 fn next(random: &mut u64, below: u64) -> u64 {
     *random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
     (*random >> 33) % below
 }
 
-/// A replica that gets the state as it is now.
+/// A replica restored from a snapshot of the current state.
 fn copy(state: &mut PartitionState) -> PartitionState {
     let header = state.pin_snapshot();
     let mut restore = PartitionState::restore_from_snapshot(header.clone());
@@ -193,7 +193,7 @@ fn copy(state: &mut PartitionState) -> PartitionState {
     copy
 }
 
-/// Has all that is there written, so that what is superseded may be forgotten.
+/// Writes a checkpoint, so that superseded versions can be removed.
 fn checkpoint(state: &mut PartitionState) {
     state.begin_checkpoint();
     while state.checkpoint_puts(usize::MAX).is_some() {}
@@ -203,7 +203,7 @@ fn checkpoint(state: &mut PartitionState) {
 }
 
 #[test]
-fn whatever_ends_when_and_wherever_a_replica_was_made_anew_outcomes_are_the_same() {
+fn restored_replica_has_the_same_outcomes_in_any_order() {
     for seed in 0..6 {
         let (mut random, mut bench) = (seed, Bench::new(BOUNDS));
         let mut replica = copy(&mut bench.state);
@@ -216,7 +216,7 @@ fn whatever_ends_when_and_wherever_a_replica_was_made_anew_outcomes_are_the_same
             let old = next(&mut random, 10) == 0;
             let place = if old { next(&mut random, open.len() as u64) as usize } else { open.len() - 1 };
             let txn = open.swap_remove(place);
-            // Nobody asks to commit once more after a minute.
+            // A commit is never retried after a minute.
             let committed = ended.get(&txn).copied().flatten();
             if committed.is_some_and(|at| bench.now.millis() - at.millis() > TXN_OUTCOME_MS_MIN / 2) {
                 continue;
@@ -231,7 +231,7 @@ fn whatever_ends_when_and_wherever_a_replica_was_made_anew_outcomes_are_the_same
             assert_eq!(apply(&mut replica, entry), answers, "seed {seed}, round {round}");
             let committed = match &answers[..] {
                 [TxnApplied::Committed(at)] => Some(*at),
-                // Nobody can say whether it had committed, nor will it be kept from that.
+                // It is unknown whether it had committed, and nothing prevents a later commit.
                 [TxnApplied::Forgotten] if aborts => continue,
                 [TxnApplied::Aborted(_) | TxnApplied::Forgotten | TxnApplied::Refused(_)] => None,
                 other => panic!("{other:?}"),
@@ -266,7 +266,7 @@ fn whatever_ends_when_and_wherever_a_replica_was_made_anew_outcomes_are_the_same
 }
 
 #[test]
-fn what_older_entries_kept_one_by_one_is_packed_by_newer_ones() {
+fn loose_outcomes_of_older_entries_are_packed_by_newer_ones() {
     #[derive(Serialize)]
     struct Older {
         timestamp: Timestamp,
@@ -283,7 +283,7 @@ fn what_older_entries_kept_one_by_one_is_packed_by_newer_ones() {
     let aborted = bench.begin();
     bench.apply(vec![TxnStep::Abort { txn: aborted, why: "as asked".into() }]);
     assert_eq!(bench.state.outcomes.loose, 2001);
-    // The same records make a state, whoever wrote them.
+    // The state depends only on the records, not on the entries that wrote them.
     bench.state = copy(&mut bench.state);
     bench.packs_outcomes = true;
     bench.pass(TXN_OUTCOME_MS_MIN + 1000);

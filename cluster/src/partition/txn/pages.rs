@@ -1,7 +1,7 @@
-//! Outcomes of many transactions in one record, some ten bytes each.
+//! Encodes the outcomes of many transactions in one record, at about ten bytes each.
 //!
 //! ```text
-//! begin, less that of the one before │ node │ a number that says how it ended      each seven bits a byte, the last one first
+//! begin, as a delta from the previous one │ node │ outcome code      each a LEB128 varint
 //! ```
 
 use crate::ids::NodeId;
@@ -9,7 +9,7 @@ use crate::timestamp::Timestamp;
 use crate::txn::TxnId;
 use bytes::Bytes;
 
-/// Transactions in order of their age, each with a number whose meaning is the caller's.
+/// Transactions ordered by age, each with a number that the caller interprets.
 pub(super) type Page = Vec<(TxnId, u64)>;
 
 pub(super) fn encode(page: &[(TxnId, u64)]) -> Bytes {
@@ -28,7 +28,7 @@ pub(super) fn encode(page: &[(TxnId, u64)]) -> Bytes {
     bytes.into()
 }
 
-/// What [`encode`] was given. Of other bytes, what can be made of their beginning.
+/// The inverse of [`encode`]. For invalid input, returns the entries of its decodable prefix.
 pub(super) fn decode(bytes: &[u8]) -> Page {
     let mut bytes = bytes.iter();
     let mut part = || {
@@ -58,7 +58,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_page_is_read_as_it_was_written(mut parts in prop::collection::vec(any::<(u64, u64, u64)>(), 0..20)) {
+        fn page_round_trips(mut parts in prop::collection::vec(any::<(u64, u64, u64)>(), 0..20)) {
             parts.sort_unstable();
             let one = |(begin, node, number)| (TxnId { begin: Timestamp(begin), node: NodeId(node) }, number);
             let page: Page = parts.into_iter().map(one).collect();
@@ -66,7 +66,7 @@ mod tests {
         }
 
         #[test]
-        fn other_bytes_are_read_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             decode(&bytes);
         }
     }

@@ -1,8 +1,8 @@
-//! Holdings as the records that a checkpoint or a snapshot carries.
+//! Encodes the holdings as the records of a checkpoint or snapshot.
 //!
-//! They are written whole each time, named after the index that they belong to. Restoring takes those of its header's
-//! index and no others, so that it does not matter which records of earlier checkpoints, or of one that was never committed,
-//! the engine still has: they are garbage, and are handed out for removal.
+//! All records are rewritten each time, with their log index in the key. A restore uses only those of its
+//! header's index. Any records of earlier or uncommitted checkpoints that remain in the engine are garbage,
+//! and are scheduled for removal.
 
 use super::staged::Staged;
 use super::{Held, Holdings, Unresolved};
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// The first byte of such a record's key; above those of outcomes, so that they come last.
 const TAG: u8 = b't';
 
-/// An internal key about a transaction: the tag, its begin and its node in big-endian, so in order of age.
+/// An internal key for a transaction: the tag, then its begin timestamp and node in big-endian, so that keys sort by age.
 pub(super) fn name(tag: u8, txn: TxnId) -> EncodedKey {
     let bytes = [&[tag][..], &txn.begin.0.to_be_bytes(), &txn.node.0.to_be_bytes()].concat();
     EncodedKey::from_parts(KeyspaceId::INTERNAL, &bytes)
@@ -60,7 +60,7 @@ enum Record {
 
 crate::messages!(Record);
 
-/// Whether a record of an engine or snapshot is one of these.
+/// Whether this is the key of a holdings record.
 pub(in crate::partition) fn is_holding(bytes: &[u8]) -> bool {
     bytes.len() > 4 && bytes[..4] == KeyspaceId::INTERNAL.0.to_be_bytes() && bytes[4] == TAG
 }
@@ -116,7 +116,7 @@ fn encode_with(mut records: Vec<Record>, holdings: &Holdings, index: u64) -> Vec
     records.into_iter().enumerate().map(stored).collect()
 }
 
-/// Takes a record of the right index.
+/// Restores one record, which must belong to the header's index.
 ///
 /// # Errors
 /// When it cannot be read.

@@ -1,9 +1,9 @@
-//! Foreign keys, checked where the parent's key lies.
+//! Foreign keys, which are checked in the partition of the parent key.
 //!
-//! A transaction that deletes a parent has looked for its children at some timestamp. It may commit only if no child was added since. Children
-//! can lie anywhere, so each commit that adds one leaves a *mark* in the parent's partition, and the delete checks the mark's timestamp.
+//! A transaction that deletes a parent has checked for children at some timestamp. It may commit only if no child was added since. Children
+//! can be in any partition, so each commit that adds one leaves a *mark* in the parent's partition, and the delete checks its timestamp.
 //!
-//! A mark is a tombstone in the internal keyspace. It is forgotten below the GC floor, where no transaction may have read.
+//! A mark is a tombstone in the internal keyspace. It is removed below the GC floor, where no transaction may have read.
 
 use super::super::PartitionState;
 use crate::ids::KeyspaceId;

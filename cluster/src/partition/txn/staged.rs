@@ -196,7 +196,7 @@ impl Stages {
         bytes
     }
 
-    /// Forgets a transaction's parts.
+    /// Discards a transaction's parts.
     pub(super) fn remove(&mut self, txn: TxnId) {
         self.all.remove(&txn);
         self.loaded.remove(&txn);
@@ -237,7 +237,7 @@ impl Stages {
         self.loaded.get(&txn).zip(self.committed(txn))
     }
 
-    /// Takes a part that was read from the runs.
+    /// Caches a part that was read from the runs.
     pub(in crate::partition) fn set_loaded(&mut self, (txn, part): (TxnId, u32), encoded: &[u8]) {
         if self.all.get(&txn).is_some_and(|staged| staged.next == part) {
             self.loaded.insert(txn, decode(encoded));

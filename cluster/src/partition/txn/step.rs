@@ -1,4 +1,4 @@
-//! Applying steps of transactions, and what reads see of those that are undecided.
+//! Applies transaction steps, and reports the intents of undecided transactions to readers.
 
 use super::super::dropped::closed;
 use super::super::ingest::reads_own_batches;
@@ -22,8 +22,8 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// Writes of a transaction among which one is looked for: that takes less time than its resolution.
-const INTENDED_LOOK_MAX: usize = 256;
+/// The maximum number of a transaction's writes that a read searches for its key. Up to this, searching is faster than resolving.
+const INTENT_SEARCH_MAX: usize = 256;
 
 impl PartitionState {
     pub(in crate::partition) fn apply_txns(&mut self, entry: TxnEntry) -> Applied {
@@ -95,7 +95,7 @@ impl PartitionState {
         if let Some(outcome) = self.outcome(txn) {
             match step {
                 TxnStep::Finish { txn } => self.holdings.finish(txn),
-                // What another partition decided counts, if this one was asked about it before.
+                // The anchor's decision takes precedence over an outcome that an earlier inquiry recorded here.
                 TxnStep::Resolve { txn, committed } => return self.resolve(txn, committed),
                 TxnStep::Inquire { .. } => return outcome.answer_with_result(),
                 // A commit is not forgotten while another partition still holds a part of it.
@@ -183,7 +183,7 @@ impl PartitionState {
         before.flatten().map_or(TxnApplied::Prepared, TxnApplied::PreparedUntil)
     }
 
-    /// Gives a transaction another lease from now on.
+    /// Renews a transaction's lease.
     fn hold_until(&mut self, txn: TxnId, anchor: PartitionId, now: Timestamp) {
         let lease_ms = if self.has_staged(txn) { TXN_STAGED_LEASE_MS } else { TXN_LEASE_MS };
         self.holdings.change(txn, |held| {
@@ -200,15 +200,15 @@ impl PartitionState {
         }
     }
 
-    /// Whether nothing that was read or is to be written has changed, or is about to. If so, when the first of the values ends that must
-    /// still be there at the commit.
+    /// Validates that no key read or written has changed or is held by a conflicting transaction. Returns the
+    /// earliest expiry among the values that must still exist at the commit.
     fn check(&self, txn: TxnId, effects: &Effects, now: Timestamp) -> Result<Option<Timestamp>, Conflict> {
         let may_be_aborted =
             self.lifecycle.inherited > Timestamp::ZERO && txn.begin <= self.lifecycle.inherited;
         if may_be_aborted || self.has_expired(txn, now) {
             return Err(Conflict::TooOld);
         }
-        // A key that was removed after that may be forgotten by now.
+        // The tombstone of a key that was deleted after `since` may already be gone.
         let known = |since: Timestamp| if since < self.gc_floor { Err(Conflict::TooOld) } else { Ok(()) };
         let (mut before, mut needed_until): (Option<Timestamp>, Option<Timestamp>) = (None, None);
         let mut is_as_read = |key: &[u8], newest: VersionView<'_>, since: Timestamp| {
@@ -287,7 +287,7 @@ impl PartitionState {
         Some(self.blocked_by(&key, by, true))
     }
 
-    /// Whether a key has a value and keeps one. If so, when that ends by itself.
+    /// Validates that a key has a value that is not being removed. Returns the value's expiry time, if any.
     fn check_exists(
         &self,
         txn: TxnId,
@@ -299,7 +299,7 @@ impl PartitionState {
         let live = newest.filter(|newest| newest.lives_at(now));
         let passes_writer =
             read.reference.is_some() && live.is_some() && !self.holdings.is_being_removed(key);
-        // The writer may be committed, and this partition has not been told yet.
+        // The writer may have committed without this partition having been notified yet.
         if let Some(by) = self.holdings.writer(key, Some(txn)).filter(|_| !passes_writer) {
             return Err(self.blocked_by(key, by, true));
         }
@@ -340,7 +340,7 @@ impl PartitionState {
             }
         }
         if committed.is_some() {
-            // With the first part others may write again where it has read.
+            // Releasing the first part also releases the guards of its ranges.
             self.close(closed(self.holdings.ranges_of(txn)));
         }
         while let Some(effects) = self.holdings.release_part(txn) {
@@ -364,8 +364,8 @@ impl PartitionState {
         }
     }
 
-    /// Nobody else wrote the keys since they were checked. If one has a newer version all the same, this was prepared a
-    /// second time, by a message that was late, or by another run of the same transaction.
+    /// The keys cannot have been written since they were validated. If one has a newer version anyway, the
+    /// part was prepared a second time, by a late message or by another run of the same transaction.
     fn install_all(&mut self, effects: Effects, at: Timestamp) {
         for read in effects.reads.iter().filter(|read| read.reference == Some(Reference::Added)) {
             self.mark_referred_to(&read.key, at);
@@ -389,7 +389,7 @@ impl PartitionState {
             return TxnApplied::Held { anchor: held.anchor, expires: held.expires };
         }
         let may_have_committed = txn.begin <= self.commit_floor;
-        // One that is too old can commit no more, and needs no record for it.
+        // A transaction that is too old cannot commit anyway, so it needs no record.
         if !self.has_expired(txn, now) {
             let outcome = match may_have_committed {
                 true => Outcome::Forgotten,
@@ -405,7 +405,7 @@ impl PartitionState {
         TxnApplied::Aborted("it did not commit within its time".into())
     }
 
-    /// The undecided transaction that is going to write `key`.
+    /// The undecided transaction that has an intent on `key`.
     pub fn intent(&self, key: &EncodedKey) -> Option<Blocker> {
         self.holdings.writer(key, None).map(|txn| self.holdings.blocker(txn))
     }
@@ -415,27 +415,27 @@ impl PartitionState {
         self.holdings.intents_in(key, Bound::Included(key)).map(|txn| self.holdings.blocker(txn))
     }
 
-    /// What the undecided transaction that has an intent on `key` is going to write there. None where it writes so many
-    /// keys, more than 256, that finding this one takes long.
+    /// The write behind the intent on `key`. None if its transaction writes more than 256 keys, which would
+    /// make the search slow.
     fn intended(&self, key: &EncodedKey) -> Option<&TxnPut> {
         let held = self.holdings.get(self.holdings.writer(key, None)?)?;
         let writes: usize = held.parts.values().map(|part| part.effects.writes.len()).sum();
-        if writes > INTENDED_LOOK_MAX {
+        if writes > INTENT_SEARCH_MAX {
             return None;
         }
         held.parts.values().flat_map(|part| &part.effects.writes).find(|write| write.key == *key)
     }
 
-    /// Whether [`Self::get_decided`] can say what `key` holds.
+    /// Whether [`Self::get_decided`] can find the value of the intent on `key`.
     pub fn is_intended_known(&self, key: &EncodedKey) -> bool {
         self.intended(key).is_some()
     }
 
-    /// As [`Self::get`], with the transaction that has an intent on `key` taken for committed at `committed`: what a get
-    /// answers once that is resolved.
+    /// Like [`Self::get`], but treats the intent on `key` as committed at `committed`. The result equals that
+    /// of a get after the resolution.
     ///
     /// # Errors
-    /// As [`Self::get`].
+    /// See [`Self::get`].
     pub fn get_decided(
         &self,
         key: &EncodedKey,
@@ -452,7 +452,7 @@ impl PartitionState {
         }
     }
 
-    /// The undecided transactions that are going to write in a scan's range, each once.
+    /// The undecided transactions that have intents in a scan's range, each once.
     pub fn intents_of(&self, scan: &RangeScan) -> Vec<Blocker> {
         let end = match &scan.end {
             Some(end) if *end <= scan.start => return Vec::new(),
@@ -463,17 +463,17 @@ impl PartitionState {
         txns.into_iter().map(|txn| self.holdings.blocker(txn)).collect()
     }
 
-    /// The undecided transactions that hold something here.
+    /// The undecided transactions that have parts or a lease in this partition.
     pub fn held(&self) -> impl ExactSizeIterator<Item = Blocker> {
         self.holdings.iter().map(|(txn, held)| Blocker { txn, anchor: held.anchor, expires: held.expires })
     }
 
-    /// Keys that undecided transactions are going to write.
+    /// The number of keys that have an intent.
     pub fn open_intents(&self) -> usize {
         self.holdings.intents()
     }
 
-    /// A transaction as it holds something here.
+    /// The transaction as a blocker, if it has parts or a lease in this partition.
     pub fn held_by(&self, txn: TxnId) -> Option<Blocker> {
         self.holds(txn).then(|| self.holdings.blocker(txn))
     }
@@ -483,12 +483,12 @@ impl PartitionState {
         self.holdings.any_holder(key).is_some()
     }
 
-    /// Whether a transaction holds something here.
+    /// Whether a transaction has parts or a lease in this partition.
     pub fn holds(&self, txn: TxnId) -> bool {
         self.holdings.get(txn).is_some()
     }
 
-    /// Commits that were decided here and that other partitions have perhaps not resolved: when, and which.
+    /// The commits decided here that participants may not have resolved yet, each with its timestamp and participants.
     pub fn unresolved(&self) -> impl ExactSizeIterator<Item = (TxnId, Timestamp, &[PartitionId])> {
         self.holdings.unresolved().map(|(txn, one)| (txn, one.committed, one.participants.as_slice()))
     }

@@ -1,5 +1,5 @@
-//! What was done with outcomes before they were packed. Entries of the log that are as old are applied by this rule, since other
-//! replicas may have applied them then.
+//! The retention rule for outcomes from before packing was introduced. Log entries of that age must still be
+//! applied by this rule, because other replicas may already have applied them that way.
 
 use super::super::PartitionState;
 use super::outcome::{LOOSE, MARGIN_MS, Outcome, read_name};
@@ -9,31 +9,31 @@ use crate::limits::{TXN_LIFE_MS_MAX, TXN_OUTCOME_MS_MAX, TXN_OUTCOME_MS_MIN};
 use crate::timestamp::Timestamp;
 use crate::wire;
 
-/// Outcomes beyond which the oldest went that were older than a minute.
+/// Beyond this number, the oldest outcomes are discarded if they are older than a minute.
 const OUTCOMES_MAX: usize = 65_536;
 
-/// Records that one step looked at when it made room.
-const EVICTION_LOOKS: usize = 8;
+/// The maximum number of records that one step examines.
+const EXAMINED_MAX: usize = 8;
 
 impl PartitionState {
-    /// Forgets the oldest that may go.
+    /// Discards the oldest outcomes that need not be retained.
     pub(super) fn evict_unpacked(&mut self, now: Timestamp) {
         let start = EncodedKey::from_parts(KeyspaceId::INTERNAL, &[LOOSE]);
         let end = EncodedKey::from_parts(KeyspaceId::INTERNAL, &[LOOSE + 1]);
         let mut gone = Vec::new();
-        let mut looks = 0;
+        let mut examined = 0;
         let mut left = self.outcomes.loose;
         for chain in self.keys.range(start..end) {
             let newest = chain.newest();
             let Some(value) = newest.value else { continue };
-            looks += 1;
-            if looks > EVICTION_LOOKS || gone.len() == 2 {
+            examined += 1;
+            if examined > EXAMINED_MAX || gone.len() == 2 {
                 break;
             }
             let Some(txn) = read_name(chain.key()) else { continue };
             let age = |of: Timestamp| now.millis().saturating_sub(of.millis());
             let outcome = wire::decode(&value);
-            let may_go = match outcome {
+            let can_discard = match outcome {
                 Ok(Outcome::Committed(_) | Outcome::CommittedWith(..)) => {
                     let crowded = left > OUTCOMES_MAX && age(newest.timestamp) > TXN_OUTCOME_MS_MIN;
                     (crowded || age(newest.timestamp) > TXN_OUTCOME_MS_MAX)
@@ -45,7 +45,7 @@ impl PartitionState {
                 }
                 Err(_) => true,
             };
-            if may_go {
+            if can_discard {
                 left -= 1;
                 gone.push((chain.to_key(), txn, outcome.as_ref().is_ok_and(Outcome::is_commit)));
             }
