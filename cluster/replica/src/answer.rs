@@ -7,24 +7,24 @@ use trandb_cluster::ids::NodeId;
 use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::wire::{KeyResult, RangePage};
 
-/// An answer to any kind of question.
+/// The response to any kind of request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
-    /// To operations on keys: one result each, in order.
+    /// For operations on keys: one result each, in order.
     Keys(Answer<Vec<Result<KeyResult, Error>>>),
-    /// To a part of a scan.
+    /// For a page of a scan.
     Page(Answer<RangePage>),
-    /// To a history scan.
+    /// For a history scan.
     History(Answer<HistoryPage>),
-    /// To a step of a transaction.
+    /// For a transaction step.
     Step(Answer<TxnApplied>),
-    /// To a question about key locks.
+    /// For a lock request.
     Lock(Answer<LockAnswer>),
-    /// To a request about leadership or membership.
+    /// For a leadership transfer or membership change.
     Group(Result<(), String>),
 }
 
-/// Why something was surely not done or, with the code `unknown`, perhaps not.
+/// Why a request failed. It had no effect, unless the error code is `unknown`.
 #[derive(Debug, Clone)]
 pub(crate) enum Refusal {
     NotLeader(Option<NodeId>),

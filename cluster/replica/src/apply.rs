@@ -3,7 +3,7 @@
 use super::backlog::Decoded;
 use super::loads::Purpose;
 use super::writes::{Batch, BlockedWrites, CallerStep, Writes};
-use super::{Answer, Caller, END_PAUSE, Effects, Now, Refusal, Replica, Reply};
+use super::{Answer, Caller, EXPIRY_PAUSE, Effects, Now, Refusal, Replica, Reply};
 use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::error::Error;
 use trandb_cluster::fault::{Planted, is_planted};
@@ -15,10 +15,10 @@ use std::time::Duration;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{TxnApplied, TxnId, TxnStep};
 
-/// Bytes of entries after which a turn applies no more.
+/// A turn stops applying entries after this many bytes.
 const TURN_BYTES_MAX: usize = 8 << 20;
 
-/// A load for one entry also takes the keys of so many following entries, up to about so many keys.
+/// A load for one entry also prefetches the keys of the following entries, up to about these limits.
 const PREFETCHED_ENTRIES_MAX: usize = 256;
 const PREFETCHED_KEYS_MAX: usize = 4096;
 
@@ -36,7 +36,7 @@ impl<C: Caller> Replica<C> {
 
     pub(crate) fn add_to_backlog(&mut self, entry: Committed) -> Result<(), RaftError> {
         let id = entry.id;
-        // A received state can be ahead of the entries that Raft has handed out.
+        // A received snapshot can be ahead of the entries that Raft has returned.
         if id.index <= self.applied.id.index {
             return Ok(());
         }
@@ -80,13 +80,13 @@ impl<C: Caller> Replica<C> {
         effects.logged_bytes += bytes;
         let mut applied = match command {
             Some(command) => {
-                let told = if self.is_watched { told(&command) } else { Vec::new() };
+                let decisions = if self.is_watched { decisions(&command) } else { Vec::new() };
                 let is_first = effects.applied.is_empty() && self.floor_moved.is_zero();
                 if is_planted(Planted::ApplyTwice) && is_first {
                     self.state.apply(id.index, command.clone());
                 }
                 let applied = self.state.apply(id.index, command);
-                self.tell_steps(id, told, &applied, effects);
+                self.report_steps(id, decisions, &applied, effects);
                 Some(applied)
             }
             None => {
@@ -112,10 +112,10 @@ impl<C: Caller> Replica<C> {
                 let took = now.time.saturating_sub(flight.since);
                 self.answer_batch(batch, applied, took, now, effects);
             } else if flight.id.index == id.index {
-                // Another leader's entry has taken its place, so it was not done and never will be.
+                // Another leader's entry has overwritten it, so it will never take effect.
                 batch.refuse(&Refusal::NotLeader(self.group.leader()), effects);
             } else {
-                // This replica took another one's state, which may hold it.
+                // This replica has installed a snapshot, which may include the entry.
                 let why = format!("{} lost leadership during the write", self.id);
                 batch.refuse(&Refusal::Failed(Error::unknown(why)), effects);
             }
@@ -159,7 +159,7 @@ impl<C: Caller> Replica<C> {
                     }
                 }
             }
-            // Its timestamps were below those of an entry before it: it goes again with new ones.
+            // Its timestamps were below those of an earlier entry. Retry with new ones.
             (Applied::StaleTimestamp(_), batch) => self.writes.again(batch),
             (applied, batch) => {
                 let error = Error::internal(format!("unexpected result of a proposal: {applied:?}"));
@@ -168,7 +168,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Goes on with what a transaction still holds here though it was decided here: with a large one, that takes several entries.
+    /// Resolves the intents that remain after a transaction was decided here. A large transaction needs several entries.
     pub(crate) fn resolve_rest(&mut self, txn: TxnId, answer: &TxnApplied, effects: &mut Effects<C>) {
         let committed = match answer {
             TxnApplied::Committed(at) => Some(*at),
@@ -187,21 +187,21 @@ impl<C: Caller> Replica<C> {
         if !self.state.is_serving() {
             self.forget_old_locks(effects);
         }
-        // An entry ends only so many values; the next one goes on.
+        // One entry removes only a limited number of expired values; the next one continues.
         let has_ended = self.state.next_end().is_some_and(|end| end <= self.state.last_timestamp());
-        self.end_due = has_ended.then(|| now.time + END_PAUSE);
+        self.expiry_due = has_ended.then(|| now.time + EXPIRY_PAUSE);
         self.pump(now, effects);
     }
 
-    pub(crate) fn tell_steps(
+    pub(crate) fn report_steps(
         &self,
         entry: LogId,
-        told: Vec<(TxnId, Option<Option<Timestamp>>, bool)>,
+        decisions: Vec<(TxnId, Option<Option<Timestamp>>, bool)>,
         applied: &Applied,
         effects: &mut Effects<C>,
     ) {
         let Applied::Txns(answers) = applied else { return };
-        for ((txn, decision, decides), answer) in told.into_iter().zip(answers) {
+        for ((txn, decision, decides), answer) in decisions.into_iter().zip(answers) {
             let decided = match answer {
                 _ if !decides => decision,
                 TxnApplied::Committed(at) => Some(Some(*at)),
@@ -213,10 +213,10 @@ impl<C: Caller> Replica<C> {
     }
 }
 
-/// For each step of an entry: its transaction, the decision that it brings, and whether its answer is one.
-fn told(command: &Command) -> Vec<(TxnId, Option<Option<Timestamp>>, bool)> {
+/// For each step of an entry: its transaction, the decision that it carries, and whether its result is a decision.
+fn decisions(command: &Command) -> Vec<(TxnId, Option<Option<Timestamp>>, bool)> {
     let Some(entry) = command.txn_entry() else { return Vec::new() };
-    let told = |step: &TxnStep| {
+    let decisions = |step: &TxnStep| {
         let decides = matches!(step, TxnStep::Commit { .. } | TxnStep::Push { .. } | TxnStep::Abort { .. });
         let decision = match step {
             TxnStep::Resolve { committed, .. } => Some(*committed),
@@ -224,5 +224,5 @@ fn told(command: &Command) -> Vec<(TxnId, Option<Option<Timestamp>>, bool)> {
         };
         (step.txn(), decision, decides)
     };
-    entry.steps.iter().map(told).collect()
+    entry.steps.iter().map(decisions).collect()
 }

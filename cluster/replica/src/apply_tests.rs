@@ -11,7 +11,7 @@ use trandb_cluster::raft::{
 
 const ME: NodeId = NodeId(1);
 
-/// A replica that has taken over a state up to the eighth entry.
+/// A replica that has installed a snapshot up to index 8.
 fn replica() -> Replica<u64> {
     let applied = MembershipAt { id: LogId { term: 1, index: 8 }, membership: Membership::of_voters([ME]) };
     let options = Options {
@@ -31,7 +31,7 @@ fn replica() -> Replica<u64> {
 }
 
 #[test]
-fn a_write_is_not_done_only_if_another_entry_has_its_place() {
+fn write_fails_definitely_only_if_its_entry_was_overwritten() {
     let mut replica = replica();
     for (index, caller) in [(7, 70), (9, 90)] {
         let writes = CallerWrites { writes: Vec::new(), results: Vec::new(), weight: 0, caller };

@@ -10,7 +10,7 @@ use trandb_cluster::shared::decode_sharing;
 /// Above this, a follower accepts no more entries. Its leader sends them again later.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Between a failed load and the next attempt.
+/// Delay before a failed load is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// A committed entry, decoded.
@@ -19,7 +19,7 @@ pub(crate) struct Decoded {
     pub(crate) id: LogId,
     pub(crate) command: Option<Command>,
     pub(crate) membership: Option<Membership>,
-    /// Of the encoded command.
+    /// The size of the encoded command.
     pub(crate) bytes: usize,
 }
 

@@ -1,13 +1,13 @@
-//! Requests that run into undecided transactions: they wait here while the leader finds out what became of the transaction.
+//! Requests that are blocked by undecided transactions. They wait here while the leader determines the outcome.
 //!
 //! ```text
-//! read meets an intent ──▶ push: ask the anchor ──still open──▶ reads of earlier snapshots pass
-//! write is blocked ──────▶ waits a little, then the same
-//!                                  └──committed or aborted──▶ resolve here ──▶ all of them go on
+//! read hits an intent ───▶ push: ask the anchor ──still open──▶ reads of earlier snapshots pass
+//! write is blocked ──────▶ waits briefly, then pushes
+//!                                  └──committed or aborted──▶ resolve here ──▶ all requests continue
 //! ```
 //!
-//! So nobody waits for a dead coordinator longer than its lease, after which a push aborts the transaction. Once per tick the
-//! leader also resolves abandoned transactions that no request has run into, and commits whose other partitions were not all told.
+//! So no request waits for a failed coordinator longer than its lease, after which a push aborts the transaction. Once per tick the leader
+//! also resolves abandoned transactions that no request has run into, and commits whose participants were not all notified.
 
 use super::answer::Refusal;
 use super::reads::Read;
@@ -22,43 +22,43 @@ use trandb_cluster::limits::TXN_LEASE_MS;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Blocker, TxnApplied, TxnId, TxnStep};
 
-/// Callers that may wait for transactions at once in one partition; beyond it `overloaded`.
+/// Maximum number of blocked requests in one partition. Further ones fail with `overloaded`.
 const WAITING_MAX: usize = 8192;
 
 /// How long blocked writes wait before the first push: most transactions are resolved by then.
 const PUSH_AFTER: Duration = Duration::from_millis(5);
 
-/// How long until the next push, doubled each time.
+/// The delay before the next push. It doubles each time.
 const PUSH_AGAIN: Duration = Duration::from_millis(10);
 
 /// See [`PUSH_AGAIN`].
 const PUSH_AGAIN_MAX: Duration = Duration::from_millis(320);
 
-/// How long a resolution may take before it is looked for again.
+/// How long to wait for a resolution before the transaction is checked again.
 const RESOLVE_MAX: Duration = Duration::from_secs(2);
 
-/// Abandoned transactions that one tick looks after.
+/// Maximum number of abandoned transactions handled per tick.
 const PER_TICK_MAX: usize = 64;
 
-/// How long the coordinator has for telling the other partitions of a commit, before the anchor does.
+/// How long the coordinator has to notify the participants of a commit before the anchor takes over.
 const FINISH_AFTER_MS: u64 = TXN_LEASE_MS;
 
-/// What the anchor answered to a push: the transaction was open, and will commit above this timestamp if at all.
+/// The result of a push: the transaction was open, and can commit only above this timestamp.
 #[derive(Debug, Clone, Copy)]
 struct Pushed {
     above: Timestamp,
     push: u64,
 }
 
-/// The requests that wait for one transaction. It is kept until the transaction is resolved: a read that meets several
-/// transactions needs the results of all their pushes at once.
+/// The requests that wait for one transaction. It is kept until the transaction is resolved, because a read
+/// that is blocked by several transactions needs the results of all their pushes at once.
 #[derive(Debug)]
 struct Waiting<C> {
     reads: Vec<Read<C>>,
     writes: Vec<BlockedWrites<C>>,
     is_pushing: bool,
-    /// When to look at the transaction again.
-    look_at: Option<Duration>,
+    /// When to check the transaction again.
+    check_at: Option<Duration>,
     pause: Duration,
     pushed: Option<Pushed>,
     /// A resolution has been proposed.
@@ -71,7 +71,7 @@ impl<C> Default for Waiting<C> {
             reads: Vec::new(),
             writes: Vec::new(),
             is_pushing: false,
-            look_at: None,
+            check_at: None,
             pause: Duration::ZERO,
             pushed: None,
             is_resolving: false,
@@ -80,12 +80,12 @@ impl<C> Default for Waiting<C> {
 }
 
 impl<C> Waiting<C> {
-    fn look_again(&mut self, at: Duration) {
-        self.look_at.get_or_insert(at);
+    fn schedule_check(&mut self, at: Duration) {
+        self.check_at.get_or_insert(at);
     }
 
     fn is_idle(&self) -> bool {
-        self.reads.is_empty() && self.writes.is_empty() && !self.is_pushing && self.look_at.is_none()
+        self.reads.is_empty() && self.writes.is_empty() && !self.is_pushing && self.check_at.is_none()
     }
 }
 
@@ -94,10 +94,10 @@ impl<C> Waiting<C> {
 pub(crate) struct Blocked<C> {
     by: BTreeMap<TxnId, Waiting<C>>,
     waiting: usize,
-    /// Pushes begun so far.
+    /// The number of pushes started so far.
     pushes: u64,
     finishing: BTreeSet<TxnId>,
-    /// The newest timestamp of the state in milliseconds, and since when it is known.
+    /// The state's newest timestamp in milliseconds, and when it was first seen.
     newest: Option<(u64, Duration)>,
 }
 
@@ -108,21 +108,21 @@ impl<C> Default for Blocked<C> {
 }
 
 impl<C> Blocked<C> {
-    /// About what time it is in timestamps, in milliseconds. They may be ahead of this node's clock for long, after another
-    /// leader's clock, and leases are held to them.
+    /// Estimates the current timestamp, in milliseconds. Leases are measured in timestamps, which can stay
+    /// ahead of this node's clock for a long time if they followed another leader's clock.
     fn now_ms(&mut self, now: &Now, newest: Timestamp) -> u64 {
         let known = self.newest.filter(|(known_ms, _)| *known_ms >= newest.millis());
         let (known_ms, since) = *self.newest.insert(known.unwrap_or((newest.millis(), now.time)));
         now.clock_ms.max(known_ms + now.time.saturating_sub(since).as_millis() as u64)
     }
 
-    /// The number of the next push: one that begins after now has it or a higher one.
+    /// The number of the next push. Every push that starts from now on has at least this number.
     pub(crate) fn next_push(&self) -> u64 {
         self.pushes
     }
 
-    /// Whether a read at `at` may pass over what the transaction is going to write. The latest read may if the transaction was
-    /// found open after the read had come, which was before the push numbered `since`.
+    /// Whether a read at `at` may ignore the transaction's intents. A read of the latest version may do so if
+    /// a push that started after the read arrived, numbered `since` or higher, found the transaction open.
     pub(crate) fn may_pass(&self, txn: TxnId, at: Option<Timestamp>, since: u64) -> bool {
         if is_planted(Planted::PassIntent) {
             return true;
@@ -134,18 +134,18 @@ impl<C> Blocked<C> {
         }
     }
 
-    /// Whether somebody waits for the transaction here.
+    /// Whether a request or push is waiting for the transaction in this partition.
     pub(crate) fn is_waited_for(&self, txn: TxnId) -> bool {
         self.by.get(&txn).is_some_and(|waiting| !waiting.is_idle())
     }
 
     pub(crate) fn next_due(&self) -> Option<Duration> {
-        self.by.values().filter_map(|waiting| waiting.look_at).min()
+        self.by.values().filter_map(|waiting| waiting.check_at).min()
     }
 }
 
 impl<C: Caller> Replica<C> {
-    /// Holds a read until the transaction in its way is decided or pushed.
+    /// Holds a read until the blocking transaction is decided or pushed.
     pub(crate) fn wait_to_read(&mut self, by: Blocker, read: Read<C>, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.waiting >= WAITING_MAX {
             read.refuse(&too_many(), effects);
@@ -156,7 +156,7 @@ impl<C: Caller> Replica<C> {
         self.push(by, now, effects);
     }
 
-    /// Holds writes until the transaction in their way is resolved.
+    /// Holds writes until the blocking transaction is resolved.
     pub(crate) fn wait_to_write(&mut self, blocked: BlockedWrites<C>, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.waiting >= WAITING_MAX {
             blocked.writes.refuse(&too_many(), effects);
@@ -172,18 +172,18 @@ impl<C: Caller> Replica<C> {
         let waiting = self.blocked.by.entry(txn).or_default();
         waiting.writes.push(blocked);
         waiting.is_resolving |= is_resolving;
-        waiting.look_again(now.time + if is_resolving { RESOLVE_MAX } else { PUSH_AFTER });
+        waiting.schedule_check(now.time + if is_resolving { RESOLVE_MAX } else { PUSH_AFTER });
     }
 
-    /// Looks at transactions again whose time has come.
-    pub(crate) fn look_at_blockers(&mut self, now: &Now, effects: &mut Effects<C>) {
-        let is_due = |waiting: &Waiting<C>| waiting.look_at.is_some_and(|at| at <= now.time);
+    /// Checks the blocking transactions whose timers are due.
+    pub(crate) fn check_blockers(&mut self, now: &Now, effects: &mut Effects<C>) {
+        let is_due = |waiting: &Waiting<C>| waiting.check_at.is_some_and(|at| at <= now.time);
         let due: Vec<TxnId> =
             self.blocked.by.iter().filter(|(_, waiting)| is_due(waiting)).map(|(&txn, _)| txn).collect();
         for txn in due {
             if let Some(waiting) = self.blocked.by.get_mut(&txn) {
-                // If the resolution was applied, nothing is held any more.
-                (waiting.look_at, waiting.is_resolving) = (None, false);
+                // If the resolution was applied, the transaction no longer holds anything.
+                (waiting.check_at, waiting.is_resolving) = (None, false);
             }
             match self.state.held_by(txn) {
                 Some(blocker) => self.push(blocker, now, effects),
@@ -192,7 +192,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Asks the anchor what became of a transaction, unless that is being done.
+    /// Asks the anchor for a transaction's status, unless a push or resolution is in progress.
     fn push(&mut self, by: Blocker, now: &Now, effects: &mut Effects<C>) {
         let txn = by.txn;
         if self.state.installs_at(txn).is_some() {
@@ -205,7 +205,7 @@ impl<C: Caller> Replica<C> {
         }
         if is_resolving {
             waiting.is_resolving = true;
-            waiting.look_again(now.time + RESOLVE_MAX);
+            waiting.schedule_check(now.time + RESOLVE_MAX);
             return;
         }
         waiting.is_pushing = true;
@@ -213,7 +213,7 @@ impl<C: Caller> Replica<C> {
         self.blocked.pushes += 1;
     }
 
-    /// The anchor has answered a push, or did not.
+    /// Handles the result of a push.
     pub(crate) fn pushed(
         &mut self,
         txn: TxnId,
@@ -239,7 +239,7 @@ impl<C: Caller> Replica<C> {
                     self.read(read, now, effects);
                 }
                 if has_writes {
-                    // No later than right after its lease, when it can be given up.
+                    // Push again no later than just after the lease expires, when the transaction can be aborted.
                     let now_ms = self.blocked.now_ms(now, self.state.last_timestamp());
                     let left_ms =
                         self.state.held_by(txn).map(|held| held.expires.millis().saturating_sub(now_ms));
@@ -247,19 +247,19 @@ impl<C: Caller> Replica<C> {
                         pause = pause.min(Duration::from_millis(left_ms + 1));
                     }
                     if let Some(waiting) = self.blocked.by.get_mut(&txn) {
-                        waiting.look_again(now.time + pause);
+                        waiting.schedule_check(now.time + pause);
                     }
                 }
                 return;
             }
             Ok(_) | Err(_) => {
-                waiting.look_again(now.time + PUSH_AGAIN_MAX);
+                waiting.schedule_check(now.time + PUSH_AGAIN_MAX);
                 return;
             }
         };
         waiting.is_resolving = true;
-        // Should the proposal be lost, another look finds the transaction still held.
-        waiting.look_again(now.time + RESOLVE_MAX);
+        // If the proposal is lost, the next check finds the transaction still unresolved.
+        waiting.schedule_check(now.time + RESOLVE_MAX);
         let step = TxnStep::Resolve { txn, committed };
         self.writes.push_step(CallerStep { step, caller: None }, effects);
     }
@@ -274,7 +274,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// After entries were applied: requests go on whose transactions hold nothing any more.
+    /// After entries were applied, resumes the requests whose blockers are fully resolved.
     pub(crate) fn wake_released(&mut self, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.by.is_empty() {
             return;
@@ -289,7 +289,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// A spilled transaction releases its keys part by part. Reads that still meet it return here.
+    /// A spilled transaction releases its keys part by part. Reads that are still blocked return to the queue.
     fn wake_installed(&mut self, txn: TxnId, now: &Now, effects: &mut Effects<C>) {
         let Some(waiting) = self.blocked.by.get_mut(&txn) else { return };
         let is_free = |blocked: &mut BlockedWrites<C>| {
@@ -306,7 +306,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// The commit of a spilled transaction can outlast any deadline. So its waiters are told the reason, and that they had no effect.
+    /// The commit of a spilled transaction can outlast any deadline. So its waiters fail with an error that says why, and have no effect.
     fn refuse_behind_staged(&mut self, effects: &mut Effects<C>) {
         for (&txn, waiting) in self.blocked.by.iter_mut().filter(|(txn, _)| self.state.has_staged(**txn)) {
             let error = Error::behind_staged_commit();
@@ -333,7 +333,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Refuses all who wait: this replica leads no more.
+    /// Refuses all blocked requests, because this replica is no longer the leader.
     fn refuse_blocked(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
         for (_, waiting) in std::mem::take(&mut self.blocked.by) {
             for read in waiting.reads {
@@ -346,7 +346,7 @@ impl<C: Caller> Replica<C> {
         self.blocked.waiting = 0;
     }
 
-    /// Once per tick: looks after abandoned transactions.
+    /// Resolves abandoned transactions. Runs once per tick.
     pub(crate) fn tend_transactions(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.state.gc_outcomes(1024);
         if let Err(leader) = self.leads() {
@@ -390,7 +390,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_goes_on_from_the_newest_timestamp_where_that_is_ahead_of_the_clock() {
+    fn time_is_extrapolated_from_a_timestamp_ahead_of_the_clock() {
         let mut blocked = Blocked::<u64>::default();
         let mut now_ms = |time_ms, clock_ms, newest_ms| {
             let now = Now { time: Duration::from_millis(time_ms), clock_ms, ..Now::default() };
@@ -399,8 +399,8 @@ mod tests {
         assert_eq!(now_ms(0, 1000, 900), 1000);
         assert_eq!(now_ms(0, 1000, 9000), 9000);
         assert_eq!(now_ms(250, 1250, 9000), 9250);
-        assert_eq!(now_ms(250, 1250, 9100), 9100, "a newer one says better what time it is");
-        // A clock that jumped ahead leaves nothing behind.
+        assert_eq!(now_ms(250, 1250, 9100), 9100, "a newer timestamp replaces the estimate");
+        // A temporary forward jump of the clock has no lasting effect.
         assert_eq!(now_ms(250, 20_000, 9100), 20_000);
         assert_eq!(now_ms(350, 1350, 9100), 9200);
     }

@@ -3,7 +3,7 @@
 //!
 //! A leader closes a timestamp that the oracle has issued once three things hold:
 //!
-//! 1. It still led after the timestamp was issued, so later leaders request later timestamps.
+//! 1. It was still the leader after the timestamp was issued, so later leaders request later timestamps.
 //! 2. The batches that had requested their timestamps by then are applied.
 //! 3. The transactions that were prepared by then are resolved. Any other one requests its commit timestamp later.
 

@@ -4,19 +4,19 @@ use super::{Caller, Now, Replica};
 use std::time::Duration;
 use trandb_cluster::timestamp::Timestamp;
 
-/// How long an idle partition's GC floor may lag behind, in parts of the history that is kept, and what bounds it: each move costs
-/// an entry.
+/// How far an idle partition's GC floor may lag, as a fraction of the history retention, with lower and upper
+/// bounds. Each advance costs a log entry.
 const FLOOR_LAG_PART: u64 = 16;
 const FLOOR_LAG_MS_MIN: u64 = 1_000;
 const FLOOR_LAG_MS_MAX: u64 = 60_000;
 
 impl<C: Caller> Replica<C> {
-    /// Proposes an entry for the GC floor's sake if something would be forgotten with it, or for values that have ended, and no write is
-    /// about to bring one.
+    /// Proposes an entry if advancing the GC floor would free garbage, or if values have expired, unless a
+    /// pending write will produce one anyway.
     pub(crate) fn tend_floor(&mut self, now: &Now) {
-        // Values may have ended that the log has not ended yet.
+        // Values may have expired that no log entry has removed yet.
         let has_ended = self.state.next_end().is_some_and(|end| end.millis() <= now.clock_ms);
-        if has_ended && self.writes.is_idle() && self.takes_proposals(now).is_ok() {
+        if has_ended && self.writes.is_idle() && self.accepts_proposals(now).is_ok() {
             self.writes.move_floor();
         }
         let candidates = [self.state.garbage_since(), self.floor_wanted].into_iter().flatten();
@@ -28,15 +28,15 @@ impl<C: Caller> Replica<C> {
             false => (self.history_ms / FLOOR_LAG_PART).clamp(FLOOR_LAG_MS_MIN, FLOOR_LAG_MS_MAX),
         };
         let floor = now.gc_floor(Timestamp::from_millis(now.clock_ms).minus_millis(lag_ms), self.history_ms);
-        // If this node's clock is ahead of the oracle's, the entry may not help, and the next one waits.
+        // If this node's clock is ahead of the oracle's, the entry may not help, so attempts are rate-limited.
         let may_again = now.time >= self.floor_moved + Duration::from_millis(lag_ms);
-        if since <= floor && may_again && self.writes.is_idle() && self.takes_proposals(now).is_ok() {
+        if since <= floor && may_again && self.writes.is_idle() && self.accepts_proposals(now).is_ok() {
             self.floor_moved = now.time;
             self.writes.move_floor();
         }
     }
 
-    /// For how long the past can be read, from the next entry on that this replica leads.
+    /// Sets the history retention, effective from the next entry that this replica proposes.
     pub fn set_history_ms(&mut self, history_ms: u64) {
         self.history_ms = history_ms;
     }

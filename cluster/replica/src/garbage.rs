@@ -1,5 +1,5 @@
-//! Decides when garbage is merged away before the ordinary rules would do it: after `VACUUM`, once scans have spent as much on tombstones
-//! as a merge would cost, and while a disk is short. Then it also gives up the snapshots that keep the garbage.
+//! Decides when to compact garbage ahead of the normal schedule: after `VACUUM`, once scans have spent as much on tombstones as a merge
+//! would cost, and while disk space is low. In the last case it also invalidates the snapshots that retain the garbage.
 
 use trandb_cluster::Timestamp;
 use trandb_cluster::run::RunInfo;
@@ -7,15 +7,15 @@ use trandb_cluster::run::RunInfo;
 /// Less garbage is never worth a merge.
 const GARBAGE_BYTES_MIN: i64 = 64 << 10;
 
-/// One part in so many of the live data must be garbage: for a request, while a disk is short, and before a snapshot fails for it.
+/// The garbage must exceed 1/N of the live data: for a requested merge, while disk space is low, and before a snapshot is invalidated.
 const REQUEST_PART: i64 = 256;
 const SHORTAGE_PART: i64 = 32;
 const SNAPSHOT_PART: i64 = 16;
 
-/// Passing a tombstone costs a scan about as much as so many bytes cost a merge.
+/// Skipping a tombstone costs a scan about as much as merging this many bytes.
 const TOMBSTONE_BYTES: u64 = 64;
 
-/// A partition's requests for compaction, from `VACUUM`, from scans and from a disk that is short.
+/// A partition's compaction requests, caused by `VACUUM`, by scans and by low disk space.
 #[derive(Debug, Default)]
 pub struct Garbage {
     /// A request that waits for a checkpoint of this log index.
@@ -34,7 +34,7 @@ pub struct Garbage {
 }
 
 impl Garbage {
-    /// Asks for a merge of what the log has up to this index.
+    /// Requests a merge of the data up to this log index.
     pub fn request(&mut self, applied: u64) {
         self.requested = Some(applied);
     }
@@ -62,7 +62,7 @@ impl Garbage {
         garbage > GARBAGE_BYTES_MIN + live / part
     }
 
-    /// Looks at the runs of a checkpoint, which reaches to a log index and has this GC floor.
+    /// Updates the schedule from the runs of a checkpoint, which covers the log up to `index` and has this GC floor.
     pub fn review(&mut self, runs: &[RunInfo], index: u64, floor: Timestamp, is_disk_short: bool) {
         let Some(newest) = runs.last().map(|run| run.until) else { return };
         if let Some(merged_at) = self.merged_at.take_if(|_| !self.is_merging) {
@@ -84,7 +84,7 @@ impl Garbage {
             self.floors.push(newest);
         }
         if !self.exceeds(runs, floor, SHORTAGE_PART) && self.exceeds(runs, newest, SNAPSHOT_PART) {
-            // The oldest snapshots go first: those that keep half of the garbage.
+            // Invalidate the oldest snapshots first, enough to free half of the garbage.
             let half = self.estimate(runs, newest).0 / 2;
             let enough = runs.iter().map(|run| run.until).find(|until| self.estimate(runs, *until).0 >= half);
             self.oldest_snapshot_kept = self.oldest_snapshot_kept.max(enough.unwrap_or(newest));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_little_garbage_is_merged_once_when_asked_for_or_when_the_disk_is_short() {
+    fn little_garbage_is_merged_once_on_request_or_low_disk_space() {
         let (runs, merged) = ([run(100, 100, 10), run(1, 90, 20)], [run(95, 90, 20)]);
         type Cause = fn(&mut Garbage);
         let causes: [(Cause, bool); 3] = [
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_disk_ends_only_the_snapshots_that_keep_much_garbage() {
+    fn low_disk_space_invalidates_only_snapshots_that_retain_much_garbage() {
         let kept = |runs: &[RunInfo]| {
             let mut garbage = Garbage::default();
             garbage.review(runs, 1, Timestamp(10), true);

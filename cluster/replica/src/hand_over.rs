@@ -1,14 +1,14 @@
-//! Handing leadership to another replica, with no operation caught between the two leaders.
+//! Leadership transfer. Operations in flight complete first, so that none is left with an unknown outcome.
 
 use super::answer::{Refusal, Reply};
 use super::{Caller, Effects, Now, Replica};
 use std::time::Duration;
 use trandb_cluster::ids::NodeId;
 
-/// How long a leader that hands over waits for what is in flight, and then for its successor.
+/// How long the leader waits for operations in flight, and then again for its successor.
 const HAND_OVER_MAX: Duration = Duration::from_millis(800);
 
-/// Leadership on its way to another replica.
+/// A leadership transfer in progress.
 #[derive(Debug)]
 pub(crate) struct HandOver<C> {
     to: NodeId,
@@ -18,7 +18,7 @@ pub(crate) struct HandOver<C> {
 }
 
 impl<C: Caller> Replica<C> {
-    pub(crate) fn begin_to_hand_over(&mut self, to: NodeId, caller: C, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn begin_hand_over(&mut self, to: NodeId, caller: C, now: &Now, effects: &mut Effects<C>) {
         let why = if !self.group.leads() {
             Some("this replica is not the leader".to_owned())
         } else if self.hand_over.is_some() {
@@ -41,13 +41,13 @@ impl<C: Caller> Replica<C> {
         });
     }
 
-    /// Hands over once nothing is in flight, so that no operation is caught between two leaders. An unfit node does not depend on its disk for that.
-    pub(crate) fn go_on_handing_over(&mut self, now: &Now, effects: &mut Effects<C>) {
+    /// Transfers leadership once no operation is in flight. An unhealthy node forces the transfer instead of waiting for its disk.
+    pub(crate) fn continue_hand_over(&mut self, now: &Now, effects: &mut Effects<C>) {
         let Some(hand_over) = &mut self.hand_over else { return };
         let is_forced =
             !hand_over.was_asked && now.steps_aside && (now.is_log_stuck() || now.time >= hand_over.until);
         let outcome = if !self.group.leads() {
-            // Those who wait are told whom to ask, and the successor may still need this replica's vote.
+            // Wait for the new leader: queued requests are redirected to it, and it may still need this replica's vote.
             if self.group.leader().is_none() && now.time < hand_over.until {
                 return;
             }

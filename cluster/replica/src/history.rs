@@ -9,7 +9,11 @@ use trandb_cluster::history::{HistoryPage, HistoryScan};
 
 impl<C: Caller> Replica<C> {
     pub(crate) fn history(&mut self, scan: HistoryScan, caller: C, now: &Now, effects: &mut Effects<C>) {
-        self.read(Read::History { scan, horizon: self.writes.horizon(), met: None, caller }, now, effects);
+        self.read(
+            Read::History { scan, horizon: self.writes.horizon(), first_blockers: None, caller },
+            now,
+            effects,
+        );
     }
 
     /// Answers a scan whose window is settled, or starts its load.

@@ -1,5 +1,5 @@
-//! Key locks at the partition's leader. Waiters are answered when their turn has come. Their nodes are told whom they wait for, which is how
-//! deadlocks are found.
+//! Key locks at the partition's leader. A waiter gets its response when the lock is granted. Its node is
+//! notified of its blockers, for deadlock detection.
 //!
 //! ```text
 //! first request of a term ──▶ gather: ask all nodes for their locks; requests wait ──▶ known: grant locks
@@ -30,7 +30,7 @@ use trandb_cluster::txn::{
 pub(crate) struct KeyLocks<C> {
     /// The term that the locks belong to; none before its first request.
     pub(crate) term: Option<u64>,
-    /// While locks are gathered, the requests that wait for that.
+    /// While locks are being gathered, the requests that wait for the result.
     gathering: Option<Vec<(TxnId, LockAsk, C)>>,
     pub(crate) core: Locks,
     pub(crate) checks: LockChecks,
@@ -68,7 +68,7 @@ impl<C> KeyLocks<C> {
     }
 
     pub(crate) fn next_due(&self) -> Option<Duration> {
-        // Without waiters, holders are looked at once per tick.
+        // Without waiters, holders are checked once per tick.
         if self.waiting.is_empty() {
             return None;
         }
@@ -87,7 +87,7 @@ impl<C> KeyLocks<C> {
     }
 }
 
-/// Tells a waiter that its own transaction has ended the wait. Without a response it would ask again.
+/// Notifies a waiter that its own transaction has canceled the wait. Without a response it would retry.
 fn end_wait<C>(waiter: Option<C>, effects: &mut Effects<C>) {
     if let Some(caller) = waiter {
         effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Done)));
@@ -203,7 +203,7 @@ impl<C: Caller> Replica<C> {
         self.lock_events(events, effects);
     }
 
-    /// Takes the locks of keys in order, up to the first one that it would have to wait for.
+    /// Acquires the locks of keys in order, up to the first one that is not immediately available.
     fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockAnswer {
         let take = |key: &&EncodedKey| self.locks.core.take_free(key, txn, mode, now.as_millis() as u64);
         let count = keys.iter().take_while(take).count();
@@ -218,8 +218,8 @@ impl<C: Caller> Replica<C> {
         self.locks.grant(count)
     }
 
-    /// Reports grants if this replica is known to lead, and otherwise asks a majority. A deposed leader would confirm a lock that its
-    /// successor has granted to another transaction.
+    /// Reports grants if leadership is confirmed, and otherwise asks a majority. A deposed leader would
+    /// confirm a lock that its successor has granted to another transaction.
     pub(crate) fn report_grants(&mut self, now: &Now, effects: &mut Effects<C>) {
         if self.locks.granted.is_empty() && self.locks.unconfirmed.is_empty() {
             return;
@@ -246,7 +246,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Does a [`LockAsk::Free`] without a turn. None if this replica has no lease, or has to gather the locks first.
+    /// Executes a [`LockAsk::Free`] without a turn. None if this replica has no lease, or has to gather the locks first.
     pub fn lock_at_once(
         &mut self,
         txn: TxnId,
@@ -276,7 +276,7 @@ impl<C: Caller> Replica<C> {
         let outcome = |lock: &KeyLock| {
             let found = self.settled_value(&lock.key, floor)?;
             let is_kept = lock.is_kept(&found);
-            // The holder of an unwanted key may be about to change that. Weakening one's own lock takes a turn.
+            // For a lock that is not kept, another holder may be about to change the key. Weakening one's own lock needs a turn.
             let is_done = match is_kept {
                 true => self.locks.core.take_free(&lock.key, txn, lock.mode, now.as_millis() as u64),
                 false => !self.locks.core.is_locked_besides(&lock.key, Some(txn)),
@@ -286,7 +286,7 @@ impl<C: Caller> Replica<C> {
         keys.iter().map_while(outcome).collect()
     }
 
-    /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, in the same cases or if a waiter has to be answered.
+    /// Executes a [`LockAsk::Release`] without a turn. Returns false, with no effect, if the locks are not gathered or there are waiters.
     pub fn unlock_at_once(&mut self, txn: TxnId) -> bool {
         let may = self.knows_locks() && !self.locks.core.has_waiters(txn);
         if may {
@@ -332,7 +332,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Forgets the locks of a leadership that has ended. Their waiters ask the next leader.
+    /// Discards the locks after this replica has lost leadership. Their waiters retry at the next leader.
     pub(crate) fn forget_old_locks(&mut self, effects: &mut Effects<C>) {
         if self
             .locks
@@ -373,7 +373,7 @@ impl<C: Caller> Replica<C> {
         self.lock_events(events, effects);
     }
 
-    /// Ends the waits that are over, and checks the holders. Below cluster version 12, it ends their leases instead.
+    /// Times out overdue waits, and checks the holders. Below cluster version 12, it expires their leases instead.
     pub(crate) fn expire_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.forget_old_locks(effects);
         let now_ms = now.time.as_millis() as u64;

@@ -1,8 +1,8 @@
-//! Steps that are not urgent: what follows the answer to a commit over several partitions.
+//! Deferred steps: the resolve and finish steps that follow the response to a multi-partition commit.
 //!
-//! Each would be an entry of its own on a partition that is otherwise idle, and compete with the next transaction. So they wait
-//! for a while to travel with other steps, in front of them. Writes and scans that meet an unresolved transaction are a reason to
-//! wait no longer; gets are answered from what was prepared, since the decision is known.
+//! On an otherwise idle partition, each would need its own log entry and compete with the next transaction.
+//! So they wait briefly to share an entry with other steps, which they precede. A write or scan that hits an
+//! unresolved transaction ends the wait. Gets are served from the intents, since the decision is known.
 
 use super::writes::CallerStep;
 use super::{Caller, Effects, Replica};
@@ -13,19 +13,19 @@ use trandb_cluster::key::EncodedKey;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{TxnId, TxnStep};
 
-/// How long a resolution waits for other steps to travel with.
+/// How long a resolution waits to share an entry with other steps.
 pub(crate) const WAIT: Duration = Duration::from_millis(50);
 
-/// Steps that wait at once; with one more all go.
+/// Maximum number of deferred steps. One more flushes all of them.
 const WAITING_MAX: usize = 512;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct LazyResolve<C> {
     steps: VecDeque<CallerStep<C>>,
-    /// When they have waited long enough.
+    /// When the deferred steps must be flushed.
     pub(crate) due: Option<Duration>,
-    /// Decisions that were heard of, at least until they are applied.
+    /// The decisions received, kept at least until they are applied.
     pub(crate) decided: BTreeMap<TxnId, Option<Timestamp>>,
 }
 
@@ -36,13 +36,13 @@ impl<C> Default for LazyResolve<C> {
 }
 
 impl<C> LazyResolve<C> {
-    /// Takes one more; whether there are more now than may wait.
+    /// Adds a step. Returns whether the limit is exceeded.
     pub(crate) fn push(&mut self, step: CallerStep<C>) -> bool {
         self.steps.push_back(step);
         self.steps.len() > WAITING_MAX
     }
 
-    /// As many as fit; one at least, if there is one.
+    /// Removes as many steps as fit the limits, but at least one if there is any.
     pub(crate) fn take(&mut self, count_max: usize, bytes_max: usize) -> Vec<CallerStep<C>> {
         let mut bytes = 0;
         let fits = |step: &&CallerStep<C>| {
@@ -57,7 +57,7 @@ impl<C> LazyResolve<C> {
         self.steps.is_empty()
     }
 
-    /// Whether a transaction's resolution waits.
+    /// Whether a transaction's resolution is deferred.
     pub(crate) fn resolves(&self, txn: TxnId) -> bool {
         let resolves =
             |step: &CallerStep<C>| matches!(step.step, TxnStep::Resolve { txn: of, .. } if of == txn);
@@ -66,13 +66,13 @@ impl<C> LazyResolve<C> {
 }
 
 impl<C: Caller> Replica<C> {
-    pub(crate) fn put_off(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
+    pub(crate) fn defer_step(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
         if self.writes.lazy.push(step) {
             self.writes.push_lazy(effects);
         }
     }
 
-    /// Has a transaction resolved now that somebody has met, if it is known how; whether it is.
+    /// Flushes the deferred steps if they resolve this blocking transaction. Returns whether they do.
     pub(crate) fn resolve_soon(&mut self, txn: TxnId, effects: &mut Effects<C>) -> bool {
         let is_known = self.writes.lazy.resolves(txn);
         if is_known {
@@ -81,19 +81,19 @@ impl<C: Caller> Replica<C> {
         is_known
     }
 
-    /// Has transactions resolved first that would block these writes, if it is known how.
+    /// Flushes the deferred steps if they resolve a transaction that would block these writes.
     pub(crate) fn resolve_first(&mut self, writes: &[Write], effects: &mut Effects<C>) {
         if self.writes.lazy.is_empty() {
             return;
         }
-        let met = writes.iter().filter_map(|write| self.state.intent(&write.key));
-        if met.into_iter().any(|by| self.writes.lazy.resolves(by.txn)) {
+        let blockers = writes.iter().filter_map(|write| self.state.intent(&write.key));
+        if blockers.into_iter().any(|by| self.writes.lazy.resolves(by.txn)) {
             self.writes.push_lazy(effects);
         }
     }
 
-    /// When the transaction that holds an intent on the key was committed, if that is known though it is not resolved yet. A
-    /// decision that was told once is final.
+    /// The commit timestamp of the transaction that has an intent on the key, if it is known before the
+    /// resolution is applied. A decision is final once it has been received.
     pub(crate) fn committed_intent(&self, key: &EncodedKey) -> Option<Timestamp> {
         if self.writes.lazy.decided.is_empty() {
             return None;
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_taken_in_order_as_many_as_fit() {
+    fn steps_are_taken_in_order_within_the_limits() {
         let mut lazy = LazyResolve::<u64>::default();
         assert!(lazy.take(10, 1000).is_empty());
         let finish = TxnStep::Finish { txn: id(0) };
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn one_more_than_may_wait_has_all_of_them_go() {
+    fn exceeding_the_limit_requests_a_flush() {
         let mut lazy = LazyResolve::<u64>::default();
         let mut push =
             |number| lazy.push(CallerStep { step: TxnStep::Finish { txn: id(number) }, caller: None });

@@ -1,37 +1,25 @@
-//! A partition's replica: Raft, the leader's work and the data in one struct, without clock, network, disk or task.
+//! A partition's replica: Raft, request handling and data in one state machine, without clock, network, disk or tasks.
 //!
 //! ```text
-//! inputs: requests, peers' messages, timestamps, ends of syncs ──▶ Replica::turn ──▶ effects: answers, records to sync,
-//!                                                                                    messages to peers, questions to others
+//! inputs: requests, peers' messages, timestamps, finished syncs ──▶ Replica::turn ──▶ effects: answers, records to sync,
+//!                                                                                     messages to peers, requests to others
 //! ```
 //!
-//! All writes among a turn's inputs go into one log entry. The actor around it (`actors/partition`) gathers what comes while a turn
-//! runs, so batches grow by themselves under load.
+//! The main type is [`Replica`]. Each [`Replica::turn`] consumes [`Input`]s and returns [`Effects`]; read `turn.rs` first. All writes of a
+//! turn go into one log entry. The enclosing actor (`actors/partition`) queues inputs during a turn, so batches grow with load.
 //!
-//! | file | what it decides |
+//! | topic | modules |
 //! |---|---|
-//! | `turn.rs` | nothing: it names what goes into a turn and comes out |
-//! | `requests.rs` | whether a write or a step is accepted |
-//! | `floor.rs` | when an idle partition moves its GC floor |
-//! | `hand_over.rs` | when another replica may lead |
-//! | `writes.rs` | batches |
-//! | `stamping.rs` | when a batch requests its timestamps |
-//! | `unstamped.rs` | which steps need none |
-//! | `propose.rs` | a batch's log entry |
-//! | `fence.rs` | which writes a switchover refuses, and which commits have lost their locks |
-//! | `apply.rs` | what became of them |
-//! | `backlog.rs` | committed entries that wait for the disk |
-//! | `loads.rs` | requests that wait for the disk |
-//! | `reads.rs` | when a read may be answered |
-//! | `closing.rs` | up to which timestamp any replica may answer |
-//! | `blocked.rs` | what to do about undecided transactions in the way |
-//! | `lazy_resolve.rs` | steps that are not urgent |
-//! | `staged.rs` | when the next part of a spilled transaction is installed |
-//! | `key_locks.rs` | who waits for a key lock |
-//! | `lock_checks.rs` | when a lock holder's node is asked whether the holder has ended |
-//! | `locked_reads.rs` | which value comes with a lock |
-//! | `orphans.rs` | which transactions end early because their process has exited |
-//! | `sleep.rs` | what keeps a group awake, and what is due while it sleeps |
+//! | writes and transaction steps | `requests` (admission), `writes` (batching), `propose` (log entries), `apply` (results) |
+//! | timestamps | `stamping` (requests to the oracle), `unstamped` (steps that need none) |
+//! | rejecting timestamped batches | `fence` (switchovers and revoked locks) |
+//! | reads | `reads` (leases and writes in flight), `closing` (closed timestamps, for any replica), `history` (history scans) |
+//! | undecided transactions | `blocked` (waiting requests), `orphans` (transactions of exited processes) |
+//! | decided transactions | `lazy_resolve` (deferred steps), `staged` (installation of spilled transactions) |
+//! | key locks | `key_locks` (grants and waits), `lock_checks` (ended holders), `locked_reads` (the value read with a lock) |
+//! | waiting for the disk | `backlog` (committed entries), `loads` (requests) |
+//! | idle partitions | `floor` (advancing the GC floor), `sleep` (what keeps a group awake, and its work while asleep) |
+//! | leadership transfer | `hand_over` |
 
 mod answer;
 mod apply;
@@ -83,8 +71,8 @@ use trandb_cluster::raft::{Committed, Group, LogId, MembershipAt, RaftError};
 use trandb_cluster::timestamp::Timestamp;
 use writes::Writes;
 
-/// Rest between two entries that do nothing but end values, so that very many that end at once are in nobody's way.
-const END_PAUSE: Duration = Duration::from_millis(5);
+/// Delay between two entries that only expire values, so that a mass expiry does not starve other requests.
+const EXPIRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// See the [module](self).
 pub struct Replica<C> {
@@ -93,7 +81,7 @@ pub struct Replica<C> {
     history_ms: u64,
     group: Group,
     state: PartitionState,
-    /// The last entry in the state, and the members as of it. The backlog has the entries between this and [`Group::applied`].
+    /// The last applied entry, and the membership as of that entry. The backlog holds the entries from there to [`Group::applied`].
     applied: MembershipAt,
     /// The state was replaced by an older one, and serves nothing until it has reached this log index again.
     rewound_from: u64,
@@ -108,20 +96,20 @@ pub struct Replica<C> {
     locks: KeyLocks<C>,
     orphans: Orphans,
     hand_over: Option<HandOver<C>>,
-    /// Callers that wait for a change of the members, and the entry that makes it.
+    /// A pending membership change: its log entry and the waiting caller.
     changing: Option<(LogId, C)>,
-    /// The state was found to be wrong: nothing is served from it.
+    /// The state was found to be corrupt, so nothing is served from it.
     is_suspect: bool,
-    /// When an entry was last proposed for the GC floor's sake.
+    /// When an entry was last proposed only to advance the GC floor.
     floor_moved: Duration,
-    /// When an entry is due for values that have ended, if no other one came before.
-    end_due: Option<Duration>,
-    /// Whether anybody wants to know what steps of transactions did.
+    /// When to propose an entry that removes expired values, unless another entry is applied first.
+    expiry_due: Option<Duration>,
+    /// Whether to report applied transaction steps in [`Effects::steps`].
     pub is_watched: bool,
 }
 
 impl<C: Caller> Replica<C> {
-    /// A replica on `me` that goes on from a state and the group that applied it.
+    /// Creates the replica on node `me` from a state and the group that applied it.
     pub fn new(
         id: PartitionId,
         me: NodeId,
@@ -151,15 +139,15 @@ impl<C: Caller> Replica<C> {
             changing: None,
             is_suspect: false,
             floor_moved: Duration::ZERO,
-            end_due: None,
+            expiry_due: None,
             is_watched: false,
         }
     }
 
-    /// Takes in all inputs that there are, and does what is due.
+    /// Processes all pending inputs, and runs the timers that are due.
     ///
     /// # Errors
-    /// When the log holds what cannot be decoded. The replica cannot go on then.
+    /// When a log entry cannot be decoded. The replica must stop.
     pub fn turn(
         &mut self,
         now: &Now,
@@ -171,7 +159,7 @@ impl<C: Caller> Replica<C> {
         for input in inputs {
             self.take(input, now, &mut effects);
         }
-        self.do_what_is_due(now, &mut effects);
+        self.run_timers(now, &mut effects);
         self.report_grants(now, &mut effects);
         self.pump(now, &mut effects);
         loop {
@@ -184,7 +172,7 @@ impl<C: Caller> Replica<C> {
             self.report_grants(now, &mut effects);
         }
         self.retry_reads(now, &mut effects);
-        self.go_on_handing_over(now, &mut effects);
+        self.continue_hand_over(now, &mut effects);
         self.report_orphans(now, &mut effects);
         Ok(effects)
     }
@@ -197,7 +185,7 @@ impl<C: Caller> Replica<C> {
             Input::Keys { ops, refused, caller } => self.keys(ops, refused.as_ref(), caller, now, effects),
             Input::Scan { scan, caller } => {
                 let horizon = self.writes.horizon();
-                self.read(Read::Scan { scan, horizon, met: None, caller }, now, effects);
+                self.read(Read::Scan { scan, horizon, first_blockers: None, caller }, now, effects);
             }
             Input::History { scan, caller } => self.history(scan, caller, now, effects),
             Input::Step { step, caller } => self.step(step, caller, now, effects),
@@ -217,7 +205,7 @@ impl<C: Caller> Replica<C> {
             Input::Peer(from, message) => self.group.hear(now.time, from, message),
             Input::Synced(number) => self.group.synced(number),
             Input::PeerLost(node) => {
-                // Partitions that lost the same leader begin at different replicas, so that their new leaders spread.
+                // Partitions that lost the same leader rank their candidates differently, which spreads the new leaders.
                 let (turn, me) = (self.id.0 as usize, self.me);
                 self.group.peer_lost(now.time, node, |candidates| {
                     let place = candidates.iter().position(|&candidate| candidate == me)?;
@@ -226,7 +214,7 @@ impl<C: Caller> Replica<C> {
             }
             Input::PeerExited => self.release_orphaned_locks(now, effects),
             Input::PeerFound(node) => self.group.peer_found(now.time, node),
-            Input::HandOver { to, caller } => self.begin_to_hand_over(to, caller, now, effects),
+            Input::HandOver { to, caller } => self.begin_hand_over(to, caller, now, effects),
             Input::ChangeMembers { members, caller } => match self.group.change_members(&members) {
                 Ok(id) if id == self.group.applied() => effects.answer(caller, Reply::Group(Ok(()))),
                 Ok(id) => {
@@ -252,7 +240,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    fn do_what_is_due(&mut self, now: &Now, effects: &mut Effects<C>) {
+    fn run_timers(&mut self, now: &Now, effects: &mut Effects<C>) {
         if self.group.next_due() <= now.time {
             self.group.tick(now.time);
         }
@@ -260,11 +248,11 @@ impl<C: Caller> Replica<C> {
             self.writes.lazy.due = None;
             self.writes.push_lazy(effects);
         }
-        if self.end_due.take_if(|due| *due <= now.time).is_some() && self.leads().is_ok() {
+        if self.expiry_due.take_if(|due| *due <= now.time).is_some() && self.leads().is_ok() {
             self.writes.move_floor();
         }
         if self.blocked.next_due().is_some_and(|due| due <= now.time) {
-            self.look_at_blockers(now, effects);
+            self.check_blockers(now, effects);
         }
         if self.locks.next_due().is_some_and(|due| due <= now.time) {
             self.expire_locks(now, effects);
@@ -280,12 +268,12 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// When the next turn is due, whatever else happens.
+    /// When the next turn is due if no input arrives.
     pub fn next_due(&self) -> Duration {
         let due = [
             Some(self.group.next_due()),
             self.writes.lazy.due,
-            self.end_due,
+            self.expiry_due,
             self.backlog.next_due(),
             self.writes.next_due(),
             self.blocked.next_due(),
@@ -295,7 +283,7 @@ impl<C: Caller> Replica<C> {
         due.into_iter().flatten().min().unwrap_or(Duration::MAX)
     }
 
-    /// What need not begin a turn until there is something else to do.
+    /// Which inputs can currently be deferred instead of starting a turn.
     pub fn patience(&self) -> BatchingPolicy {
         let waits = !self.reads.is_empty()
             || self.locks.awaits_majority()
@@ -308,19 +296,19 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// The state was found to be wrong, or is right again.
+    /// Marks the state as corrupt, or as repaired.
     pub fn set_suspect(&mut self, is_suspect: bool) {
         self.is_suspect = is_suspect;
         self.group.set_may_lead(!is_suspect);
     }
 
-    /// Whether the state was found to be wrong.
+    /// Whether the state was found to be corrupt.
     pub fn is_suspect(&self) -> bool {
         self.is_suspect
     }
 
-    /// Replaces the state with a received one that is durable. Raft restarts from it if the log does not lead there. Otherwise `replayed`
-    /// must be the entries after it, up to [`Group::applied`].
+    /// Replaces the state with a received snapshot that is durable. Raft restarts from it if it is ahead of
+    /// the log. Otherwise `replayed` must be the entries after it, up to [`Group::applied`].
     ///
     /// # Errors
     /// When one of these entries cannot be decoded.
@@ -348,17 +336,17 @@ impl<C: Caller> Replica<C> {
         self.applied.id.index < self.rewound_from
     }
 
-    /// The last entry that the state holds, and the members as of it.
+    /// The last applied entry, and the membership as of that entry.
     pub fn applied(&self) -> &MembershipAt {
         &self.applied
     }
 
-    /// Raft's part.
+    /// The Raft group.
     pub fn group(&self) -> &Group {
         &self.group
     }
 
-    /// Raft's part, to compact its log.
+    /// The Raft group, for compacting its log.
     pub fn group_mut(&mut self) -> &mut Group {
         &mut self.group
     }
@@ -373,12 +361,12 @@ impl<C: Caller> Replica<C> {
         &mut self.state
     }
 
-    /// Bytes of writes that wait.
+    /// Bytes of queued writes.
     pub fn queued_bytes(&self) -> usize {
         self.writes.queued_bytes()
     }
 
-    /// Keys that are locked here.
+    /// The number of locked keys.
     pub fn locked_keys(&self) -> usize {
         self.locks.held()
     }

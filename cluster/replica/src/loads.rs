@@ -15,10 +15,10 @@ use trandb_cluster::partition::{DiskScan, KeyLoad, Load, LoadStart, Loaded};
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 
-/// Loads that may run at once in one partition; beyond it `overloaded`.
+/// Maximum number of concurrent loads in one partition. Further requests fail with `overloaded`.
 const RUNNING_MAX: usize = 8192;
 
-/// Bytes of writes that wait for loads in one partition; beyond it `overloaded`.
+/// Maximum bytes of writes that wait for loads in one partition. Further requests fail with `overloaded`.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// A write or a step that has not been queued for the log yet.
@@ -53,7 +53,7 @@ impl<C> Proposal<C> {
 /// The purpose of a load.
 #[derive(Debug)]
 pub(crate) enum Purpose<C> {
-    /// The results that are none, in order.
+    /// Fills in the results that are none, in order.
     Get {
         ops: Arc<Vec<KeyOp>>,
         results: Vec<Option<Result<KeyResult, Error>>>,
@@ -229,7 +229,7 @@ impl<C: Caller> Replica<C> {
         while self.loads.waiting.front().is_some_and(|(number, _)| number.is_none())
             && let Some(proposal) = self.loads.remove_waiting(0)
         {
-            match self.takes_proposals(now) {
+            match self.accepts_proposals(now) {
                 Ok(()) => self.queue(proposal, effects),
                 Err(refusal) => proposal.refuse(&refusal, effects),
             }
@@ -247,7 +247,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Takes the result of a load.
+    /// Handles the result of a load.
     pub(crate) fn loaded(
         &mut self,
         number: u64,

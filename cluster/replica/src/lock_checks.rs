@@ -1,7 +1,7 @@
 //! Finds the locks that no transaction will release. Needs cluster version 12.
 //!
-//! The leader asks each node about its holders and waiters. That is one message for all of them, and none for locks that end soon. The
-//! answer names those that have ended. If the node is silent, it names all of them, once the system group has revoked their locks.
+//! The leader asks each node about its holders and waiters, with one message per node and none for short-lived locks. The response lists
+//! those that have ended. If the node is silent, it lists all of them, once the system group has revoked their locks.
 
 use super::{Caller, Effects, LockCheck, Now, Replica};
 use std::collections::{BTreeMap, BTreeSet};

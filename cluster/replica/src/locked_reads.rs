@@ -26,7 +26,7 @@ impl<C: Caller> Replica<C> {
         self.leads_with_lease(now, lease).then(|| self.settled_value(key, floor))?
     }
 
-    /// The same, for a caller that has checked the lease.
+    /// Like [`Self::read_locked`], for a caller that has checked the lease.
     pub(crate) fn settled_value(&self, key: &EncodedKey, floor: Timestamp) -> Option<LockedValue> {
         let since = floor.max(self.state.last_timestamp());
         let intent = self.state.intent(key);

@@ -28,7 +28,7 @@ const SEARCH_MAX: Duration = Duration::from_millis(TXN_LEASE_MS);
 /// How far the ID of an orphan may be ahead of this node's clock.
 const SKEW_MS_MAX: u64 = 100;
 
-/// Orphans that are being aborted at once. Further ones wait for their turn.
+/// Maximum number of orphans being aborted at once. Further ones are reported later.
 const REPORTED_MAX: usize = 1024;
 
 /// The search for the prepared transactions of one process.

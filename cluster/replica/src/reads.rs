@@ -1,7 +1,7 @@
-//! Reads: answered at once under a valid lease, otherwise when a majority has confirmed that this replica leads.
+//! Reads are served immediately under a valid lease, and otherwise after a majority has confirmed this replica's leadership.
 //!
-//! A read of a snapshot also waits for writes of its keys that were on their way into the log when it came: their timestamps may be below the
-//! snapshot's. Writes of other keys alone do not hold up a scan or a read of a few keys.
+//! A snapshot read also waits for writes of its keys that were in flight when it arrived, because their
+//! timestamps may be below the snapshot. Writes of other keys do not delay a scan or a read of a few keys.
 
 use super::answer::{Answer, Refusal, Reply};
 use super::writes::keyspace_dropped;
@@ -19,7 +19,7 @@ use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Blocker, TxnId};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangePage, RangeScan, Versioned};
 
-/// Reads that may wait at once; beyond it `overloaded`.
+/// Maximum number of waiting reads. Further ones fail with `overloaded`.
 const WAITING_MAX: usize = 8192;
 
 /// Keys of one read that are compared with the writes in flight. A read of more keys waits for all of these writes.
@@ -27,19 +27,19 @@ const COMPARED_KEYS_MAX: usize = 16;
 
 /// The sorted IDs of the transactions that first blocked a read. A transaction that prepares later commits above the read's snapshot, so
 /// a steady stream of commits cannot starve the read.
-type Met = Option<Vec<TxnId>>;
+type FirstBlockers = Option<Vec<TxnId>>;
 
 /// A read that has not been answered.
 #[derive(Debug)]
 pub(crate) enum Read<C> {
-    /// Gets and exists.
+    /// Gets and existence checks.
     Keys {
         ops: Arc<Vec<KeyOp>>,
-        /// The number that the next push had when the read came.
+        /// The number of the next push when the read arrived.
         since: u64,
         /// Batches below this may carry timestamps up to the snapshot's.
         horizon: u64,
-        met: Met,
+        first_blockers: FirstBlockers,
         caller: C,
     },
     /// A range at a snapshot.
@@ -47,11 +47,11 @@ pub(crate) enum Read<C> {
         scan: RangeScan,
         /// Batches below this may carry timestamps up to the snapshot's.
         horizon: u64,
-        met: Met,
+        first_blockers: FirstBlockers,
         caller: C,
     },
     /// The versions of a range between two timestamps.
-    History { scan: HistoryScan, horizon: u64, met: Met, caller: C },
+    History { scan: HistoryScan, horizon: u64, first_blockers: FirstBlockers, caller: C },
 }
 
 impl<C> Read<C> {
@@ -64,14 +64,14 @@ impl<C> Read<C> {
     }
 }
 
-/// Reads that wait.
+/// Waiting reads.
 #[derive(Debug)]
 pub(crate) struct Reads<C> {
-    /// For a majority to confirm that this replica still led when they came.
+    /// Waiting for a majority to confirm that this replica was still the leader when they arrived.
     unconfirmed: Vec<(Duration, Read<C>)>,
-    /// For batches below a horizon to be applied.
+    /// Waiting for the batches below a horizon to be applied.
     blocked: Vec<(u64, Read<C>)>,
-    /// For the end of a pause.
+    /// Waiting for the end of a pause.
     held: Vec<Read<C>>,
 }
 
@@ -90,7 +90,7 @@ impl<C> Reads<C> {
         self.unconfirmed.len() + self.blocked.len() + self.held.len()
     }
 
-    /// Those that a leader which is cut off will never be able to answer.
+    /// Removes the reads that a leader without a majority can never serve.
     pub(crate) fn take_unconfirmed(&mut self) -> Vec<Read<C>> {
         let unconfirmed = std::mem::take(&mut self.unconfirmed).into_iter().map(|(_, read)| read);
         let blocked = std::mem::take(&mut self.blocked).into_iter().map(|(_, read)| read);
@@ -102,15 +102,16 @@ impl<C> Reads<C> {
     }
 }
 
-fn is_later(met: &Met, by: &Blocker) -> bool {
-    met.as_ref().is_some_and(|met| met.binary_search(&by.txn).is_err())
+fn is_later(first_blockers: &FirstBlockers, by: &Blocker) -> bool {
+    first_blockers.as_ref().is_some_and(|first_blockers| first_blockers.binary_search(&by.txn).is_err())
 }
 
-fn note_met(met: &mut Met, blockers: impl Iterator<Item = Blocker>) {
-    met.get_or_insert_with(|| blockers.map(|by| by.txn).collect::<BTreeSet<_>>().into_iter().collect());
+fn note_first_blockers(first_blockers: &mut FirstBlockers, blockers: impl Iterator<Item = Blocker>) {
+    first_blockers
+        .get_or_insert_with(|| blockers.map(|by| by.txn).collect::<BTreeSet<_>>().into_iter().collect());
 }
 
-/// The result of an existence check that found this.
+/// Converts the value found into the result of an existence check.
 pub(crate) fn exists_result(found: Option<Versioned>) -> KeyResult {
     match found {
         // The caller has to check whether the value has expired.
@@ -151,7 +152,7 @@ impl<C: Caller> Replica<C> {
             }
         };
         if awaits_writes {
-            // Without a majority the writes never end.
+            // Without a majority the writes never complete.
             if self.group.is_cut_off(now.time) {
                 read.refuse(&self.cut_off(), effects);
             } else {
@@ -181,7 +182,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Whether a batch below `horizon` may still change what these gets find in their snapshots, or has a commit that they must not miss.
+    /// Whether a batch below `horizon` may still change the result of these gets at their snapshots, or has a commit that they must see.
     fn keys_await_writes(&self, ops: &[KeyOp], horizon: u64, now: Duration) -> bool {
         let applied = self.state.last_timestamp();
         let is_ahead = |op: &KeyOp| matches!(op, KeyOp::Get { at: Some(at), .. } if *at > applied);
@@ -196,13 +197,13 @@ impl<C: Caller> Replica<C> {
             && self.writes.may_write_below(overdue, is_read)
     }
 
-    /// The same for a range.
+    /// Whether a batch below `horizon` may still change the result of a scan.
     fn scan_awaits_writes(&self, scan: &RangeScan, horizon: u64) -> bool {
         let is_read = |key: &EncodedKey| scan.start <= *key && scan.end.as_ref().is_none_or(|end| key < end);
         scan.at > self.state.last_timestamp() && self.writes.may_write_below(horizon, is_read)
     }
 
-    /// Goes on with reads whose wait is over.
+    /// Resumes the reads whose wait is over.
     pub(crate) fn retry_reads(&mut self, now: &Now, effects: &mut Effects<C>) {
         if !self.reads.blocked.is_empty() {
             let writes = &self.writes;
@@ -262,38 +263,39 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// A transaction that may be about to write what is read, as of then.
+    /// A transaction whose intent may commit at or below the read's timestamp.
     fn blocker_of(&self, read: &mut Read<C>) -> Option<Blocker> {
         if self.state.held().len() == 0 || self.is_read_closed(read) {
             return None;
         }
         match read {
-            Read::Keys { ops, since, met, .. } => {
+            Read::Keys { ops, since, first_blockers, .. } => {
                 let blocker = ops.iter().find_map(|op| {
                     let at = match op {
                         KeyOp::Get { at, .. } => *at,
                         _ => None,
                     };
                     let passes = |by: &Blocker| {
-                        at.is_some() && is_later(met, by)
+                        at.is_some() && is_later(first_blockers, by)
                             || self.may_pass(by, at, *since)
                             || self.is_decided(op.key(), by.txn)
                     };
                     self.state.intents(op.key()).find(|by| !passes(by))
                 })?;
-                note_met(met, ops.iter().flat_map(|op| self.state.intents(op.key())));
+                note_first_blockers(first_blockers, ops.iter().flat_map(|op| self.state.intents(op.key())));
                 Some(blocker)
             }
-            Read::Scan { scan, met, .. } => self.blocker_in(scan, met),
+            Read::Scan { scan, first_blockers, .. } => self.blocker_in(scan, first_blockers),
             Read::History { .. } if is_planted(Planted::FeedIgnoresIntents) => None,
-            Read::History { scan, met, .. } => self.blocker_in(&scan.as_range(), met),
+            Read::History { scan, first_blockers, .. } => self.blocker_in(&scan.as_range(), first_blockers),
         }
     }
 
-    fn blocker_in(&self, scan: &RangeScan, met: &mut Met) -> Option<Blocker> {
+    fn blocker_in(&self, scan: &RangeScan, first_blockers: &mut FirstBlockers) -> Option<Blocker> {
         let all = self.state.intents_of(scan);
-        let blocker = *all.iter().find(|by| !is_later(met, by) && !self.may_pass(by, Some(scan.at), 0))?;
-        note_met(met, all.into_iter());
+        let blocker =
+            *all.iter().find(|by| !is_later(first_blockers, by) && !self.may_pass(by, Some(scan.at), 0))?;
+        note_first_blockers(first_blockers, all.into_iter());
         Some(blocker)
     }
 
@@ -333,7 +335,7 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Refuses what lies below the GC floor.
+    /// Rejects a timestamp below the GC floor.
     pub(crate) fn check_snapshot(&self, at: Timestamp) -> Result<(), Error> {
         let floor = self.state.gc_floor();
         if at < floor {
@@ -344,7 +346,7 @@ impl<C: Caller> Replica<C> {
         Ok(())
     }
 
-    /// Whether this replica may answer as the leader without asking the others.
+    /// Whether this replica is the leader and may serve reads without contacting followers.
     pub(crate) fn leads_with_lease(&self, now: Duration, lease: Duration) -> bool {
         !self.writes.paused
             && self.leads().is_ok()
@@ -357,7 +359,7 @@ impl<C: Caller> Replica<C> {
         self.leads_with_lease(now, lease).then(|| (self.state.applied(), self.state.last_timestamp()))
     }
 
-    /// Answers reads at once, without a turn, where nothing has to be waited for.
+    /// Serves reads without a turn, if none of them has to wait.
     pub fn read_at_once(
         &self,
         ops: &[KeyOp],
@@ -388,8 +390,8 @@ impl<C: Caller> Replica<C> {
         (may || self.is_scan_closed(scan)).then_some(&self.state)
     }
 
-    /// The first page of a range that lies here alone, if nothing has to be waited for, and the point in time that it shows: now, or since when nothing has
-    /// changed here. `scan.at` is a point in time that has been.
+    /// The first page of a range that lies entirely in this partition, if it needs no wait, and its snapshot
+    /// timestamp. The partition has not changed since that timestamp. `scan.at` must not be in the future.
     pub fn scan_at_once(
         &self,
         scan: &RangeScan,
@@ -402,13 +404,13 @@ impl<C: Caller> Replica<C> {
             && !self.state.is_dropped(&scan.start);
         let at = scan.at.max(self.state.last_timestamp());
         let page = may.then(|| self.state.scan(&RangeScan { at, ..scan.clone() }))??;
-        // Whether those have ended is for the oracle to say.
+        // Only a timestamp from the oracle can decide whether a value has expired.
         page.entries.iter().all(|(_, found)| found.ends.is_none()).then_some((page, at))
     }
 
-    /// Whether this replica can answer reads at `at` whoever leads.
+    /// Whether this replica can serve reads at `at` even if it is not the leader.
     ///
-    /// Timestamps of entries grow with the log index, so a replica that has applied one at or above `at` has all that came before.
+    /// Entry timestamps increase with the log index, so a replica that has applied one at or above `at` has all earlier versions.
     fn holds_past(&self, at: Timestamp) -> bool {
         let covered = at <= self.state.last_timestamp() || is_planted(Planted::ReadAheadOfLog);
         covered && self.state.gc_floor() <= at && !self.is_suspect() && self.state.serves_reads()
@@ -422,8 +424,8 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Whether these are gets of the past, and this replica has all that they need. It may have been decided elsewhere that a transaction
-    /// which is prepared here was committed before `at`: a read that meets one asks the leader, unless `at` is closed.
+    /// Whether these are historical gets that this replica can serve. A transaction that is prepared here may have committed
+    /// before `at` at its anchor, so a read that hits an intent goes to the leader, unless `at` is closed.
     pub fn holds_past_keys(&self, ops: &[KeyOp]) -> bool {
         ops.iter().all(|op| match op {
             KeyOp::Get { key, at: Some(at) } => {
@@ -438,7 +440,7 @@ impl<C: Caller> Replica<C> {
         self.holds_past_keys(ops).then(|| self.answer_keys(ops))?
     }
 
-    /// The state, if this replica has all versions that a scan of the past needs.
+    /// The state, if this replica has all versions that a historical scan needs.
     pub fn past_state_for_scan(&self, scan: &RangeScan) -> Option<&PartitionState> {
         let is_there = self.holds_past(scan.at) && !self.state.is_dropped(&scan.start);
         let has = is_there && self.state.intents_of(scan).is_empty();

@@ -25,14 +25,14 @@ impl<C: Caller> Replica<C> {
     ) {
         if ops.iter().all(|op| !op.is_write()) {
             let (since, horizon) = (self.blocked.next_push(), self.writes.horizon());
-            self.read(Read::Keys { ops, since, horizon, met: None, caller }, now, effects);
+            self.read(Read::Keys { ops, since, horizon, first_blockers: None, caller }, now, effects);
             return;
         }
-        if let Err(refusal) = self.takes_proposals(now) {
+        if let Err(refusal) = self.accepts_proposals(now) {
             effects.answer(caller, Reply::Keys(refusal.answer()));
             return;
         }
-        // Reads and writes are answered at different times, so the router sends them apart.
+        // Reads and writes complete at different times, so the router sends them separately.
         let mut results = Vec::with_capacity(ops.len());
         let mut writes = Vec::with_capacity(ops.len());
         let mut weight = 0;
@@ -56,7 +56,7 @@ impl<C: Caller> Replica<C> {
     }
 
     pub(crate) fn step(&mut self, step: TxnStep, caller: C, now: &Now, effects: &mut Effects<C>) {
-        if let Err(refusal) = self.takes_proposals(now) {
+        if let Err(refusal) = self.accepts_proposals(now) {
             effects.answer(caller, Reply::Step(refusal.answer()));
             return;
         }
@@ -68,27 +68,27 @@ impl<C: Caller> Replica<C> {
             }
         }
         match &step {
-            // The caller need not know when: this leader does it or, seen from the state, the next one.
+            // The caller need not wait: this leader applies it, or the next one finds the unfinished commit in the state.
             TxnStep::Finish { .. } => {
                 effects.answer(caller, Reply::Step(Answer::Done(TxnApplied::Resolved)));
-                self.put_off(CallerStep { step, caller: None }, effects);
+                self.defer_step(CallerStep { step, caller: None }, effects);
             }
             TxnStep::Resolve { txn, .. } if !self.blocked.is_waited_for(*txn) => {
                 self.writes.lazy.due.get_or_insert(now.time + lazy_resolve::WAIT);
-                self.put_off(CallerStep { step, caller: Some(caller) }, effects);
+                self.defer_step(CallerStep { step, caller: Some(caller) }, effects);
             }
             _ => self.propose_loaded(Proposal::Step(CallerStep { step, caller: Some(caller) }), effects),
         }
     }
 
     pub(crate) fn forget_keyspaces(&mut self, forgotten: Forgotten, now: &Now, effects: &mut Effects<C>) {
-        if self.takes_proposals(now).is_ok() {
+        if self.accepts_proposals(now).is_ok() {
             self.writes.push_step(CallerStep { step: TxnStep::Forget(forgotten), caller: None }, effects);
         }
     }
 
-    /// Whether anything may be proposed here.
-    pub(crate) fn takes_proposals(&self, now: &Now) -> Result<(), Refusal> {
+    /// Checks whether this replica can accept proposals.
+    pub(crate) fn accepts_proposals(&self, now: &Now) -> Result<(), Refusal> {
         if !self.writes.paused
             && let Err(leader) = self.leads()
         {
@@ -97,16 +97,16 @@ impl<C: Caller> Replica<C> {
         if self.group.is_cut_off(now.time) {
             return Err(self.cut_off());
         }
-        // Proposed all the same, it would wait for room and end as unknown.
+        // If it were proposed anyway, it would wait for free space and end with an unknown outcome.
         now.no_room.as_ref().map_or(Ok(()), |why| Err(Refusal::CutOff(why.clone())))
     }
 
-    /// Whether this replica leads, has applied an entry of its own term and was not found wrong; otherwise the leader.
+    /// Checks that this replica leads, has applied an entry of its own term and is not corrupt. The error names the leader, if known.
     pub(crate) fn leads(&self) -> Result<(), Option<NodeId>> {
         if !self.group.leads() {
             return Err(self.group.leader().filter(|&leader| leader != self.me));
         }
-        // About to hand over to a replica that is right, or soon ready.
+        // No leader is named: this one will soon transfer leadership to a healthy replica, or be ready itself.
         let is_current = self.applied.id.term == self.group.term() && !self.is_replaying();
         if self.is_suspect || !is_current { Err(None) } else { Ok(()) }
     }
@@ -128,7 +128,7 @@ impl<C: Caller> Replica<C> {
         );
     }
 
-    /// Tells the callers of the proposed entries that their outcome is unknown.
+    /// Notifies the callers of the proposed entries that their outcome is unknown.
     pub(crate) fn abandon_in_flight(&mut self, why: String, effects: &mut Effects<C>) {
         let unknown = Refusal::Failed(Error::unknown(why));
         for flight in &mut self.writes.in_flight {

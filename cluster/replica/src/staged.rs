@@ -1,4 +1,4 @@
-//! The leader's part in the commit of a spilled transaction: it has the staged parts installed, one entry after the other.
+//! The leader's part in the commit of a spilled transaction: it installs the staged parts, one log entry at a time.
 //!
 //! The commit is part of the partition's state, so a new leader continues without the coordinator and without the anchor.
 
@@ -10,7 +10,7 @@ impl<C: Caller> Replica<C> {
     /// Proposes the next step of each installation that has none under way.
     pub(crate) fn install_staged(&mut self, now: &Now, effects: &mut Effects<C>) {
         let installing: Vec<_> = self.state.installing().collect();
-        if installing.is_empty() || self.takes_proposals(now).is_err() {
+        if installing.is_empty() || self.accepts_proposals(now).is_err() {
             return;
         }
         for (txn, at) in installing {

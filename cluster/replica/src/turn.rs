@@ -1,4 +1,4 @@
-//! What goes into a turn of a replica, and what comes out of it.
+//! The inputs and effects of a replica's turn.
 
 use super::answer::{LockAsk, Reply};
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, Revocations, Tickets, TxnApplied, TxnId, TxnStep};
 use trandb_cluster::wire::{KeyOp, RangeScan};
 
-/// Whoever asked something: a reply port in a node, a number in a test.
+/// The sender of a request: a reply port in a node, a number in a test.
 pub trait Caller {
-    /// What it asked for is on its way into the log.
+    /// Called when the request is proposed to the log.
     fn proposed(&mut self) {}
 }
 
@@ -34,21 +34,21 @@ pub struct Now {
     pub clock_ms: u64,
     /// The shortest lease that any member grants.
     pub lease: Duration,
-    /// Why the log can take nothing now.
+    /// Why the log cannot accept writes at present.
     pub no_room: Option<Error>,
-    /// Memory is used up here or at another replica.
+    /// Memory is exhausted on this node or at another replica.
     pub lacks_memory: bool,
-    /// The node is unfit, and the group has a fit majority without it.
+    /// The node is unhealthy, and the group has a healthy majority without it.
     pub steps_aside: bool,
     /// The node's disk does not respond.
     pub is_stalled: bool,
     /// A follower refuses further entries.
     pub lags: bool,
-    /// Memory has room for evicted keys.
+    /// There is enough free memory to reload evicted keys.
     pub has_spare_memory: bool,
     /// Bytes per second that this partition may propose while checkpoints or compaction are behind.
     pub write_rate: Option<u64>,
-    /// The oldest point in time that an open transaction reads at.
+    /// The oldest read timestamp of any open transaction.
     pub oldest_snapshot: Option<Timestamp>,
     /// The oldest timestamp that a backup or standby still needs.
     pub history_hold: Option<Timestamp>,
@@ -75,14 +75,14 @@ impl Now {
     }
 }
 
-/// What a replica is told.
+/// An input of a replica.
 #[derive(Debug)]
 pub enum Input<C> {
     /// Operations on keys: reads or writes.
     Keys {
         /// The operations.
         ops: Arc<Vec<KeyOp>>,
-        /// Why no values are put, if so. Deletes go on.
+        /// If set, puts fail with this error. Deletes are still accepted.
         refused: Option<Error>,
         /// Gets a [`Reply::Keys`].
         caller: C,
@@ -108,18 +108,18 @@ pub enum Input<C> {
         /// Gets a [`Reply::Step`].
         caller: C,
     },
-    /// A question about key locks.
+    /// A lock request.
     Lock {
         /// The transaction.
         txn: TxnId,
-        /// The question.
+        /// The request.
         ask: LockAsk,
         /// Gets a [`Reply::Lock`].
         caller: C,
     },
     /// The answer to [`Effects::gather_locks`].
     LocksGathered {
-        /// The term that asked.
+        /// The term in which the locks were requested.
         term: u64,
         /// The locks of all nodes that answered.
         locks: Vec<HeldLock>,
@@ -136,33 +136,33 @@ pub enum Input<C> {
         txn: TxnId,
         /// The number of the push.
         number: u64,
-        /// What the anchor answered.
+        /// The anchor's response.
         answer: Result<TxnApplied, Error>,
     },
-    /// The other partitions of an unfinished commit were told.
+    /// The participants of an unfinished commit were notified.
     Finished(TxnId),
     /// The result of one of [`Effects::loads`].
     Loaded(u64, Result<Loaded, Error>),
-    /// Another replica says something.
+    /// A Raft message from another replica.
     Peer(NodeId, GroupMessage),
     /// Records up to that number are durable.
     Synced(u64),
-    /// The link to a node broke.
+    /// The link to a node is down.
     PeerLost(NodeId),
     /// [`Now::exits`] has changed.
     PeerExited,
-    /// There is a link to a node again.
+    /// The link to a node is up again.
     PeerFound(NodeId),
-    /// Have another voter lead.
+    /// Transfer leadership to another voter.
     HandOver {
         /// The next leader.
         to: NodeId,
         /// Gets a [`Reply::Group`].
         caller: C,
     },
-    /// Change the members.
+    /// Change the membership.
     ChangeMembers {
-        /// The members from then on.
+        /// The new members.
         members: Members,
         /// Gets a [`Reply::Group`] once the change is applied here.
         caller: C,
@@ -173,26 +173,26 @@ pub enum Input<C> {
     Tend,
 }
 
-/// Inputs that change nothing by themselves just now. They may wait for another one, or for the replica's next due time, which saves
-/// half of all turns under load.
+/// The kinds of input that currently have no effect on their own. They may be deferred until another input
+/// arrives or a timer is due, which halves the number of turns under load.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BatchingPolicy {
-    /// Writes: timestamps for the ones before them are on their way.
+    /// Writes, while the previous batch is waiting for its timestamps.
     pub with_writes: bool,
     /// [`Input::Synced`].
     pub with_syncs: bool,
-    /// Confirmations of followers.
+    /// Acknowledgments from followers.
     pub with_followers: bool,
 }
 
 impl<C> Input<C> {
-    /// Whether it may wait.
-    pub fn may_wait(&self, patience: BatchingPolicy) -> bool {
+    /// Whether the input may be deferred.
+    pub fn may_wait(&self, policy: BatchingPolicy) -> bool {
         match self {
-            Self::Keys { ops, .. } => patience.with_writes && ops.iter().any(KeyOp::is_write),
-            Self::Step { step, .. } => patience.with_writes && matches!(step, TxnStep::Commit { .. }),
-            Self::Synced(_) => patience.with_syncs,
-            Self::Peer(_, message) => patience.with_followers && message.confirms(),
+            Self::Keys { ops, .. } => policy.with_writes && ops.iter().any(KeyOp::is_write),
+            Self::Step { step, .. } => policy.with_writes && matches!(step, TxnStep::Commit { .. }),
+            Self::Synced(_) => policy.with_syncs,
+            Self::Peer(_, message) => policy.with_followers && message.confirms(),
             _ => false,
         }
     }
@@ -203,23 +203,23 @@ impl<C> Input<C> {
 pub struct Stamps {
     /// Identifies it in [`Input::Stamped`].
     pub batch: u64,
-    /// How many.
+    /// The number of timestamps.
     pub count: u64,
 }
 
-/// The question what became of a transaction, for its anchor.
+/// A request to a transaction's anchor for its status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Push {
     /// The transaction.
     pub by: Blocker,
-    /// To be named with the answer.
+    /// Identifies it in [`Input::Pushed`].
     pub number: u64,
 }
 
-/// The question whether transactions of one node still need their locks.
+/// A request to a node to check whether its transactions still need their locks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockCheck {
-    /// The term that asks.
+    /// The term of the requesting leader.
     pub term: u64,
     /// The node.
     pub node: NodeId,
@@ -227,56 +227,56 @@ pub struct LockCheck {
     pub txns: Vec<TxnId>,
 }
 
-/// What follows from a turn. To be carried out completely, in any order.
+/// The effects of a turn. The caller must carry out all of them, in any order.
 #[derive(Debug)]
 pub struct Effects<C> {
-    /// Answers to those who asked.
+    /// Responses to callers.
     pub answers: Vec<(C, Reply)>,
     /// A request to the oracle.
     pub stamps: Option<Stamps>,
-    /// Questions for anchors of transactions.
+    /// Status requests to the anchors of transactions.
     pub pushes: Vec<Push>,
     /// Prepared transactions whose process has probably exited. Their anchors are to decide them.
     pub orphans: Vec<Blocker>,
     /// The number of transactions whose locks were released because their process has exited.
     pub orphans_unlocked: usize,
-    /// Commits whose other partitions are to be told, with their timestamps.
+    /// Commits whose participants must be notified, with their timestamps.
     pub unfinished: Vec<(TxnId, Timestamp, Vec<PartitionId>)>,
-    /// Transactions that wait for locks, each behind others.
+    /// Transactions that wait for locks, each with its blockers.
     pub lock_waits: Vec<(TxnId, Vec<TxnId>, Tickets)>,
     /// Ask all nodes, in this term, which locks their transactions hold here.
     pub gather_locks: Option<u64>,
-    /// Questions for the nodes of lock holders.
+    /// Requests to the nodes of lock holders.
     pub lock_checks: Vec<LockCheck>,
     /// To be written to the log, in order, and synced.
     pub records: Vec<Record>,
-    /// What [`Input::Synced`] is to name once the records are durable.
+    /// The number to pass in [`Input::Synced`] once the records are durable.
     pub number: Option<u64>,
     /// Messages to other replicas.
     pub messages: Vec<(NodeId, GroupMessage)>,
-    /// Messages to other replicas that may leave once the records are durable.
+    /// Messages to other replicas, to be sent once the records are durable.
     pub promises: Vec<(NodeId, GroupMessage)>,
-    /// This replica lacks entries that its leader does not have any more.
+    /// This replica needs a snapshot, because its leader has compacted entries that it lacks.
     pub offer: Option<SnapshotOffer>,
-    /// There is more to do, and another turn is wanted soon.
+    /// More work is pending, so another turn is needed soon.
     pub more: bool,
     /// Reads from the runs of the newest checkpoint, each with the number for its [`Input::Loaded`].
     pub loads: Vec<(u64, Arc<Load>)>,
-    /// The numbers of those that the log waits for. They must not be refused for lack of memory.
+    /// The numbers of the loads that block applying the log. They must not be refused for lack of memory.
     pub apply_loads: Vec<u64>,
     /// Keys and pages that clients read and that were not in memory.
     pub missed_reads: usize,
     /// Entries that were applied.
     pub applied: Vec<LogId>,
-    /// What their steps did, where that is watched.
+    /// The results of their transaction steps, if [`Replica::is_watched`](crate::Replica::is_watched) is set.
     pub steps: Vec<Stepped>,
-    /// Proposals that were applied: their writes, and how long each took.
+    /// For each applied proposal, its number of writes and its latency.
     pub committed: Vec<(usize, Duration)>,
-    /// Times that the members were asked whether this replica still leads.
+    /// The number of times that a majority was asked to confirm leadership.
     pub confirmations: u64,
     /// Bytes of commands that were applied.
     pub logged_bytes: usize,
-    /// The members are others now.
+    /// The membership has changed.
     pub members_changed: bool,
 }
 

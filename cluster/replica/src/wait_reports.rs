@@ -1,4 +1,4 @@
-//! Decides when a waiter's node learns whom it waits for, which starts the search for a deadlock.
+//! Decides when a waiter's node is notified of its blockers, which starts deadlock detection.
 //!
 //! Between nodes that search takes several messages, and most waits for a busy row end before it does. So the first report of such a wait
 //! is delayed. Once a wait has been reported, each change follows at once: a stale edge could close a cycle that does not exist.
@@ -11,7 +11,7 @@ use trandb_cluster::txn::{Tickets, TxnId};
 /// How long a wait that involves another node lasts before it is reported.
 const DELAY: Duration = Duration::from_millis(20);
 
-/// A waiter, the transactions that must go first, and its place in the queue.
+/// A waiter, its blockers, and its place in the queue.
 pub(crate) type Report = (TxnId, Vec<TxnId>, Tickets);
 
 /// The waits that have not been reported yet, each with the time at which it is due. An entry ends by then.

@@ -1,11 +1,11 @@
-//! Writes and steps of transactions on their way into the log.
+//! Queues and batches writes and transaction steps for the log.
 //!
 //! ```text
 //! queue ──▶ batch waits for timestamps ──▶ proposed, in flight ──▶ applied: callers are answered
 //!   └────── prepares and resolutions ──────────▲
 //! ```
 //!
-//! While a batch waits for its timestamps, the next one gathers. So batches grow with load, and nothing waits when idle.
+//! While a batch waits for its timestamps, the next one accumulates. So batches grow with load, and an idle partition adds no delay.
 
 use super::answer::{Refusal, Reply};
 use super::lazy_resolve::LazyResolve;
@@ -24,22 +24,22 @@ use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Blocker, REVOCATION_DELAY, TxnId, TxnStep};
 use trandb_cluster::wire::KeyResult;
 
-/// Proposals of one partition in flight at once. More would only make batches smaller: the log and the network are busy with
-/// these.
+/// Maximum number of proposals in flight per partition. These keep the log and the network busy, so more
+/// would only make batches smaller.
 const IN_FLIGHT_MAX: usize = 8;
 
-/// Bytes of writes that wait in one partition; beyond it callers are told `overloaded`.
+/// Maximum bytes of queued writes in one partition. Further requests fail with `overloaded`.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 /// The longest pause between two throttled batches. Lease extensions wait in the same queue.
 const THROTTLE_PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// One caller's writes, and the results that its call has already.
+/// One caller's writes, and the results of its call that are already known.
 #[derive(Debug)]
 pub(crate) struct CallerWrites<C> {
     /// In the order of the call.
     pub(crate) writes: Vec<Write>,
-    /// The results of the call; none where a write's outcome goes.
+    /// The results of the call; none for each write whose outcome is pending.
     pub(crate) results: Vec<Option<Result<KeyResult, Error>>>,
     pub(crate) weight: usize,
     pub(crate) caller: C,
@@ -56,7 +56,7 @@ impl<C> CallerWrites<C> {
         effects.answer(self.caller, Reply::Keys(super::Answer::Done(results.collect())));
     }
 
-    /// Takes the outcomes of its writes and answers, unless transactions block some: then it comes back with these alone.
+    /// Consumes the outcomes of its writes and responds. If transactions block some writes, it returns those instead.
     fn answer(
         mut self,
         outcomes: &mut impl Iterator<Item = WriteOutcome>,
@@ -102,11 +102,11 @@ pub(crate) struct BlockedWrites<C> {
     pub(crate) writes: CallerWrites<C>,
 }
 
-/// A step of a transaction on its way.
+/// A pending transaction step and its caller.
 #[derive(Debug)]
 pub(crate) struct CallerStep<C> {
     pub(crate) step: TxnStep,
-    /// None where nobody waits for it.
+    /// None if no caller waits for the result.
     pub(crate) caller: Option<C>,
 }
 
@@ -147,7 +147,7 @@ impl<C> Queued<C> {
     }
 }
 
-/// What goes into one log entry.
+/// The content of one log entry.
 #[derive(Debug)]
 pub(crate) enum Batch<C> {
     Writes(Vec<CallerWrites<C>>),
@@ -157,7 +157,7 @@ pub(crate) enum Batch<C> {
 }
 
 impl<C> Batch<C> {
-    /// The timestamps that it needs.
+    /// The number of timestamps that it needs.
     pub(crate) fn count(&self) -> usize {
         match self {
             Self::Writes(callers) => callers.iter().map(|caller| caller.writes.len()).sum(),
@@ -218,7 +218,7 @@ impl<C> Batch<C> {
         match self {
             Self::Writes(callers) => callers.into_iter().map(Queued::Writes).collect(),
             Self::Steps(steps) => steps.into_iter().map(Queued::Step).collect(),
-            // Asked for again if it is still wanted.
+            // It is requested again if it is still needed.
             Self::Floor => Vec::new(),
         }
     }
@@ -229,7 +229,7 @@ impl<C> Batch<C> {
 pub(crate) struct InFlight<C> {
     pub(crate) id: LogId,
     pub(crate) sequence: u64,
-    /// None once its callers were told that its outcome is unknown.
+    /// None once its callers were notified that its outcome is unknown.
     pub(crate) batch: Option<Batch<C>>,
     /// The entry's command, if it need not be decoded when it is committed.
     pub(crate) command: Option<Command>,
@@ -254,11 +254,11 @@ pub(crate) struct Writes<C> {
     next_sequence: u64,
     /// The batches with commits that rely on locks, each with the time at which it requested its timestamps.
     with_locks: VecDeque<(u64, Duration)>,
-    /// They go before other steps.
+    /// Deferred steps. They precede the other steps of a batch.
     pub(crate) lazy: LazyResolve<C>,
-    /// Nothing leaves the queue.
+    /// While set, no batch is formed.
     pub(crate) paused: bool,
-    /// An entry is wanted that moves the GC floor, should nothing else do so.
+    /// An entry is needed to advance the GC floor, even if there are no writes.
     floor: bool,
     /// While writes are throttled, the earliest time for the next batch.
     not_before: Duration,
@@ -295,7 +295,7 @@ impl<C: Caller> Writes<C> {
         self.enqueue(Queued::Step(step), effects);
     }
 
-    /// Queues all steps that were put off.
+    /// Queues all deferred steps.
     pub(crate) fn push_lazy(&mut self, effects: &mut Effects<C>) {
         for step in self.lazy.take(usize::MAX, usize::MAX) {
             self.push_step(step, effects);
@@ -313,17 +313,17 @@ impl<C: Caller> Writes<C> {
         self.queue.push_back(queued);
     }
 
-    /// Whether nothing waits, nor is on its way into the log.
+    /// Whether no write is queued or in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.is_settled() && !self.paused
     }
 
-    /// Has the throttle count so many more bytes for the next batch.
+    /// Adds bytes to the throttle's count for the next batch.
     pub(crate) fn charge(&mut self, bytes: usize) {
         self.charged_bytes += bytes;
     }
 
-    /// Whether a resolution of the transaction is queued, or on its way into the log.
+    /// Whether a resolution of the transaction is queued or in flight.
     pub(crate) fn has_resolution(&self, txn: TxnId) -> bool {
         let resolves =
             |step: &CallerStep<C>| matches!(step.step, TxnStep::Resolve { txn: of, .. } if of == txn);
@@ -336,7 +336,7 @@ impl<C: Caller> Writes<C> {
             || self.queue.iter().any(|queued| matches!(queued, Queued::Step(step) if resolves(step)))
     }
 
-    /// Has the next batch, be it empty, move the GC floor.
+    /// Requests a batch that advances the GC floor, even if it is empty.
     pub(crate) fn move_floor(&mut self) {
         self.floor = true;
     }
@@ -350,7 +350,7 @@ impl<C: Caller> Writes<C> {
         !self.stamping.is_empty() && !self.stamping.is_oracle_distant()
     }
 
-    /// Whether nothing has a timestamp or may be getting one.
+    /// Whether no batch is waiting for timestamps or in flight.
     pub(crate) fn is_settled(&self) -> bool {
         self.stamping.is_empty() && self.in_flight.is_empty()
     }
@@ -380,12 +380,12 @@ impl<C: Caller> Writes<C> {
         })
     }
 
-    /// When a throttled batch may go.
+    /// When a throttled batch may start.
     pub(crate) fn next_due(&self) -> Option<Duration> {
         (!self.not_before.is_zero()).then_some(self.not_before)
     }
 
-    /// Closes the next batch if one may go. Without `may_request`, only one that needs no timestamps.
+    /// Forms the next batch, if one may start. Without `may_request`, only one that needs no timestamps.
     pub(crate) fn next_batch(
         &mut self,
         now: &Now,
@@ -485,7 +485,7 @@ impl<C: Caller> Writes<C> {
         self.in_flight.iter_mut().find(|flight| flight.id == id)?.command.take()
     }
 
-    /// A batch that came too late for its timestamps is the next to go.
+    /// Returns a batch whose timestamps were stale to the front of the queue.
     pub(crate) fn again(&mut self, batch: Batch<C>) {
         for queued in batch.into_queued().into_iter().rev() {
             self.queued_bytes += queued.weight();
@@ -493,7 +493,7 @@ impl<C: Caller> Writes<C> {
         }
     }
 
-    /// Gives callers the outcomes of their writes; those that transactions block come back.
+    /// Sends callers the outcomes of their writes, and returns the writes that transactions block.
     pub(crate) fn answer(
         callers: Vec<CallerWrites<C>>,
         outcomes: Vec<WriteOutcome>,
@@ -503,8 +503,8 @@ impl<C: Caller> Writes<C> {
         callers.into_iter().filter_map(|caller| caller.answer(&mut outcomes, effects)).collect()
     }
 
-    /// Refuses everything that is not proposed yet, and is surely not done. The timestamps that were asked for still come, for
-    /// nobody.
+    /// Refuses all requests that are not yet proposed, and therefore have no effect. Timestamps that were
+    /// already requested are discarded when they arrive.
     pub(crate) fn refuse_unproposed(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
         for batch in self.stamping.take_batches() {
             batch.refuse(refusal, effects);
@@ -512,7 +512,7 @@ impl<C: Caller> Writes<C> {
         self.refuse_queued(refusal, effects);
     }
 
-    /// Refuses everything that is in no batch yet.
+    /// Refuses all requests that are not yet in a batch.
     pub(crate) fn refuse_queued(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
         self.queued_bytes = 0;
         for queued in self.queue.drain(..) {

@@ -1,5 +1,5 @@
-//! Golden scripts of three replicas of one partition: what each turn answers, writes, sends and asks for. `UPDATE_GOLDENFILES=1`
-//! writes the answers anew.
+//! Golden scripts for three replicas of one partition: the responses, log writes, messages and requests of
+//! each turn. `UPDATE_GOLDENFILES=1` regenerates the expected output.
 
 use goldenscript::{Argument, ArgumentConsumer, Command, Context};
 use std::collections::{BTreeMap, VecDeque};
@@ -36,9 +36,9 @@ fn replicas_of_a_partition() {
 
 struct Node {
     replica: Replica<u64>,
-    /// Records on their way to the disk: their number, and what is sent once they are there.
+    /// Syncs in progress: their number, and the messages to send when they complete.
     syncing: VecDeque<(u64, Vec<(NodeId, GroupMessage)>)>,
-    /// What waits for the next turn.
+    /// The inputs of the next turn.
     inputs: Vec<Input<u64>>,
     /// The batches that wait for timestamps.
     stamping: VecDeque<u64>,
@@ -48,7 +48,7 @@ struct Node {
 
 pub(crate) struct Runner {
     nodes: BTreeMap<NodeId, Node>,
-    /// From, to, what.
+    /// Messages in flight, with sender and receiver.
     sent: VecDeque<(NodeId, NodeId, GroupMessage)>,
     /// A node that takes no turns and loses all messages.
     frozen: Option<NodeId>,
@@ -167,7 +167,7 @@ impl Runner {
         self.nodes.get_mut(&id).expect("one of three")
     }
 
-    /// Takes something in, and has a turn if it may not wait.
+    /// Queues an input, and runs a turn unless the input may be deferred.
     fn give(&mut self, id: NodeId, input: Input<u64>) -> String {
         let node = self.at(id);
         let waits = input.may_wait(node.replica.patience());
@@ -238,7 +238,7 @@ impl Runner {
         text
     }
 
-    /// Delivers what is on its way now, of those that `wanted` picks.
+    /// Delivers the messages now in flight that `wanted` selects.
     fn deliver(&mut self, wanted: impl Fn(NodeId, NodeId) -> bool) -> String {
         let mut text = String::new();
         for (from, to, message) in std::mem::take(&mut self.sent) {
@@ -254,7 +254,7 @@ impl Runner {
         text
     }
 
-    /// Everything is delivered and synced until nothing happens.
+    /// Delivers messages and completes syncs until none is left.
     fn settle(&mut self) -> String {
         let mut text = String::new();
         while !self.sent.is_empty() || self.nodes.values().any(|node| !node.syncing.is_empty()) {
@@ -294,7 +294,7 @@ impl goldenscript::Runner for Runner {
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
         let mut args = command.consume_args();
         let text = match command.name.as_str() {
-            // lead NODE: time passes for that one alone until it is elected, and everything settles.
+            // lead NODE: runs only this node's timers until it is elected, and settles.
             "lead" => {
                 let id = node(&next(&mut args)?)?;
                 while !self.at(id).replica.group().leads_with_all() {
@@ -315,7 +315,7 @@ impl goldenscript::Runner for Runner {
                 }
                 self.keys(id, ops)
             }
-            // get NODE KEY [SNAPSHOT]. Says so if it could be answered without a turn.
+            // get NODE KEY [SNAPSHOT]. Reports whether it could be served without a turn.
             "get" => {
                 let (id, name) = (node(&next(&mut args)?)?, next(&mut args)?);
                 let at = args.next_pos().map(str::parse).transpose()?.map(Timestamp);
@@ -346,7 +346,7 @@ impl goldenscript::Runner for Runner {
                 let (from, to) = (node(&next(&mut args)?)?, node(&next(&mut args)?)?);
                 self.deliver(|sender, receiver| (sender, receiver) == (from, to))
             }
-            // lose NODE: what it has sent, and what was sent to it.
+            // lose NODE: drops the messages in flight from and to the node.
             "lose" => {
                 let id = node(&next(&mut args)?)?;
                 self.sent.retain(|(from, to, _)| *from != id && *to != id);
@@ -358,7 +358,7 @@ impl goldenscript::Runner for Runner {
                 String::new()
             }
             "settle" => self.settle(),
-            // pass MS: those that have something to do by then do it.
+            // pass MS: advances the time, and runs the turns that are due.
             "pass" => {
                 let time = Duration::from_millis(next(&mut args)?.parse()?);
                 self.pass(time)
@@ -368,7 +368,7 @@ impl goldenscript::Runner for Runner {
                 let (from, to) = (node(&next(&mut args)?)?, node(&next(&mut args)?)?);
                 self.call(from, |caller| Input::HandOver { to, caller })
             }
-            // lock NODE TXN KEY. Says so if it could be granted without a turn.
+            // lock NODE TXN KEY. Reports whether it could be granted without a turn.
             "lock" => {
                 let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
                 let (keys, mode, time) = (vec![key(&next(&mut args)?)], LockMode::Exclusive, self.time);
@@ -423,7 +423,7 @@ impl goldenscript::Runner for Runner {
                 let (number, above) = (next(&mut args)?.parse()?, Timestamp(next(&mut args)?.parse()?));
                 self.give(id, Input::Pushed { txn, number, answer: Ok(TxnApplied::Pushed(above)) })
             }
-            // linked NODE BOOT, refused NODE BOOT: what all replicas learn about a process.
+            // linked NODE BOOT, refused NODE BOOT: notifies all replicas of a process's state.
             "linked" | "refused" => {
                 let (id, boot) = (node(&next(&mut args)?)?, next(&mut args)?.parse()?);
                 match command.name.as_str() {
@@ -432,7 +432,7 @@ impl goldenscript::Runner for Runner {
                 };
                 [1, 2, 3].map(|id| self.give(NodeId(id), Input::PeerExited)).concat()
             }
-            // orphans NODE: those that it has reported so far.
+            // orphans NODE: lists the orphans that it has reported so far.
             "orphans" => {
                 let id = node(&next(&mut args)?)?;
                 let orphans: Vec<String> = self.at(id).orphans.iter().map(TxnId::to_string).collect();
