@@ -1,8 +1,7 @@
-//! Which replica of a partition is wrong: what their leader makes of what they say of themselves.
+//! Consistency audit: the leader compares the reports of a partition's replicas to find the faulty ones.
 //!
-//! Each replica reports its digest at one log index, and whether its memory is what was written ([`crate::partition`]'s
-//! check). The digests are kept up to date by applying, so they vouch for what the log has led to even where the memory
-//! below them was damaged since:
+//! Each replica reports its digest at one log index, and whether its memory passed [`crate::partition`]'s check. Digests are
+//! updated as entries are applied, so they reflect the state that the log produced even if the data in memory was damaged later:
 //!
 //! ```text
 //!           digest   memory
@@ -11,11 +10,11 @@
 //!  n3       e        sound      ─┘ n3 differs, and is rebuilt from n1
 //! ```
 //!
-//! Without a majority nobody knows which digest is right: that is alarmed, and nothing is rebuilt. Memory that is not
-//! what was written is wrong whatever others say; if all that are sound agree, it is rebuilt from them.
+//! Without a majority the correct digest is unknown, so an alarm is raised and nothing is rebuilt. A damaged
+//! replica is faulty regardless of the other reports; if all sound replicas agree, it is rebuilt from them.
 //!
-//! **Caveat:** digests know the newest value of each key, and of what transactions hold that it is there. An older
-//! version that was damaged is not seen.
+//! **Caveat:** digests cover only the newest value of each key and the existence of transaction state. Damage
+//! to an older version is not detected.
 
 use crate::digest::Digest;
 use crate::ids::NodeId;
@@ -23,25 +22,25 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a replica says of itself.
+/// A replica's report on its own state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// Where the replica is.
+    /// The replica's node.
     pub node: NodeId,
     /// The log index that the digest belongs to.
     pub index: u64,
     /// Its digest right after that entry.
     pub digest: Digest,
-    /// Its memory is what was written, as far as it has been walked, and it was not found wrong otherwise.
+    /// The memory check has found no damage so far, and no other fault was detected.
     pub sound: bool,
 }
 
-/// What is wrong with a replica.
+/// The fault of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// Its data is not what it applied: something changed its memory or a run on its disk.
+    /// Its data differs from the applied entries: its memory or a run on disk is corrupt.
     Damaged,
-    /// It is not what the majority has at the same log index.
+    /// Its digest differs from the majority's at the same log index.
     Differs,
 }
 
@@ -54,27 +53,27 @@ impl fmt::Display for Fault {
     }
 }
 
-/// What the reports say together.
+/// The result of comparing the reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing speaks against any replica. Those that did not report are not judged.
+    /// No fault was found. Replicas that did not report are not assessed.
     Agree,
-    /// Some are wrong and are to be rebuilt from any of the lenders.
+    /// Some replicas are faulty and must be rebuilt from a correct one.
     Wrong {
-        /// Which, and why; in order, never empty.
+        /// The faulty replicas and their faults; sorted, never empty.
         replicas: Vec<(NodeId, Fault)>,
-        /// Those that are right; in order, never empty.
+        /// The correct replicas; sorted, never empty.
         lenders: Vec<NodeId>,
     },
-    /// Some are wrong, but not even which is known, or nobody has what is right.
+    /// Some replicas are faulty, but they cannot be identified, or no replica has the correct data.
     Undecided {
-        /// What each reported, in order.
+        /// The reported digests, sorted by node.
         digests: Vec<(NodeId, Digest)>,
     },
 }
 
-/// Judges the replicas of a partition by their reports at log index `index`. Reports at other indices, of nodes that
-/// do not vote, and second ones of the same node are passed over.
+/// Compares the reports of a partition's replicas at log index `index`. Reports at other indices, reports
+/// from non-voters and duplicates from the same node are ignored.
 pub fn judge(voters: &[NodeId], index: u64, reports: &[Report]) -> Verdict {
     let mut by_node: BTreeMap<NodeId, Report> = BTreeMap::new();
     for report in reports.iter().filter(|report| report.index == index && voters.contains(&report.node)) {
@@ -103,7 +102,7 @@ pub fn judge(voters: &[NodeId], index: u64, reports: &[Report]) -> Verdict {
     Verdict::Wrong { replicas: reports.iter().filter_map(fault).collect(), lenders }
 }
 
-/// The digest that more than half of the voters have. Damaged ones count: what they applied is what they vouch for.
+/// The digest of a majority of the voters. Damaged replicas count, because their digests reflect the applied entries.
 fn majority(voters: usize, reports: &[Report]) -> Option<Digest> {
     let votes = |digest: Digest| reports.iter().filter(|report| report.digest == digest).count();
     reports.iter().map(|report| report.digest).find(|&digest| votes(digest) * 2 > voters)

@@ -1,4 +1,4 @@
-//! What a data partition's log holds, and what applying it answers.
+//! The log entries of a data partition, and the results of applying them.
 
 use crate::change::{Change, Misfit};
 use crate::key::EncodedKey;
@@ -8,22 +8,22 @@ use crate::txn::{Blocker, TxnApplied, TxnEntry};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// What must hold of a key for a write to be done.
+/// The precondition of a write.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// Nothing: write in any case.
+    /// The write is unconditional.
     #[default]
     Any,
     /// The key has no live value.
     Absent,
-    /// The key has a live value, whichever.
+    /// The key has a live value of any version.
     Present,
     /// The key's live value has exactly this version.
     Version(Timestamp),
 }
 
 impl Condition {
-    /// Whether the write is done in any case. Messages and logs leave that out.
+    /// Whether the write is unconditional. Messages and logs then omit the condition.
     pub fn is_any(&self) -> bool {
         *self == Self::Any
     }
@@ -37,14 +37,14 @@ pub struct Write {
     /// The new value; none deletes, unless there is a change.
     #[serde(default, with = "crate::shared::option")]
     pub value: Option<Bytes>,
-    /// What must hold for it.
+    /// The precondition.
     #[serde(default, skip_serializing_if = "Condition::is_any")]
     pub condition: Condition,
-    /// Makes the new value from the old one.
+    /// Computes the new value from the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
-    /// How long the value stays. None: as its keyspace says, which is settled before the write comes into a log, and there for ever. A value
-    /// that is changed ends when it would have ended.
+    /// The value's TTL. In a request, none means the keyspace's default, which is filled in before the write
+    /// is logged; in the log, none means no expiry. A change preserves the existing expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifetime: Option<Lifetime>,
     /// If a transaction may hold the key's lock, the leader refuses all writes of the call with `condition_failed`.
@@ -61,7 +61,7 @@ impl Write {
         Self { key, value, condition, change: None, lifetime: None, unless_locked: false, before: None }
     }
 
-    /// Whether the key has a value when it is done.
+    /// Whether the key has a value after the write.
     pub fn is_put(&self) -> bool {
         self.value.is_some() || self.change.is_some()
     }
@@ -76,7 +76,7 @@ impl Write {
 /// An entry in a data partition's log. New kinds are added at the end; a kind is never reused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Independent single-key writes, each done or refused by its own condition.
+    /// Independent single-key writes, each applied or rejected according to its own condition.
     Write(WriteBatch),
     /// Steps of transactions.
     Txn(TxnEntry),
@@ -103,44 +103,44 @@ pub struct WriteBatch {
     /// The first write's commit timestamp. Must be above every timestamp the partition has applied, else
     /// the whole batch is refused with [`Applied::StaleTimestamp`]: a deposed leader proposed it late.
     pub timestamp: Timestamp,
-    /// Versions below this that are not a key's newest at it may be forgotten. Never moves back.
+    /// Versions below this timestamp may be discarded, except each key's newest. Never decreases.
     pub gc_floor: Timestamp,
     /// In order: a later write sees an earlier one of the same batch.
     pub writes: Vec<Write>,
 }
 
-/// What applying one log entry of a data partition answers to whoever proposed it.
+/// The result of applying one log entry of a data partition, which is returned to the proposer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Applied {
     /// One outcome per write, in order.
     Writes(Vec<WriteOutcome>),
     /// One per step, in order.
     Txns(Vec<TxnApplied>),
-    /// Nothing was done; propose again with a timestamp above this one.
+    /// The entry had no effect; propose it again with a timestamp above this one.
     StaleTimestamp(Timestamp),
 }
 
-/// What became of one write. Every replica computes the same.
+/// The outcome of one write. It is the same on every replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteOutcome {
-    /// Done.
+    /// The write was applied.
     Done {
         /// The new version.
         version: Timestamp,
         /// The version it replaced; none if the key had no live value.
         previous: Option<Timestamp>,
     },
-    /// The condition did not hold; nothing was done.
+    /// Not applied: the condition did not hold.
     ConditionFailed {
         /// The live value's version, none if there is none.
         current: Option<Timestamp>,
     },
-    /// Nothing was done: a transaction that is being committed has read or writes the key. Only the partition's leader
-    /// sees this; it waits for the end of that one and proposes the write again.
+    /// Not applied: a committing transaction has read or is writing the key. Only the partition's leader sees
+    /// this outcome; it waits for that transaction to end and proposes the write again.
     Blocked(Blocker),
-    /// Nothing was done: the key's keyspace was dropped.
+    /// Not applied: the key's keyspace was dropped.
     Dropped,
-    /// A change was done.
+    /// A change was applied.
     Changed {
         /// The new version.
         version: Timestamp,
@@ -149,8 +149,8 @@ pub enum WriteOutcome {
         /// See [`Made::result`](crate::change::Made::result).
         result: i64,
     },
-    /// Nothing was done: the change does not fit what the key has.
+    /// Not applied: the change is invalid for the key's current value.
     Misfit(Misfit),
-    /// Nothing was done: the partition is retired. Only its leader sees this.
+    /// Not applied: the partition is retired. Only its leader sees this outcome.
     Moved,
 }

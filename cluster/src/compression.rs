@@ -1,13 +1,13 @@
-//! Compressed values: how they are stored in keyspaces that ask for it.
+//! The storage format of values in keyspaces that have compression enabled.
 //!
 //! ```text
 //! plain   0 · value
 //! LZ4     1 · length of the value (4) · its LZ4 block
 //! ```
 //!
-//! The node that takes a write compresses the value, and the node that answers a read restores it. In between it stays as it is: in the log,
-//! in memory, in checkpoints and on the way to other replicas. An empty value is stored as it is, so that answers without a value need no
-//! special case.
+//! The node that receives a write compresses the value, and the node that answers a read decompresses it. The
+//! value stays compressed in the log, in memory, in checkpoints and during replication. An empty value is
+//! stored unchanged, so that responses without a value need no special case.
 
 use crate::error::Error;
 use crate::ids::KeyspaceId;
@@ -19,7 +19,7 @@ use std::borrow::Cow;
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Compression {
-    /// As they are.
+    /// Uncompressed.
     #[default]
     None,
     /// Compressed with LZ4, where that makes them shorter.
@@ -31,7 +31,7 @@ const LZ4: u8 = 1;
 
 const LENGTH_BYTES: usize = 4;
 
-/// Shorter values are stored as they are: LZ4 finds nothing in them.
+/// Shorter values are stored uncompressed, because LZ4 does not shrink them.
 const BYTES_MIN: usize = 64;
 
 /// The value as the keyspace stores it.
@@ -52,7 +52,7 @@ pub fn stored(keyspace: KeyspaceId, value: Bytes) -> Bytes {
     }
 }
 
-/// The same without compression, which all replicas come to whatever version of LZ4 they have.
+/// Like [`stored`], but never compresses, so the result is the same on all replicas regardless of their LZ4 version.
 pub(crate) fn stored_plain(keyspace: KeyspaceId, value: Bytes) -> Bytes {
     if keyspace.compression() == Compression::None || value.is_empty() {
         return value;
@@ -63,7 +63,7 @@ pub(crate) fn stored_plain(keyspace: KeyspaceId, value: Bytes) -> Bytes {
     out.freeze()
 }
 
-/// The value that was stored.
+/// Decodes a stored value.
 ///
 /// # Errors
 /// `internal` for bytes that the keyspace cannot have stored.
@@ -77,7 +77,7 @@ pub fn restored(keyspace: KeyspaceId, stored: &Bytes) -> Result<Bytes, Error> {
     }
 }
 
-/// The same of bytes that somebody only looks at.
+/// Like [`restored`], but borrows from the stored bytes where possible.
 pub(crate) fn look(keyspace: KeyspaceId, stored: &[u8]) -> Result<Cow<'_, [u8]>, Error> {
     if keyspace.compression() == Compression::None {
         return Ok(Cow::Borrowed(stored));
@@ -95,7 +95,7 @@ pub(crate) fn look(keyspace: KeyspaceId, stored: &[u8]) -> Result<Cow<'_, [u8]>,
     }
 }
 
-/// How long the value is that was stored.
+/// The uncompressed length of a stored value.
 pub(crate) fn length(keyspace: KeyspaceId, stored: &[u8]) -> usize {
     match (keyspace.compression(), stored.split_first()) {
         (Compression::Lz4, Some((&LZ4, rest))) => {
@@ -117,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn values_that_repeat_themselves_become_shorter() {
+    fn repetitive_values_are_compressed() {
         let value = Bytes::from("name=Ada; ".repeat(100));
         assert!(stored(compressed(), value.clone()).len() < 40);
         assert_eq!(stored(KeyspaceId::DEFAULT, value.clone()), value);
     }
 
     #[test]
-    fn damaged_values_are_no_values() {
+    fn damaged_values_are_rejected() {
         let value = stored(compressed(), Bytes::from("ab".repeat(100)));
         for bytes in [&b"\x07abc"[..], &[LZ4], &value[..value.len() - 1]] {
             let error = restored(compressed(), &Bytes::copy_from_slice(bytes)).expect_err("damaged");
@@ -134,7 +134,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_stored_comes_back(
+        fn stored_values_round_trip(
             part in prop::collection::vec(any::<u8>(), 0..40), times in 0..20_usize, is_compressed: bool,
         ) {
             let keyspace = if is_compressed { compressed() } else { KeyspaceId::DEFAULT };

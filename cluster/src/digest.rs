@@ -1,10 +1,10 @@
 //! Fingerprints of a partition's live data, by which replicas are compared without sending the data.
 //!
-//! The digest of a state is the wrapping sum of one XXH3-128 hash per live key. A sum has no order, so a write
-//! costs one subtraction and one addition, whatever the number of keys, and replicas that got to the same data
-//! by different roads (log, checkpoint, snapshot) agree.
+//! The digest of a state is the wrapping sum of one XXH3-128 hash per live key. Addition is commutative, so a
+//! write costs one subtraction and one addition regardless of the number of keys, and replicas with the same
+//! data agree whether they obtained it from the log, a checkpoint or a snapshot.
 //!
-//! **Caveat:** this finds accidents, not malice: sums of a non-cryptographic hash can be forged.
+//! **Caveat:** this detects accidental corruption, not tampering: sums of a non-cryptographic hash can be forged.
 
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -43,7 +43,7 @@ impl Digest {
         Self(hasher.digest128())
     }
 
-    /// The same of a value that ends by itself: with the digest of its end added, as if that were a value of the key.
+    /// Includes a value's expiry, if any, by adding its digest as if it were another value of the key.
     #[must_use]
     pub fn of_ending(mut self, key: &[u8], ends: Option<Timestamp>) -> Self {
         if let Some(end) = ends {
@@ -57,7 +57,7 @@ impl Digest {
         self.0 = self.0.wrapping_add(one.0);
     }
 
-    /// Takes a live key's digest out again.
+    /// Subtracts a live key's digest.
     pub fn remove(&mut self, one: Self) {
         self.0 = self.0.wrapping_sub(one.0);
     }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn short_and_long_input_hash_as_one_string_of_bytes() {
+    fn stack_and_streaming_hashes_match_concatenated_input() {
         for value_bytes in [0, 1, 200, 230, 231, 232, 233, 5000] {
             let value = vec![7; value_bytes];
             let mut joined = 9_u32.to_be_bytes().to_vec();
@@ -118,12 +118,12 @@ mod tests {
     }
 
     #[test]
-    fn the_border_between_key_and_value_matters() {
+    fn key_value_boundary_affects_digest() {
         assert_ne!(Digest::of(&key("ab"), Timestamp(0), b"c"), Digest::of(&key("a"), Timestamp(0), b"bc"),);
     }
 
     #[test]
-    fn a_sum_forgets_order_and_what_was_taken_out() {
+    fn remove_undoes_add_in_any_order() {
         let (a, b) = (Digest::of(&key("a"), Timestamp(1), b""), Digest::of(&key("b"), Timestamp(2), b""));
         let mut one = Digest::default();
         one.add(a);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn it_travels_as_the_digits_that_people_see() {
+    fn serializes_as_hexadecimal_string() {
         let digest = Digest(0xabc);
         assert_eq!(digest.to_string(), "00000000000000000000000000000abc");
         let bytes = crate::wire::generic::encode(&digest);

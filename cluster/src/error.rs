@@ -1,7 +1,7 @@
-//! Errors as clients see them: few, stable, and each meaning what the caller should do.
+//! Client-visible errors: a small, stable set of codes, each of which implies how the caller should react.
 //!
-//! One table ([`ErrorCode::row`]) maps every code to its HTTP status, Redis error, and exit code, so that
-//! all doors say the same thing. A variant exists only because some caller acts differently on it.
+//! One table ([`ErrorCode::row`]) maps every code to its HTTP status, Redis error and exit code, so that all
+//! protocols are consistent. A variant exists only if some caller handles it differently.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -18,23 +18,23 @@ pub enum ErrorCode {
     NotFound,
     /// A compare-and-set condition did not hold. Nothing was written; read again, then decide.
     ConditionFailed,
-    /// A transaction lost against another one. Nothing was written; run it again.
+    /// A transaction conflicted with another one. Nothing was written; run it again.
     Conflict,
-    /// Not done: no leader, a cut network, or a node that is stopping. Retry elsewhere or later.
+    /// Not executed: no leader, a network partition, or a node that is stopping. Retry elsewhere or later.
     Unavailable,
-    /// May or may not have been done. Ask for the outcome or read before writing again.
+    /// The operation may or may not have taken effect. Query the outcome or read before writing again.
     Unknown,
-    /// Not done: some bound is full. Back off, then retry.
+    /// Not executed: a capacity limit was reached. Back off, then retry.
     Overloaded,
     /// Not allowed.
     Denied,
     /// A fault in TranDB itself; the outcome of a write is unknown.
     Internal,
-    /// Nobody is known to have asked. Sign in.
+    /// The caller is not authenticated. Log in first.
     Unauthenticated,
 }
 
-/// How one code shows at each door.
+/// The representation of a code in each protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Row {
     /// The stable name, as in `"code": "unavailable"`.
@@ -45,9 +45,9 @@ pub struct Row {
     pub resp: &'static str,
     /// Exit code of `trandb` (sysexits).
     pub exit: u8,
-    /// Whether the same request may be sent again as it is: it was surely not done, and may succeed later.
+    /// Whether the request may be resent unchanged: it certainly had no effect, and may succeed later.
     pub retryable: bool,
-    /// One line for people.
+    /// A human-readable summary.
     pub title: &'static str,
 }
 
@@ -120,7 +120,7 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// A failed operation: a stable code and, for people, what happened with which values.
+/// A failed operation: a stable code and a human-readable message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct Error {
@@ -128,8 +128,8 @@ pub struct Error {
     pub code: ErrorCode,
     /// Lower case, what happened, then the values.
     pub message: String,
-    /// What is full is memory: that passes when something is deleted or memory added, seldom within a moment. With the code
-    /// [`ErrorCode::Overloaded`] it is a node's, with [`ErrorCode::TooLarge`] what a keyspace may have of it.
+    /// The exhausted resource is memory, so the error usually persists until data is deleted or memory is added.
+    /// With [`ErrorCode::Overloaded`] it is a node's memory, with [`ErrorCode::TooLarge`] a keyspace's quota.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub out_of_memory: bool,
 }
@@ -160,29 +160,28 @@ impl Error {
         unauthenticated => Unauthenticated,
     }
 
-    /// An error with code [`ErrorCode::Overloaded`]: nothing more is put where it should be kept in memory.
+    /// An error with code [`ErrorCode::Overloaded`]: there is no memory for further in-memory data.
     pub fn out_of_memory(message: impl Into<String>) -> Self {
         Self { out_of_memory: true, ..Self::overloaded(message) }
     }
 
-    /// An error with code [`ErrorCode::TooLarge`]: a keyspace has used up what it may have.
+    /// An error with code [`ErrorCode::TooLarge`]: a keyspace has exhausted its quota.
     pub fn over_limit(message: impl Into<String>) -> Self {
         Self { out_of_memory: true, ..Self::too_large(message) }
     }
 
-    /// The same to somebody who has named the point in time that was to be read. `conflict` says that the snapshot is gone, and to
-    /// begin anew with a later one; but asked again for the same point in time, the answer is the same: `invalid`.
+    /// Adapts the error for a read at a caller-specified timestamp. `conflict` means that the snapshot is gone and a
+    /// later one should be tried, but a retry at a fixed timestamp would fail again, so the code becomes `invalid`.
     pub fn of_chosen_past(self) -> Self {
         if self.code == ErrorCode::Conflict { Self { code: ErrorCode::Invalid, ..self } } else { self }
     }
 
-    /// The HTTP status: that of its code's row, but for a lack of memory, which is a lack of room (507) rather than too
-    /// much at once.
+    /// The HTTP status of the code, except that memory exhaustion maps to 507 (Insufficient Storage).
     pub fn http(&self) -> u16 {
         if self.out_of_memory { 507 } else { self.code.row().http }
     }
 
-    /// Whether the same request may be sent again as it is.
+    /// Whether the request may be resent unchanged.
     pub fn is_retryable(&self) -> bool {
         self.code.row().retryable
     }
@@ -197,7 +196,7 @@ mod tests {
         let mut seen = std::collections::BTreeSet::new();
         for code in ErrorCode::ALL {
             let row = code.row();
-            assert!(seen.insert(row.name), "{} stands twice", row.name);
+            assert!(seen.insert(row.name), "{} is a duplicate", row.name);
             let bytes = rmp_serde::to_vec_named(&code).expect("encodes");
             assert_eq!(rmp_serde::from_slice::<String>(&bytes).expect("is its name"), row.name);
             assert!((400..600).contains(&row.http));
@@ -205,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lack_of_memory_is_told_from_other_overload_and_absent_otherwise() {
+    fn out_of_memory_flag_is_encoded_only_when_set() {
         for (error, http) in [(Error::out_of_memory("full"), 507), (Error::overloaded("busy"), 429)] {
             let bytes = rmp_serde::to_vec_named(&error).expect("encodes");
             let decoded: Error = rmp_serde::from_slice(&bytes).expect("decodes");
@@ -213,6 +212,6 @@ mod tests {
             assert!(decoded.is_retryable());
         }
         let bytes = rmp_serde::to_vec_named(&Error::overloaded("busy")).expect("encodes");
-        assert!(!bytes.windows(6).any(|part| part == b"memory"), "older clients know nothing of it");
+        assert!(!bytes.windows(6).any(|part| part == b"memory"), "older clients do not know the field");
     }
 }

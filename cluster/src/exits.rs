@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn late_news_of_a_process_does_not_affect_its_successor() {
+    fn late_events_of_a_process_do_not_affect_its_successor() {
         let (mut exits, before) = linked();
         assert!(exits.linked(NODE, 11));
         assert_eq!(exits.since(&before), Some(vec![(NODE, Evidence::Restart)]));

@@ -1,8 +1,7 @@
-//! Faults planted on purpose, one at a time, so that judges can show that they find them.
+//! Deliberately planted bugs, enabled one at a time to show that the checkers detect them.
 //!
-//! Where a fault would be, the code asks [`is_planted`], which a release build answers with a constant no. The fault
-//! is chosen for the whole process before any node starts: a simulation is the only thing in its process, and a node of a
-//! debug build takes it from the variable `TRANDB_PLANT`.
+//! Each injection site calls [`is_planted`], which is constantly false in a release build. The fault is selected for the whole process
+//! before any node starts: a simulation has its process to itself, and a debug build of a node reads the variable `TRANDB_PLANT`.
 
 #[cfg(debug_assertions)]
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -11,70 +10,69 @@ use std::sync::atomic::{AtomicU8, Ordering};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Planted {
-    /// The log acknowledges what it has written, and not synced.
+    /// The log acknowledges writes before syncing them.
     AckBeforeSync = 1,
-    /// A vote is kept in memory alone.
+    /// A vote is not persisted.
     ForgetVote,
     /// A replica votes right after a restart, and forgets the lease that it granted before.
     VoteAfterRestart,
-    /// A leader answers reads whether its lease holds or not.
+    /// A leader serves reads without checking its lease.
     ReadWhenDeposed,
     /// A new system leader issues timestamps of the window that the old one had reserved.
     ReuseWindow,
-    /// A write that got no answer is sent again.
+    /// A write whose outcome is unknown is retried.
     RetryUnknown,
     /// The first entries after a start are applied twice.
     ApplyTwice,
     /// A snapshot lacks its last version.
     SnapshotWithoutLast,
-    /// A router that knows a leader believes no news of another one.
+    /// A router that knows a leader ignores reports of a different one.
     StaleRouter,
-    /// Once a link was dialed again, what is sent arrives over the old session too.
+    /// After a link reconnects, messages are also delivered over the old session.
     DoubleSession,
-    /// An anchor that is asked later knows nothing of a commit.
+    /// An anchor loses its record of a commit before it is queried.
     LoseAnchorRecord,
-    /// A transaction commits without a look at whether what it read has changed.
+    /// A transaction commits without validating its reads.
     SkipValidation,
-    /// Readers pass over what a transaction is about to write, without asking whether it has been decided.
+    /// Readers skip intents without checking whether their transactions have been decided.
     PassIntent,
     /// A resolution without a timestamp installs versions above the partition's applied timestamp.
     ResolveKeepsTimestamp,
-    /// All partitions of a commit but one are told a later timestamp.
+    /// All partitions of a commit but one receive a later timestamp.
     ResolveWrongTimestamp,
     /// A leader that has woken serves reads before a majority has confirmed it.
     WakingRenewsLease,
-    /// A replica answers reads of the past that it has not come to.
+    /// A replica serves historical reads at timestamps that it has not applied yet.
     ReadAheadOfLog,
     /// A new segment of the log is used before its name is durable.
     SegmentWithoutName,
     /// The storage engine's files are not synced when it commits.
     EngineWithoutSync,
-    /// A leader forgets an entry that is in flight with the caller that it tells that it is cut off, or with the actor that
-    /// proposed it.
+    /// A leader stops tracking its in-flight entries once it has reported their outcome as unknown.
     ForgetInFlight,
-    /// A leader counts its lease in the term in which it handed over.
+    /// A leader still relies on its lease in the term in which it transferred leadership.
     LeaseWhenGivenAway,
-    /// A leader without a vote goes on.
+    /// A leader that is not a voter keeps leading.
     LeadWithoutVote,
-    /// A member that restarts knows no peers but those of its checkpoint.
+    /// A restarted member knows only the peers in its checkpoint.
     PeersForgotten,
-    /// A node that restarts begins only those replicas that it is to keep.
+    /// A restarted node starts only the replicas that are assigned to it in the target placement.
     MovingForgotten,
-    /// A member that is starting says that it belongs to no cluster.
+    /// A starting member reports that it belongs to no cluster.
     StartingIsFresh,
-    /// A member that has moved and has no link says nowhere where it is.
+    /// A member whose address has changed and that has no link does not announce the address.
     MovedUnsaid,
-    /// A member that starts looks for its peers where its last checkpoint has them, whatever its log says.
+    /// A starting member uses the peer addresses in its last checkpoint and ignores its log.
     LogOverlooked,
-    /// A node whose directory is an older copy is linked to.
+    /// Peers accept links to a node whose data directory is an older copy.
     OlderCopyUnnoticed,
-    /// A leader's lease lasts as long as its own settings say, whatever its followers promise.
+    /// A leader derives its lease duration from its own settings instead of its followers' promises.
     LeaseOfOwn,
-    /// A replica whose leader was lost takes the link to it for the leader, and stands for election only while it is down.
+    /// A replica that has lost its leader campaigns only while the link to that leader's node is down.
     StandWhenDown,
-    /// Whoever asks becomes a member, invited or not.
+    /// Nodes are admitted without an invitation.
     TakesInAnybody,
-    /// Partitions take requests for keyspaces that were dropped, from whoever has an old map.
+    /// Partitions accept requests for dropped keyspaces from senders that have a stale map.
     OldMapTaken,
     /// Timestamps follow the system leader's own clock, whatever the other clocks read.
     TrustOwnClock,
@@ -84,9 +82,9 @@ pub enum Planted {
     NeverRelay,
     /// Failure detection and elections ignore the measured round trip.
     FixedTimeouts,
-    /// The latest value is taken as it is, though it may have ended.
+    /// The latest value is returned without checking its expiry.
     EndUnseen,
-    /// A transaction over several partitions commits though a value that it has read has ended meanwhile.
+    /// A multi-partition transaction commits although a value that it read has expired since.
     EndedRead,
     /// The commit index is stored only when it changes together with other records, so a restarted replica can use an old membership.
     CommitIndexUnsaved,
@@ -192,7 +190,7 @@ pub enum Planted {
     RecordsStayBehind,
 }
 
-/// All of them, by name.
+/// All faults, by name.
 pub const PLANTED: &[(&str, Planted)] = &[
     ("ack-before-sync", Planted::AckBeforeSync),
     ("forget-vote", Planted::ForgetVote),
@@ -288,13 +286,13 @@ pub const PLANTED: &[(&str, Planted)] = &[
 #[cfg(debug_assertions)]
 static CHOSEN: AtomicU8 = AtomicU8::new(0);
 
-/// Plants this one, instead of any other.
+/// Plants a fault, replacing any previous one.
 #[cfg(debug_assertions)]
 pub fn plant(fault: Planted) {
     CHOSEN.store(fault as u8, Ordering::Relaxed);
 }
 
-/// Plants the one of that name; false if there is none, or this is a release build.
+/// Plants the named fault. Returns false if the name is unknown or this is a release build.
 pub fn plant_named(name: &str) -> bool {
     #[cfg(debug_assertions)]
     if let Some((_, fault)) = PLANTED.iter().find(|(known, _)| *known == name) {
@@ -305,7 +303,7 @@ pub fn plant_named(name: &str) -> bool {
     false
 }
 
-/// Whether this one is planted.
+/// Whether the fault is planted.
 #[cfg(debug_assertions)]
 pub fn is_planted(fault: Planted) -> bool {
     CHOSEN.load(Ordering::Relaxed) == fault as u8

@@ -1,7 +1,7 @@
 //! The keyspaces that were dropped and that the system group no longer lists, as ranges of their numbers.
 //!
-//! A partition must refuse a dropped keyspace for ever. Numbers are never reused, so only existing keyspaces separate these ranges, and their
-//! count does not grow with the drops.
+//! A partition must reject a dropped keyspace permanently. Numbers are never reused, so only existing
+//! keyspaces separate these ranges, and their count does not grow with the drops.
 
 use crate::ids::KeyspaceId;
 use crate::system::SystemState;

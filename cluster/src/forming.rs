@@ -1,12 +1,11 @@
-//! How a fresh node finds or founds its cluster: what to do next, given what its seeds answer.
+//! Cluster formation: decides from the seeds' responses whether a fresh node joins a cluster, founds one or waits.
 //!
-//! The seed list is the first member set. Founding is safe to do several times over: every founder computes the
-//! same ids from the same list, and the Raft group that they start decides which cluster name wins. It takes
-//! a majority of fresh seeds with the same list, so a node whose disk was wiped and that can reach the others
-//! never founds a second cluster: one of any majority knows the first.
+//! The seed list is the initial membership. Several nodes may found the cluster concurrently: each computes the same IDs from the same
+//! list, and their Raft group decides which cluster ID wins. Founding requires a majority of fresh seeds with the same list. A wiped
+//! node that can reach the others therefore never founds a second cluster, because every majority includes a member of the first.
 //!
-//! Caveat: when a majority of a cluster's disks is wiped at once, the rest cannot stop them from founding anew.
-//! The old members are then refused, since their cluster has another name. [`Bootstrap`] rules that out.
+//! Caveat: if a majority of a cluster's disks is wiped at once, the remaining nodes cannot stop those nodes from
+//! founding a new cluster, which rejects the old members because its ID differs. [`Bootstrap`] can prevent this.
 
 use crate::ids::{ClusterId, InstanceId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -24,14 +23,14 @@ pub enum Bootstrap {
     Never,
 }
 
-/// What is known of one seed.
+/// The known state of one seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SeedState {
     /// No answer.
     Silent,
     /// A node without a cluster.
     Fresh {
-        /// Its data directory. The asking node's own means that this seed is the asker itself.
+        /// Its data directory. If it equals the querying node's, the seed is that node.
         instance: InstanceId,
         /// The seed list that it was started with.
         seeds: Vec<String>,
@@ -41,22 +40,22 @@ pub enum SeedState {
         /// The cluster.
         cluster: ClusterId,
     },
-    /// A node that belongs to a cluster of which it cannot take anybody in yet: it is starting, or its data was put aside and it
-    /// waits to be taken in again itself.
+    /// A node that belongs to a cluster but cannot admit nodes yet: it is starting, or its data was set aside
+    /// and it is waiting to rejoin.
     Rejoins {
         /// The cluster.
         cluster: ClusterId,
     },
 }
 
-/// What a fresh node does next.
+/// The next step of a fresh node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
-    /// Ask again later, and why.
+    /// Retry later, for this reason.
     Wait(String),
-    /// Ask this seed to be taken in.
+    /// Send a join request to this seed.
     Join(String),
-    /// Start the system group as this member, together with all of them.
+    /// Bootstrap the system group together with the other founders.
     Found {
         /// This node's id.
         me: NodeId,
@@ -99,7 +98,7 @@ pub fn decide(
     let mut fresh = 0;
     for (place, (seed, answer)) in seeds.iter().zip(answers).enumerate() {
         if let SeedState::Fresh { instance: theirs, seeds: their_seeds } = answer {
-            // Each seed becomes a voter, and only one of two for the same node would ever vote.
+            // Each seed becomes a voter. If two seeds were the same node, only one of them would ever vote.
             if let Some(first) = answers[..place].iter().position(|other| other == answer) {
                 return Decision::Wait(format!(
                     "the seeds {} and {seed} are the same node: name each node once in --seeds",
@@ -141,8 +140,8 @@ pub fn decide(
     }
 }
 
-/// Decides the same for a node that was a member of `cluster` before its data was put aside. It founds nothing: what the
-/// others have, and it has not any more, is the cluster.
+/// Like [`decide`], for a node that was a member of `cluster` before its data was set aside. Such a node
+/// never founds a cluster, because the other members still have the data.
 ///
 /// # Panics
 /// When there are not as many answers as seeds.
@@ -201,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_of_fresh_seeds_founds_with_ids_by_place() {
+    fn majority_of_fresh_seeds_founds_with_positional_ids() {
         assert_eq!(seeds(), ["a:1", "b:1", "c:1"]);
         let answers = [SeedState::Silent, fresh(7), fresh(8)];
         let Decision::Found { me, founders } = decide(InstanceId(8), &seeds(), &answers) else {
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_listed_under_two_spellings_founds_nothing() {
+    fn duplicate_seed_prevents_founding() {
         let why = "the seeds a:1 and c:1 are the same node: name each node once in --seeds";
         for asker in [7, 8] {
             let decision = decide(InstanceId(asker), &seeds(), &[fresh(7), fresh(8), fresh(7)]);
@@ -232,20 +231,20 @@ mod tests {
     }
 
     #[test]
-    fn whoever_finds_a_cluster_joins_it_and_never_founds() {
+    fn existing_cluster_is_joined() {
         let member = SeedState::Member { cluster: ClusterId(5) };
         let decision = decide(InstanceId(8), &seeds(), &[fresh(7), member, fresh(8)]);
         assert_eq!(decision, Decision::Join("b:1".into()));
     }
 
     #[test]
-    fn a_node_that_is_no_seed_does_not_found() {
+    fn non_seed_does_not_found() {
         let decision = decide(InstanceId(9), &seeds(), &[fresh(6), fresh(7), fresh(8)]);
         assert_eq!(decision, Decision::Wait("no seed is this node, and none knows a cluster yet".into()));
     }
 
     #[test]
-    fn a_node_whose_data_was_put_aside_joins_its_cluster_and_founds_none() {
+    fn former_member_rejoins_and_never_founds() {
         let decide = |answers: [SeedState; 3]| decide_again(ClusterId(5), &seeds(), &answers);
         let again = || SeedState::Rejoins { cluster: ClusterId(5) };
         let wait = |why: &str| Decision::Wait(why.replace('5', &ClusterId(5).to_string()));
@@ -259,14 +258,14 @@ mod tests {
     }
 
     #[test]
-    fn nobody_founds_beside_a_node_that_belongs_to_a_cluster() {
+    fn rejoining_seed_prevents_founding() {
         let answers = [fresh(7), fresh(8), SeedState::Rejoins { cluster: ClusterId(5) }];
         let Decision::Wait(why) = decide(InstanceId(8), &seeds(), &answers) else { panic!("there was one") };
         assert_eq!(why, format!("c:1 belongs to cluster {}, of which no member is up", ClusterId(5)));
     }
 
     #[test]
-    fn seeds_with_different_lists_wait_and_say_so() {
+    fn mismatched_seed_lists_are_reported() {
         let other = SeedState::Fresh { instance: InstanceId(7), seeds: vec!["a:1".into(), "z:1".into()] };
         let Decision::Wait(why) = decide(InstanceId(8), &seeds(), &[other, fresh(8), SeedState::Silent])
         else {

@@ -1,14 +1,14 @@
-//! What clients can do now, partition by partition, as one node sees it. `/readyz` and `trandb health` answer with it.
+//! The availability of each partition, as seen by one node. `/readyz` and `trandb health` report it.
 //!
-//! A partition serves reads and writes if its leader can be reached and hears from a majority of the replicas. Writes, scans
-//! and transactions also need timestamps, which only the system group's leader can promise. So where that group has lost its
-//! majority, partitions that have not lost theirs still answer reads of single keys.
+//! A partition serves reads and writes if its leader is reachable and in contact with a majority of the
+//! replicas. Writes, scans and transactions also need timestamps, which only the system group's leader can
+//! issue. If that group has lost its majority, partitions that still have theirs serve only single-key reads.
 
 use crate::ids::PartitionId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Partitions that are named in an answer; of the others only the count is told. It is asked for each second.
+/// The maximum number of partitions listed in a response, which is polled every second. The rest are only counted.
 pub const PARTITIONS_NAMED_MAX: usize = 32;
 
 /// How long a leader may hold entries without applying any before its group counts as stalled. Far above a slow sync or an election.
@@ -26,7 +26,7 @@ pub enum Unfit {
     DiskSlow,
     /// Its disk has only the reserve left, or nothing.
     DiskFull,
-    /// Its disk takes no changes.
+    /// Its disk rejects writes.
     DiskReadOnly,
     /// Its memory stays full, or did so recently.
     OutOfMemory,
@@ -70,46 +70,46 @@ impl std::fmt::Display for Unfit {
     }
 }
 
-/// Whether a node can serve, and which partitions it cannot serve in full.
+/// A node's readiness, and the partitions that it cannot fully serve.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
     /// The node is not stopping, its replicas have caught up since it started, and every partition takes reads and writes through it.
     pub ready: bool,
     /// Why it is not ready; empty if it is.
     pub reasons: Vec<String>,
-    /// What is wrong though the node may be ready: with replicas in whose place others serve, or a part of what it is asked is refused.
+    /// Problems that need not affect readiness: faulty replicas that others cover for, or requests that are partly rejected.
     pub details: Vec<String>,
-    /// What the partitions serve.
+    /// The availability of the partitions.
     pub partitions: PartitionsHealth,
 }
 
-/// How many partitions serve what.
+/// Partition counts by availability.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionsHealth {
-    /// Data partitions, all of them.
+    /// All data partitions.
     pub total: u32,
-    /// Those that take reads and writes.
+    /// Partitions that serve reads and writes.
     pub reads_and_writes: u32,
-    /// Those that answer reads of single keys, and nothing else.
+    /// Partitions that serve only single-key reads.
     pub reads_only: u32,
-    /// Those that answer nothing.
+    /// Unavailable partitions.
     pub nothing: u32,
-    /// Those that do not serve in full: the first [`PARTITIONS_NAMED_MAX`].
+    /// The first [`PARTITIONS_NAMED_MAX`] partitions that are not fully available.
     pub affected: Vec<Affected>,
 }
 
-/// A partition that does not serve in full.
+/// A partition that is not fully available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Affected {
-    /// Which one.
+    /// The partition.
     pub id: PartitionId,
     /// Whether it answers reads of single keys.
     pub reads: bool,
-    /// What it lacks.
+    /// The cause.
     pub lacks: Lack,
 }
 
-/// What a partition lacks to serve in full.
+/// The missing prerequisite of a partition that is not fully available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Lack {
@@ -119,7 +119,7 @@ pub enum Lack {
     Majority,
     /// Timestamps for writes: the system group does not serve.
     Timestamps,
-    /// A disk that takes writes, at its leader.
+    /// A writable disk at its leader.
     Disk,
 }
 
@@ -129,18 +129,18 @@ impl Lack {
     }
 }
 
-/// What a node knows of a group's leader, if it can reach it.
+/// The state of a group's leader, if it is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leader {
-    /// Whether it hears from a majority of the replicas.
+    /// Whether it is in contact with a majority of the replicas.
     pub has_majority: bool,
-    /// Whether its disk takes writes.
+    /// Whether its disk accepts writes.
     pub takes_writes: bool,
     /// Whether it has entries that it has been unable to apply for [`STALL_MS`].
     pub is_stalled: bool,
 }
 
-/// What a group lacks of itself; nothing if it can commit.
+/// The prerequisite that the group itself lacks; none if it can commit.
 fn lack(leader: Option<Leader>) -> Option<Lack> {
     match leader {
         None => Some(Lack::Leader),
@@ -152,7 +152,7 @@ fn lack(leader: Option<Leader>) -> Option<Lack> {
 }
 
 impl PartitionsHealth {
-    /// What partitions with these leaders serve, and why some do not: one reason for each thing that is lacking.
+    /// Computes the availability of partitions from their leaders, with one reason for each missing prerequisite.
     pub fn assess(
         system: Option<Leader>,
         partitions: impl IntoIterator<Item = (PartitionId, Option<Leader>)>,
@@ -217,9 +217,9 @@ impl Stalls {
     }
 }
 
-/// The first few, and how many more.
+/// Lists the first few partitions and counts the rest.
 pub fn names(ids: &[PartitionId]) -> String {
-    /// As many as a line of a log holds well.
+    /// Few enough to keep a log line readable.
     const NAMES: usize = 8;
     let first: Vec<String> = ids.iter().take(NAMES).map(PartitionId::to_string).collect();
     match ids.len().saturating_sub(NAMES) {
@@ -245,7 +245,7 @@ mod tests {
         assert_eq!((health, reasons), (expected, Vec::new()));
     }
 
-    /// The last one of three that were stopped in order was handed the lead of everything.
+    /// When three nodes are stopped in turn, the last one ends up leading every group.
     #[test]
     fn a_leader_without_a_majority_serves_nothing() {
         let alone = Leader { has_majority: false, ..LEADER };
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_names_so_many_partitions_and_counts_the_others() {
+    fn response_lists_a_limited_number_of_partitions() {
         let (health, reasons) = assess(Some(LEADER), &[None; 1000]);
         assert_eq!((health.total, health.nothing, health.affected.len()), (1000, 1000, PARTITIONS_NAMED_MAX));
         assert_eq!(reasons, ["no leader can be reached for p1, p2, p3, p4, p5, p6, p7, p8 and 992 more"]);

@@ -31,7 +31,7 @@ id!(
 impl std::str::FromStr for NodeId {
     type Err = String;
 
-    /// As people write it: `n3`, or `3`.
+    /// Accepts `n3` and `3`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let number = text.strip_prefix('n').unwrap_or(text).parse().ok();
         number
@@ -61,7 +61,7 @@ impl PartitionId {
     }
 }
 
-/// A keyspace's number, which says where its keys lie and what they may be: see [`crate::keyspace`]. 1 is `default`.
+/// A keyspace's ID, which encodes its placement and key kind: see [`crate::keyspace`]. 1 is `default`.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct KeyspaceId(pub u32);
@@ -77,11 +77,11 @@ impl KeyspaceId {
     pub const DEFAULT: Self = Self(1);
     /// [Change records](crate::change_records). No keyspace has its number, zero.
     pub const CHANGES: Self = Self(0xff80_0000);
-    /// What partitions keep for themselves; the last of all, so that no scan of another one reaches it.
+    /// The partitions' internal records. It sorts last, so that no scan of another keyspace reaches it.
     pub const INTERNAL: Self = Self(u32::MAX);
 }
 
-/// A data directory's own random number: tells a wiped and restarted node from the one before it.
+/// The random ID of a data directory. It distinguishes a wiped and restarted node from its predecessor.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct InstanceId(pub u64);

@@ -176,7 +176,7 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// With room for a first batch of about so many bytes.
+    /// Preallocates about `bytes` for the first batch.
     pub fn with_capacity(bytes: usize) -> Self {
         Self { open: Vec::with_capacity(bytes.min(BYTES_MAX)), ..Self::default() }
     }

@@ -1,23 +1,23 @@
-//! What clients ask about invitations, and what they are told. What an invitation is: [`crate::system`].
+//! Client requests and responses for managing invitations. [`crate::system`] describes invitations.
 
 use crate::ids::InstanceId;
 use serde::{Deserialize, Serialize};
 
-/// What is asked.
+/// A request about invitations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InvitationRequest {
-    /// Let nodes come in. Answered with [`InvitationResponse::Made`].
+    /// Creates an invitation. Returns [`InvitationResponse::Made`].
     Make {
-        /// The data directory of a node that waits to be let in; none: whoever shows the token that is answered.
+        /// The data directory of a node that is waiting for admission; none admits any node that presents the returned token.
         directory: Option<InstanceId>,
-        /// How many nodes may come in by it; zero: any number.
+        /// The number of nodes that it admits; zero means unlimited.
         uses: u32,
-        /// How long it is good for, in milliseconds; zero: until it is revoked.
+        /// Its validity in milliseconds; zero means until it is revoked.
         lasts_ms: u64,
     },
-    /// Which are there, spent ones too. Answered with [`InvitationResponse::List`].
+    /// Lists the invitations, including spent ones. Returns [`InvitationResponse::List`].
     List,
-    /// Take one back. Answered with [`InvitationResponse::Revoked`].
+    /// Revokes an invitation. Returns [`InvitationResponse::Revoked`].
     Revoke {
         /// Its number.
         id: u64,
@@ -31,14 +31,14 @@ impl InvitationRequest {
     }
 }
 
-/// What is answered.
+/// The response to an [`InvitationRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InvitationResponse {
-    /// An invitation is there.
+    /// The invitation was created.
     Made(MadeInvitation),
-    /// All that are kept, the oldest first.
+    /// All retained invitations, oldest first.
     List(Vec<InvitationView>),
-    /// It is not there any more.
+    /// The invitation was revoked.
     Revoked,
 }
 
@@ -47,23 +47,23 @@ pub enum InvitationResponse {
 pub struct MadeInvitation {
     /// Its number.
     pub id: u64,
-    /// What a new node has to show, which is told this once; none where it is for a node that waits.
+    /// The token that a new node must present. It is returned only once. None if the invitation is for a waiting node.
     pub token: Option<String>,
-    /// How to start the new node; none where it is for a node that waits.
+    /// The command that starts the new node. None if the invitation is for a waiting node.
     pub command: Option<String>,
 }
 
-/// An invitation as people and programs see it.
+/// An invitation as reported to clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvitationView {
     /// Its number.
     pub id: u64,
     /// `open`, `used up` or `expired`.
     pub state: String,
-    /// The data directory that it is for; none: whoever shows its token.
+    /// The invited data directory; none admits any node that presents the token.
     pub directory: Option<String>,
-    /// How many more nodes may come in by it; none: any number.
+    /// The remaining uses; none means unlimited.
     pub uses_left: Option<u32>,
-    /// When it ends, in milliseconds of Unix time; none: when it is revoked.
+    /// The expiry in milliseconds of Unix time; none means until it is revoked.
     pub ends_ms: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! Keys: what a client may name, how it is stored, and where on the ring it lies.
+//! Keys: validation, stored encoding, and position on the ring.
 
 use crate::error::Error;
 use crate::ids::KeyspaceId;
@@ -64,7 +64,7 @@ impl EncodedKey {
         Self(joined.into())
     }
 
-    /// The first key after a key: that and a zero byte.
+    /// The immediate successor of a key, formed by appending a zero byte.
     pub fn after(keyspace: KeyspaceId, key: &[u8]) -> Self {
         let mut next = key.to_vec();
         next.push(0);
@@ -76,7 +76,7 @@ impl EncodedKey {
         Self([&self.0[..], &[0]].concat().into())
     }
 
-    /// Takes bytes that were an encoded key before: from the log, a checkpoint, or a peer.
+    /// Wraps an encoded key that was read from the log, a checkpoint or a peer.
     ///
     /// # Errors
     /// `invalid` when they are too short to hold a keyspace.
@@ -87,7 +87,7 @@ impl EncodedKey {
         Ok(Self(bytes))
     }
 
-    /// A copy of what [`Self::as_bytes`] answered.
+    /// Copies bytes that [`Self::as_bytes`] returned.
     pub(crate) fn copied(bytes: &[u8]) -> Self {
         Self(Bytes::copy_from_slice(bytes))
     }
@@ -97,7 +97,7 @@ impl EncodedKey {
         &self.0
     }
 
-    /// The keyspace that it is of.
+    /// The key's keyspace.
     pub fn keyspace(&self) -> KeyspaceId {
         keyspace_of(&self.0)
     }
@@ -107,13 +107,13 @@ impl EncodedKey {
         self.0.slice(Self::KEYSPACE_BYTES..)
     }
 
-    /// The same, for a caller that needs the encoded key no more.
+    /// Like [`Self::user_key`], but consumes the encoded key.
     pub fn into_user_key(mut self) -> Bytes {
         bytes::Buf::advance(&mut self.0, Self::KEYSPACE_BYTES);
         self.0
     }
 
-    /// Whether it is one that partitions keep for themselves.
+    /// Whether it is the key of a partition's internal record.
     pub fn is_internal(&self) -> bool {
         is_internal(&self.0)
     }
@@ -123,7 +123,7 @@ impl EncodedKey {
         ring_token_of(&self.0)
     }
 
-    /// Where the key lies on the ring, if its keyspace is not in order.
+    /// The key's position on the ring, if its keyspace is not ordered.
     pub fn token(&self) -> Token {
         token_of(&self.0)
     }
@@ -172,7 +172,7 @@ pub(crate) fn keyspace_of(encoded: &[u8]) -> KeyspaceId {
     encoded.first_chunk().map_or(KeyspaceId::INTERNAL, |id| KeyspaceId(u32::from_be_bytes(*id)))
 }
 
-/// Whether an encoded key is one that partitions keep for themselves.
+/// Whether an encoded key belongs to a partition's internal record.
 pub(crate) fn is_internal(encoded: &[u8]) -> bool {
     encoded.starts_with(&KeyspaceId::INTERNAL.0.to_be_bytes())
 }
@@ -189,9 +189,9 @@ impl fmt::Debug for EncodedKey {
 pub struct Token(pub u64);
 
 impl Token {
-    /// Of all keys of a keyspace in which this part says where they lie.
+    /// The token of all keys of a keyspace whose placement is determined by `part`.
     pub(crate) fn of_part(keyspace: KeyspaceId, part: &[u8]) -> Self {
-        // Elsewhere the same component of two keyspaces lies anywhere, which spreads the load.
+        // Other placements seed the hash with the keyspace, so that equal components of different keyspaces spread the load.
         let seed = if keyspace.placement() == Placement::Column { 0 } else { keyspace.0.into() };
         Self(xxh3_64_with_seed(part, seed))
     }

@@ -1,7 +1,7 @@
-//! Keyspaces: where their keys lie, what each is asked to be, and what operators ask about them.
+//! Keyspaces: key placement, settings, and administrative requests.
 //!
-//! Where keys lie cannot change once there are any. So it is part of the keyspace's number, which begins every stored key: clients,
-//! nodes and partitions agree about it whatever map they have.
+//! A keyspace's placement cannot change once it has keys. It is therefore encoded in the keyspace's ID, which
+//! prefixes every stored key, so that clients, nodes and partitions agree on it regardless of their map version.
 //!
 //! ```text
 //!  31       24 23                    22                             21                    0
@@ -11,14 +11,14 @@
 //! After these 22 bits, cluster version 12 continues with *wide* IDs: the top bit and a 31-bit number, whose last ten bits imply the
 //! placement and the flags. A new keyspace skips to the next number of its kind. Half of all numbers are of the two kinds that SQL creates.
 //!
-//! | placement | keys lie together that share |
+//! | placement | keys are stored together if they share |
 //! |---|---|
-//! | `whole` | nothing: `default` alone is placed so |
-//! | `hash` | what stands in their first `{braces}` |
-//! | `prefix` | their first component, up to a separator; there they are in order |
-//! | `range` | an interval of keys: all are in order |
-//! | `directory` | the same; and named prefixes lie on named groups of nodes |
-//! | `column` | their first component up to `/`, in all keyspaces that are placed so: SQL tables and indexes |
+//! | `whole` | nothing; only `default` has this placement |
+//! | `hash` | the text in their first `{braces}` |
+//! | `prefix` | their first component, up to a separator; such keys are ordered |
+//! | `range` | an interval of keys; all keys are ordered |
+//! | `directory` | as `range`; named prefixes are also assigned to named node groups |
+//! | `column` | their first component up to `/`, across all keyspaces with this placement: SQL tables and indexes |
 
 use crate::access::Rate;
 use crate::compression::Compression;
@@ -46,26 +46,26 @@ pub const WIDE_NUMBER_MAX: u32 = 0x7eff_ffff;
 /// The bit that marks a wide ID.
 const WIDE: u32 = 1 << 31;
 
-/// Which part of a key says where it lies. See the [module](self).
+/// The part of a key that determines its partition. See the [module](self).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Placement {
     /// The hash of the whole key.
     Whole,
-    /// The hash of what stands in its first braces; where nothing does, of the whole key.
+    /// The hash of the text in the first braces, or of the whole key if there is no such text.
     Hash,
     /// The key itself: partitions hold intervals.
     Range,
-    /// The hash of what stands before this separator; where there is none, of the whole key.
+    /// The hash of the part before this separator, or of the whole key if it has no separator.
     Prefix(u8),
     /// The key itself, as with `Range`. The keyspace's settings say which group of nodes holds which prefixes.
     Directory,
-    /// The hash of what stands before the first `/`, whatever keyspace it is: what several of them have under one component lies
-    /// together.
+    /// The hash of the part before the first `/`, independent of the keyspace, so that keys of different
+    /// keyspaces with the same first component are stored together.
     Column,
 }
 
 impl Placement {
-    /// In a keyspace's number. Prefixes have the code of their separator, so others must not be ASCII punctuation.
+    /// The code in a keyspace's ID. `Prefix` uses its separator, so the other codes must not be ASCII punctuation.
     fn code(self) -> u8 {
         match self {
             Self::Whole => 0,
@@ -88,18 +88,18 @@ impl Placement {
         }
     }
 
-    /// Whether all keys are in order, and partitions hold intervals of them.
+    /// Whether all keys are ordered, and partitions hold key intervals.
     pub fn is_ordered(self) -> bool {
         matches!(self, Self::Range | Self::Directory)
     }
 
-    /// The separator of prefixes where none is named.
+    /// The default separator of prefixes.
     pub const SEPARATOR: char = '/';
 
-    /// The placement that somebody asks for.
+    /// Parses a placement's name and optional separator.
     ///
     /// # Errors
-    /// Why there is none of that kind.
+    /// The reason why they are invalid.
     pub fn named(name: &str, separator: Option<char>) -> Result<Self, String> {
         let placement = match name {
             "hash" => Self::Hash,
@@ -122,8 +122,8 @@ impl Placement {
         }
     }
 
-    /// What stands in a key by itself that is hashed: all keys that go on after it lie with this one. None where the whole key
-    /// counts.
+    /// The part of a key that is hashed; keys that differ only after it are stored together. None if the
+    /// whole key determines the placement.
     pub fn shared_part(self, key: &[u8]) -> Option<&[u8]> {
         match self {
             Self::Whole | Self::Range | Self::Directory => None,
@@ -137,7 +137,7 @@ impl Placement {
     }
 }
 
-/// What stands before and behind the first such byte.
+/// Splits a key around the first occurrence of `byte`.
 fn split_at(key: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
     let at = memchr::memchr(byte, key)?;
     Some((&key[..at], &key[at + 1..]))
@@ -156,7 +156,7 @@ impl fmt::Display for Placement {
     }
 }
 
-/// What keys may be.
+/// The kind of keys that a keyspace accepts.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyKind {
@@ -171,7 +171,7 @@ impl KeyKind {
     /// Checks a key.
     ///
     /// # Errors
-    /// `invalid` for an empty one, one over the limit, and one that is not UTF-8 where text is asked for.
+    /// `invalid` if the key is empty, exceeds the limit, or is not UTF-8 in a text keyspace.
     pub fn check(self, key: &[u8]) -> Result<(), Error> {
         let bytes_max = match self {
             Self::Text => KEY_BYTES_MAX,
@@ -193,7 +193,7 @@ impl KeyKind {
     }
 }
 
-/// In a keyspace's number: its values are compressed.
+/// The bit of a keyspace's ID that marks compressed values.
 const COMPRESSED: u32 = 1 << 22;
 
 /// The placement code of a colocation group's ID. No keyspace has it.
@@ -210,9 +210,9 @@ impl KeyspaceId {
         self.0 >> 24 == GROUP_CODE
     }
 
-    /// Of a new keyspace. `number` is at most [`NUMBER_MAX`].
+    /// The ID of a new keyspace. `number` is at most [`NUMBER_MAX`].
     pub fn new(number: u32, placement: Placement, keys: KeyKind) -> Self {
-        debug_assert!(number <= NUMBER_MAX, "numbers are given out up to the limit");
+        debug_assert!(number <= NUMBER_MAX, "the number exceeds the limit");
         let kind = u32::from(keys == KeyKind::Bytes) << 23;
         Self(u32::from(placement.code()) << 24 | kind | number)
     }
@@ -240,7 +240,7 @@ impl KeyspaceId {
         }
     }
 
-    /// The same with values that are stored like this. The ID must not be wide.
+    /// The same ID with this compression. The ID must not be wide.
     #[must_use]
     pub fn with_compression(self, compression: Compression) -> Self {
         match compression {
@@ -254,26 +254,26 @@ impl KeyspaceId {
         if self.kind() & COMPRESSED == 0 { Compression::None } else { Compression::Lz4 }
     }
 
-    /// Which of the cluster's keyspaces it is, from 1 on.
+    /// The keyspace's number within the cluster, starting at 1.
     pub fn number(self) -> u32 {
         if self.is_wide() { self.0 & !WIDE } else { self.0 & NUMBER_MAX }
     }
 
-    /// Where its keys lie.
+    /// The placement of its keys.
     pub fn placement(self) -> Placement {
         Placement::of_code((self.kind() >> 24) as u8)
     }
 
-    /// What its keys may be.
+    /// The kind of its keys.
     pub fn keys(self) -> KeyKind {
         if self.kind() & (1 << 23) == 0 { KeyKind::Text } else { KeyKind::Bytes }
     }
 }
 
-/// Checks a new keyspace's name: it stands in addresses, on command lines and in metrics.
+/// Checks a new keyspace's name, which must be usable in URLs, on command lines and in metrics.
 ///
 /// # Errors
-/// Why it cannot be one.
+/// The reason why the name is invalid.
 pub fn check_name(name: &str) -> Result<(), String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     if name.is_empty() || name.len() > KEYSPACE_BYTES_MAX {
@@ -295,54 +295,54 @@ pub fn is_hidden(name: &str) -> bool {
     name.starts_with('_')
 }
 
-/// What the names of keyspaces begin with that belong to SQL.
+/// The name prefix of SQL's keyspaces.
 pub const SQL_PREFIX: &str = "sql-";
 
 /// The prefix of the keys of a table's large values, from cluster version 10. They follow its rows, and change only with them.
 pub const SQL_LARGE_VALUES: &[u8] = &[u8::MAX];
 
-/// The keyspace that says which tables there are.
+/// The keyspace of the SQL catalog.
 pub const SQL_CATALOG: &str = "sql-catalog";
 
 /// Ends the hidden name under which a job loads an ordered SQL table or index, so that it is colocated like one.
 pub const STAGED_TABLE_SUFFIX: &str = ".sql";
 
-/// What can be changed about a keyspace.
+/// The mutable settings of a keyspace.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeyspaceSettings {
-    /// Replicas of its partitions; none: as many as the cluster has of others. A keyspace for which this is set when it is made has
-    /// partitions of its own.
+    /// The number of replicas of its partitions; none means the cluster's default. If it is set at creation,
+    /// the keyspace gets its own partitions.
     pub replicas: Option<u32>,
-    /// For how many milliseconds the past can be read; none: as long as `storage.history_ms` says. A keyspace for which this is set when it
-    /// is made has partitions of its own.
+    /// How long history stays readable, in milliseconds; none means `storage.history_ms`. If it is set at
+    /// creation, the keyspace gets its own partitions.
     pub history_ms: Option<u64>,
-    /// Which group of nodes holds the keys with which prefix; of several prefixes of a key the longest counts. With the placement `directory`
-    /// only. The prefixes are fixed when the keyspace is made, the groups are not.
+    /// The node group for each key prefix; the longest matching prefix applies. Only for the placement
+    /// `directory`. The prefixes are fixed at creation, but their groups can change.
     pub directory: BTreeMap<String, String>,
-    /// After how many milliseconds values end that are written without a time of their own; none or zero: never.
+    /// The default TTL of values in milliseconds; none or zero means no expiry.
     pub ttl_ms: Option<u64>,
-    /// Keys that may be in it; none: as many as there is room for.
+    /// The maximum number of keys; none means unlimited.
     pub keys_max: Option<u64>,
-    /// Bytes that its keys and values may take, each counted once; none: as many as there is room for.
+    /// The maximum size of its keys and values in bytes, each counted once; none means unlimited.
     pub bytes_max: Option<u64>,
-    /// Operations on its keys that may be asked of one node in a second; none: as many as that can do.
+    /// The maximum rate of operations on its keys, per node; none means unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests_per_second: Option<u64>,
-    /// Bytes of its keys and values that one node may take and give in a second; none: as many as it can.
+    /// The maximum rate of key and value bytes received and sent, per node; none means unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
-    /// Whether the audit log has every operation on its keys.
+    /// Whether every operation on its keys is recorded in the audit log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub audit: bool,
 }
 
-/// What live data there is of a keyspace.
+/// The amount of live data in a keyspace.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// Keys that have a value.
     pub keys: u64,
-    /// Bytes of these and of their values.
+    /// The size of these keys and their values in bytes.
     pub bytes: u64,
 }
 
@@ -354,17 +354,17 @@ impl std::ops::AddAssign for Usage {
 }
 
 impl KeyspaceSettings {
-    /// How much may be asked for in a second.
+    /// The rate limits.
     pub fn rate(&self) -> Rate {
         Rate { requests: self.requests_per_second, bytes: self.bytes_per_second }
     }
 
-    /// Whether there is a limit to what may be in it.
+    /// Whether the keyspace has a quota.
     pub fn is_limited(&self) -> bool {
         self.keys_max.is_some() || self.bytes_max.is_some()
     }
 
-    /// Why nothing more may be put, if so.
+    /// The reason for rejecting further puts, if a quota is exhausted.
     pub fn over_limit(&self, usage: Usage) -> Option<String> {
         match (self.keys_max, self.bytes_max) {
             (Some(max), _) if usage.keys >= max => {
@@ -377,7 +377,7 @@ impl KeyspaceSettings {
         }
     }
 
-    /// Whether they can be met only by partitions that hold nothing else.
+    /// Whether these settings require dedicated partitions.
     pub fn want_own_partitions(&self) -> bool {
         self.replicas.is_some() || self.history_ms.is_some()
     }
@@ -388,15 +388,15 @@ impl KeyspaceSettings {
         of_key.max_by_key(|(prefix, _)| prefix.len()).map(|(_, group)| group.as_str())
     }
 
-    /// How long values stay whose writers have said nothing of it.
+    /// The TTL of values that are written without one.
     pub fn lifetime(&self) -> Lifetime {
         Lifetime::of_ms(self.ttl_ms.unwrap_or_default())
     }
 
-    /// Checks them.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// Why they cannot be met.
+    /// The reason why they are invalid.
     pub fn check(&self) -> Result<(), String> {
         self.lifetime().check().map_err(|error| error.message)?;
         if self.requests_per_second == Some(0) || self.bytes_per_second == Some(0) {
@@ -425,20 +425,20 @@ impl KeyspaceSettings {
     }
 }
 
-/// A keyspace that is to be.
+/// The definition of a new keyspace.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewKeyspace {
     /// Its name.
     pub name: String,
-    /// Where its keys lie.
+    /// The placement of its keys.
     pub placement: Placement,
-    /// What they may be.
+    /// The kind of its keys.
     #[serde(default)]
     pub keys: KeyKind,
     /// How its values are stored.
     #[serde(default)]
     pub compression: Compression,
-    /// The first keys of its partitions but the first, where they are in order.
+    /// For an ordered placement, the first key of each partition except the first.
     #[serde(default)]
     pub bounds: Vec<Bytes>,
     /// The rest. Default settings are omitted, because they would double the size of a list of definitions.
@@ -450,24 +450,24 @@ fn are_default(settings: &KeyspaceSettings) -> bool {
     *settings == KeyspaceSettings::default()
 }
 
-/// What is asked about keyspaces.
+/// A request about keyspaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyspaceRequest {
-    /// Make one. To make one again that is just so changes nothing.
+    /// Creates a keyspace. Repeating it with an identical definition has no effect.
     Make(NewKeyspace),
-    /// Give one other settings.
+    /// Replaces a keyspace's settings.
     Alter {
         /// Its name.
         name: String,
-        /// All of its settings from then on.
+        /// The complete new settings.
         settings: KeyspaceSettings,
     },
-    /// Remove one, with all its keys.
+    /// Drops a keyspace and all its keys.
     Drop {
         /// Its name.
         name: String,
     },
-    /// Which are there. Answered with [`KeyspaceResponse::List`].
+    /// Lists the keyspaces. Returns [`KeyspaceResponse::List`].
     List,
 }
 
@@ -478,18 +478,18 @@ impl KeyspaceRequest {
     }
 }
 
-/// What is answered.
+/// The response to a [`KeyspaceRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyspaceResponse {
-    /// It is there, as asked.
+    /// The keyspace exists as requested.
     Is(KeyspaceView),
-    /// All, by name.
+    /// All keyspaces, sorted by name.
     List(Vec<KeyspaceView>),
-    /// Its name is free, and nobody reads or writes its keys any more.
+    /// The name is free again, and the keys can no longer be read or written.
     Dropped,
 }
 
-/// A keyspace as people and programs see it.
+/// A keyspace as reported to clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyspaceView {
     /// Its name.
@@ -498,7 +498,7 @@ pub struct KeyspaceView {
     pub id: KeyspaceId,
     /// Its settings.
     pub settings: KeyspaceSettings,
-    /// The partitions that it has for itself; none: it shares those of others.
+    /// Its dedicated partitions; empty if it shares partitions with other keyspaces.
     pub partitions: Vec<PartitionId>,
 }
 
@@ -507,7 +507,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_says_where_keys_lie_and_what_they_are() {
+    fn id_encodes_placement_key_kind_and_compression() {
         let placements = [
             Placement::Whole,
             Placement::Hash,
@@ -531,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_lie_together_by_tag_or_component() {
+    fn shared_part_is_the_tag_or_first_component() {
         let part = |placement: Placement, key: &'static str| {
             placement.shared_part(key.as_bytes()).map(|part| std::str::from_utf8(part).expect("text"))
         };
@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_checked_at_both_ends() {
+    fn empty_oversized_and_non_utf8_keys_are_rejected() {
         for (kind, max) in [(KeyKind::Text, KEY_BYTES_MAX), (KeyKind::Bytes, BINARY_KEY_BYTES_MAX)] {
             assert!(kind.check(&vec![b'k'; max]).is_ok());
             let error = kind.check(&vec![b'k'; max + 1]).expect_err("over the limit");
@@ -560,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_met_when_it_is_used_up() {
+    fn quota_applies_once_usage_reaches_it() {
         let limits = |keys_max, bytes_max| KeyspaceSettings { keys_max, bytes_max, ..Default::default() };
         let usage = Usage { keys: 7, bytes: 100 };
         for (settings, is_over) in [
@@ -583,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn names_can_stand_anywhere() {
+    fn names_allow_only_plain_characters() {
         for good in ["a", "redis-0", "Shop.orders_2", "9"] {
             assert_eq!(check_name(good), Ok(()), "{good}");
         }

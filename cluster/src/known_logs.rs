@@ -1,17 +1,16 @@
-//! Whether a node still has the log that others know it to have had.
+//! Detects a node whose log is shorter than its peers know it to have been.
 //!
-//! All groups of a node share one log, whose batches are numbered without gaps. Others hear with each heartbeat how far it
-//! is durable. Who comes back with less has lost what it acknowledged: somebody has put an older copy of its directory in
-//! the place of the newer one, or its disk has not kept what it said it had. It has forgotten votes and entries that others
-//! count on, and so must not take part as the node that it was.
+//! All groups of a node share one log, whose batches are numbered without gaps. Each heartbeat reports the last durable batch. A
+//! node that restarts with a shorter log has lost acknowledged data: its directory was replaced with an older copy, or its disk lost
+//! synced writes. It has forgotten votes and entries that its peers rely on, so it must not participate under its previous identity.
 //!
-//! What is known is kept in memory: who was restarted itself knows nothing of the others until it has heard of them again.
+//! This state is kept only in memory, so a restarted node knows nothing about a peer until that peer's next heartbeat.
 
 use crate::ids::{InstanceId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What a node says of its log.
+/// A node's report on its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogExtent {
     /// Its data directory.
@@ -23,33 +22,37 @@ pub struct LogExtent {
 }
 
 impl LogExtent {
-    /// Whether a node that has found this in its directory when it started lacks something of what is known of it. What it
-    /// has written since does not make up for that. What it said in the same run is no matter: messages overtake each other.
+    /// Whether a node that started with this extent has lost part of the `known` log. Later writes do not
+    /// make up for the loss. Reports from the same boot are ignored, because messages can be reordered.
     pub fn lacks(&self, known: &Self) -> bool {
         known.instance == self.instance && known.boot != self.boot && self.batch < known.batch
     }
 }
 
-/// How far the logs of other nodes were durable when they were last heard.
+/// The durable extent of each peer's log, as last reported.
 #[derive(Debug, Default)]
 pub struct KnownLogs {
     nodes: BTreeMap<NodeId, LogExtent>,
 }
 
 impl KnownLogs {
-    /// `node` says this of itself.
-    pub fn hear(&mut self, node: NodeId, said: LogExtent) {
-        let known = self.nodes.entry(node).or_insert(said);
-        let batch = if known.instance == said.instance { known.batch.max(said.batch) } else { said.batch };
-        *known = LogExtent { batch, ..said };
+    /// Records a report from `node`.
+    pub fn hear(&mut self, node: NodeId, reported: LogExtent) {
+        let known = self.nodes.entry(node).or_insert(reported);
+        let batch = if known.instance == reported.instance {
+            known.batch.max(reported.batch)
+        } else {
+            reported.batch
+        };
+        *known = LogExtent { batch, ..reported };
     }
 
-    /// Forgets all but these.
+    /// Forgets the nodes for which `stays` is false.
     pub fn retain(&mut self, stays: impl Fn(NodeId) -> bool) {
         self.nodes.retain(|&node, _| stays(node));
     }
 
-    /// The last that is known of a node's log.
+    /// The last known extent of a node's log.
     pub fn of(&self, node: NodeId) -> Option<LogExtent> {
         self.nodes.get(&node).copied()
     }
@@ -61,13 +64,13 @@ mod tests {
 
     const NODE: NodeId = NodeId(2);
 
-    fn says(instance: u64, boot: u64, batch: u64) -> LogExtent {
+    fn extent(instance: u64, boot: u64, batch: u64) -> LogExtent {
         LogExtent { instance: InstanceId(instance), boot, batch }
     }
 
-    fn heard(all: &[LogExtent]) -> KnownLogs {
+    fn logs_after(all: &[LogExtent]) -> KnownLogs {
         let mut logs = KnownLogs::default();
-        all.iter().for_each(|&said| logs.hear(NODE, said));
+        all.iter().for_each(|&reported| logs.hear(NODE, reported));
         logs
     }
 
@@ -76,40 +79,40 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_back_with_less_is_noticed() {
-        let logs = heard(&[says(7, 1, 10), says(7, 1, 25)]);
-        assert_eq!(logs.of(NODE), Some(says(7, 1, 25)));
-        assert!(lacks(&logs, says(7, 2, 24)));
-        assert!(!lacks(&logs, says(7, 2, 25)), "it has all of it");
-        assert!(!lacks(&logs, says(7, 2, 90)), "it wrote on before it was heard");
+    fn restart_with_shorter_log_is_detected() {
+        let logs = logs_after(&[extent(7, 1, 10), extent(7, 1, 25)]);
+        assert_eq!(logs.of(NODE), Some(extent(7, 1, 25)));
+        assert!(lacks(&logs, extent(7, 2, 24)));
+        assert!(!lacks(&logs, extent(7, 2, 25)), "nothing was lost");
+        assert!(!lacks(&logs, extent(7, 2, 90)), "it wrote more after its last report");
         assert_eq!(logs.of(NodeId(3)), None);
     }
 
     #[test]
-    fn what_was_overtaken_on_its_way_is_no_loss() {
-        let mut logs = heard(&[says(7, 1, 25)]);
-        assert!(!lacks(&logs, says(7, 1, 20)), "said before, and heard later");
-        logs.hear(NODE, says(7, 1, 20));
-        assert!(lacks(&logs, says(7, 2, 24)), "it had reached that all the same");
+    fn reordered_report_is_not_a_loss() {
+        let mut logs = logs_after(&[extent(7, 1, 25)]);
+        assert!(!lacks(&logs, extent(7, 1, 20)), "an earlier report that arrived late");
+        logs.hear(NODE, extent(7, 1, 20));
+        assert!(lacks(&logs, extent(7, 2, 24)), "the highest reported batch still counts");
     }
 
     #[test]
-    fn what_an_earlier_run_has_reached_counts_on() {
-        let logs = heard(&[says(7, 1, 25), says(7, 2, 25)]);
-        assert!(lacks(&logs, says(7, 3, 24)));
+    fn extent_carries_over_restarts() {
+        let logs = logs_after(&[extent(7, 1, 25), extent(7, 2, 25)]);
+        assert!(lacks(&logs, extent(7, 3, 24)));
     }
 
     #[test]
-    fn another_directory_begins_anew() {
-        assert!(!lacks(&heard(&[says(7, 1, 25)]), says(8, 2, 1)), "links decide about that one");
-        let logs = heard(&[says(7, 1, 25), says(8, 2, 1)]);
-        assert!(!lacks(&logs, says(8, 3, 1)));
-        assert!(lacks(&logs, says(8, 3, 0)));
+    fn new_instance_resets_the_extent() {
+        assert!(!lacks(&logs_after(&[extent(7, 1, 25)]), extent(8, 2, 1)), "links check the instance");
+        let logs = logs_after(&[extent(7, 1, 25), extent(8, 2, 1)]);
+        assert!(!lacks(&logs, extent(8, 3, 1)));
+        assert!(lacks(&logs, extent(8, 3, 0)));
     }
 
     #[test]
-    fn who_is_no_member_any_more_is_forgotten() {
-        let mut logs = heard(&[says(7, 1, 25)]);
+    fn removed_member_is_forgotten() {
+        let mut logs = logs_after(&[extent(7, 1, 25)]);
         logs.retain(|node| node != NODE);
         assert_eq!(logs.of(NODE), None);
     }

@@ -1,9 +1,13 @@
-//! What all TranDB nodes must agree on, bit for bit.
+//! The deterministic core of TranDB: the state machines and formats on which all nodes must agree exactly.
 //!
-//! Everything here is a pure function of its inputs: no clock, no randomness, no
-//! input or output, no iteration over hash maps. Actors (`trandb-actors`) feed these
-//! cores and carry out what they ask; whatever cannot be tested without a network
-//! is in the wrong crate.
+//! Everything here is a pure function of its inputs: no clock, randomness, I/O or iteration over hash maps. Actors
+//! (`trandb-actors`) feed these cores and execute their effects. Code that cannot be tested without a network belongs elsewhere.
+//!
+//! Read [`command`] first, which defines a partition's log entries, and then [`partition`], which applies them.
+//!
+//! - Data: [`EncodedKey`], [`Timestamp`], [`mvcc`] versions and sorted [`run`]s.
+//! - Cluster state: the [`system`] group, the [`partition_map`], replica [`placement`] and the timestamp [`oracle`].
+//! - Protocols: transactions ([`txn`]), consensus (`raft`), client messages ([`wire`]) and their [`Error`]s.
 
 pub mod access;
 pub mod activity;

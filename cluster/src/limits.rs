@@ -1,11 +1,9 @@
-//! Every limit that clients or peers can run into: a name, a value, a reason, and what happens there.
+//! The limits that clients or peers can reach, each with its reason and the behavior at the limit.
 
-/// Longest key in bytes of UTF-8, where a keyspace asks for text. Keys stay in memory and travel in every message; at the limit:
-/// `invalid`.
+/// Longest key of a text keyspace, in bytes of UTF-8. Keys stay in memory and are sent in every message. At the limit: `invalid`.
 pub const KEY_BYTES_MAX: usize = 1024;
 
-/// Longest key of a keyspace whose keys are any bytes: rows and index entries are longer than names that people type. At the limit:
-/// `invalid`.
+/// Longest key of a binary keyspace. Keys of rows and index entries are longer than typed names. At the limit: `invalid`.
 pub const BINARY_KEY_BYTES_MAX: usize = 16 << 10;
 
 /// Largest value in bytes. One value must fit a log record and be copied without a noticeable pause; at
@@ -15,10 +13,10 @@ pub const VALUE_BYTES_MAX: usize = 4 << 20;
 /// Longest keyspace name in bytes; at the limit: `invalid`.
 pub const KEYSPACE_BYTES_MAX: usize = 64;
 
-/// Longest time after which a value ends by itself, in milliseconds: a hundred years. Beyond it: `invalid`.
+/// Longest TTL in milliseconds: a hundred years. Beyond it: `invalid`.
 pub const TTL_MS_MAX: u64 = 100 * 366 * 86_400_000;
 
-/// For how long a keyspace's past can be read, in milliseconds: at least as long as a transaction takes that is not slow, at most a year.
+/// Bounds of a keyspace's history retention in milliseconds: at least the duration of a normal transaction, at most a year.
 pub const HISTORY_MS_MIN: u64 = 1000;
 
 /// See [`HISTORY_MS_MIN`].
@@ -36,22 +34,22 @@ pub const OLD_KEYSPACES_MAX: usize = 10_000;
 /// Keyspaces in a topology or a list for a native client, which must fit in a frame. Beyond it, those of SQL tables and indexes are left out.
 pub const LISTED_KEYSPACES_MAX: usize = 12_000;
 
-/// Largest client frame in bytes, both ways: the largest value and room for its key and envelope. At the
-/// limit: the connection is refused with the reason and closed, since nothing after it can be trusted.
+/// Largest client frame in bytes, in either direction: the largest value plus its key and envelope. At the
+/// limit the reason is reported and the connection is closed, because the rest of the stream cannot be trusted.
 pub const CLIENT_FRAME_BYTES_MAX: usize = VALUE_BYTES_MAX + (64 << 10);
 
-/// Entries that a scan page holds at the most, however many were asked for.
+/// Maximum entries in a scan page, regardless of the requested limit.
 pub const SCAN_PAGE_ENTRIES_MAX: usize = 10_000;
 
 /// Entries in a scan page when the caller names no limit.
 pub const SCAN_PAGE_ENTRIES_DEFAULT: usize = 100;
 
-/// Bytes of keys and values after which a scan page ends, though it always holds one entry; below the
-/// frame limit together with one largest value's overshoot being cut.
+/// Bytes of keys and values at which a scan page ends, though it always holds one entry. It stays below the
+/// frame limit because a large value that would overshoot is left for the next page.
 pub const SCAN_PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes that the results of a client's batch may take, by their [`weight`](crate::txn::TxnResponse::weight): what is
-/// around them still fits a frame. At the limit: `too_large`, and nothing of the batch is done.
+/// Maximum total [`weight`](crate::txn::TxnResponse::weight) of a client batch's results, so that they fit a
+/// frame with their envelope. At the limit: `too_large`, and the batch has no effect.
 pub const TXN_BATCH_RESULT_BYTES_MAX: usize = CLIENT_FRAME_BYTES_MAX - 1024;
 
 /// Writes in one replicated batch: bounds the time that one apply step may take.
@@ -74,8 +72,8 @@ pub const NODES_MAX: usize = 128;
 /// The same before cluster version 5.
 pub const OLD_NODES_MAX: usize = 64;
 
-/// Invitations that are kept, spent ones among them so that a late guest is told. At
-/// the limit a new one takes the place of one that is spent, and is refused if none is.
+/// Retained invitations, including spent ones, so that a late node learns why it is rejected. At the limit a
+/// new invitation replaces a spent one, or is rejected if there is none.
 pub const INVITATIONS_MAX: usize = 64;
 
 /// Data partitions that a cluster can start with, and that it can have before cluster version 10.
@@ -101,31 +99,31 @@ pub const TXN_BYTES_MAX: usize = 64 << 20;
 /// How long after its begin a transaction may commit without a lease on its snapshot, in milliseconds. Below cluster version 12 none has one.
 pub const TXN_LIFE_MS_MAX: u64 = 3_600_000;
 
-/// How long a transaction that is being committed may hold keys without a word from its coordinator, in milliseconds.
-/// Then whoever meets it has it aborted.
+/// How long a committing transaction may hold keys without a message from its coordinator, in milliseconds.
+/// Afterwards any request that conflicts with it has it aborted.
 pub const TXN_LEASE_MS: u64 = 3_000;
 
 /// The same for a transaction that has staged parts. Its commit is long, and must survive a stall of a busy node.
 pub const TXN_STAGED_LEASE_MS: u64 = 3 * TXN_LEASE_MS;
 
-/// Outcomes of transactions that have a record each in a partition, of about 250 bytes: 4 MiB. Beyond it the oldest are packed that
-/// are older than [`TXN_OUTCOME_MS_MIN`].
+/// Transaction outcomes that a partition stores as individual records of about 250 bytes: 4 MiB. Beyond this,
+/// the oldest are packed once they are older than [`TXN_OUTCOME_MS_MIN`].
 pub const TXN_OUTCOMES_LOOSE_MAX: usize = 16_384;
 
-/// Outcomes that a partition keeps, most of them packed into some ten bytes each: 16 MiB with the others. When there are so many of newer
-/// transactions, an outcome that is older than [`TXN_OUTCOME_MS_MIN`] goes; asked for, it is `unknown`.
+/// Outcomes that a partition retains, most of them packed into about ten bytes each: 16 MiB in total. An outcome older
+/// than [`TXN_OUTCOME_MS_MIN`] is discarded once there are this many newer ones; an inquiry then returns `unknown`.
 pub const TXN_OUTCOMES_MAX: usize = 1_000_000;
 
-/// How long an outcome is kept however many there are, in milliseconds: longer than a coordinator tries to learn it.
+/// Minimum retention of an outcome regardless of their number, in milliseconds: longer than a coordinator keeps querying it.
 pub const TXN_OUTCOME_MS_MIN: u64 = 60_000;
 
-/// How long the name of a batch is good for, in milliseconds: together with the time for which a commit is pursued it
-/// ends before the outcome of an earlier run under the same name may be forgotten, with some seconds to spare for nodes
-/// that only reckon what time it is. Later: `conflict`.
+/// How long a batch's transaction ID stays valid, in milliseconds. This time plus the commit's retry period
+/// must end before the outcome of an earlier attempt with the same ID may be discarded, with a margin of some
+/// seconds for nodes that only estimate the time. Afterwards: `conflict`.
 pub const TXN_NAME_MS_MAX: u64 = TXN_OUTCOME_MS_MIN * 2 / 5;
 
-/// Names of batches that are given out at once; more are cut to it. A millisecond has 262,144 timestamps.
+/// Transaction IDs for batches that are issued at once; larger requests are clamped. A millisecond has 262,144 timestamps.
 pub const TXN_NAMES_MAX: u32 = 1024;
 
-/// How long outcomes are kept at the most, in milliseconds.
+/// Maximum retention of outcomes, in milliseconds.
 pub const TXN_OUTCOME_MS_MAX: u64 = 86_400_000;

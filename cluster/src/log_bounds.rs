@@ -1,13 +1,12 @@
-//! How much log a node keeps, in relation to the data that it is the past of.
+//! Bounds on the size of a node's log, relative to its live data.
 //!
-//! The log holds what is in no checkpoint yet, and goes up to the one before the last. So a partition's part of it is, at
-//! the most, twice what it logs between two checkpoints, and what all of them log between two should be a share of what
-//! they hold: a small database that is overwritten without end takes little disk, and a large one is not written down all
-//! the time.
+//! The log is truncated up to the second-to-last checkpoint, so a partition's share is at most twice what it
+//! logs between two checkpoints. That amount is kept proportional to the partition's size: a small database
+//! that is constantly overwritten uses little disk, and a large one is not checkpointed all the time.
 //!
 //! ```text
-//! live data of a partition ▶ an eighth of it, 1 MiB at the least  ▶ its checkpoint is due after so much log
-//! live data of a node      ▶ a quarter of it, 32 MiB at the least ▶ segments further back are emptied by force
+//! live data of a partition ▶ an eighth of it, at least 1 MiB  ▶ a checkpoint is due after this much log
+//! live data of a node      ▶ a quarter of it, at least 32 MiB ▶ older segments are freed by forced checkpoints
 //! ```
 //!
 //! Frequent checkpoints cost little more than rare ones. Each checkpoint writes only the versions that came since the last one, so every
@@ -17,25 +16,24 @@
 //! ([`measure`]).
 //!
 //! # Caveats
-//! With many partitions that all log at once the first bound does not imply the second: then checkpoints are forced.
+//! If many partitions write at once, the first bound does not imply the second, and checkpoints are forced.
 
-/// A partition's checkpoint is due after this part of its live bytes were logged: half of [`NODE_PART`], since the log goes
-/// only to the checkpoint before the last.
+/// A partition's checkpoint is due after this fraction of its live bytes was logged: half of [`NODE_PART`]'s,
+/// since the log is truncated only up to the second-to-last checkpoint.
 const PARTITION_PART: u64 = 8;
 
-/// The log may be this part of the node's live bytes.
+/// The log may grow to this fraction of the node's live bytes.
 const NODE_PART: u64 = 4;
 
-/// Log bytes that are worth a checkpoint, whatever the partition holds: below, its sync costs more than its content. Sixteen
-/// partitions that log as much twice come to [`LOG_BYTES_MIN`].
+/// Minimum log bytes between checkpoints: below this, the sync costs more than the content. Sixteen
+/// partitions that each log twice this amount add up to [`LOG_BYTES_MIN`].
 pub const CHECKPOINT_BYTES_MIN: u64 = 1 << 20;
 
-/// What the log may hold in any case: some seconds of small writes, so that a replica that was away for a moment finds
-/// what it missed.
+/// The log size that is always allowed: some seconds of small writes, so that a briefly absent replica can catch up from the log.
 pub const LOG_BYTES_MIN: u64 = 32 << 20;
 
-/// What the log may hold at the most, in times of the bytes after which any partition is checkpointed: twice, since it goes
-/// only to the checkpoint before the last, and twice again, so that busy partitions are done by their own schedule.
+/// The maximum log size, as a multiple of the maximum bytes between checkpoints: two because the log is truncated
+/// only up to the second-to-last checkpoint, times two so that busy partitions checkpoint on their own schedule.
 const LOG_PER_CHECKPOINT: u64 = 4;
 
 /// The size of a partition from which the bounds of its log are computed: its live data, and eight times what undecided transactions hold.
@@ -46,7 +44,7 @@ pub fn measure(live_bytes: u64, held_bytes: u64) -> u64 {
 /// The bounds of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogBounds {
-    /// Log bytes after which a partition is checkpointed, however much it holds.
+    /// Log bytes after which a partition is checkpointed regardless of its size.
     pub checkpoint_bytes_max: u64,
 }
 
@@ -62,7 +60,7 @@ impl LogBounds {
         (measure / NODE_PART).max(LOG_BYTES_MIN).min(most)
     }
 
-    /// The same in whole segments behind the one that is being written.
+    /// The same in whole segments, excluding the one being written.
     pub fn segments_behind(self, measure: u64, segment_bytes: u64) -> usize {
         self.log_bytes(measure).div_ceil(segment_bytes.max(1)) as usize
     }
@@ -76,7 +74,7 @@ mod tests {
     const BOUNDS: LogBounds = LogBounds { checkpoint_bytes_max: 256 * MIB };
 
     #[test]
-    fn a_partition_logs_an_eighth_of_what_it_holds_within_bounds() {
+    fn checkpoint_interval_is_an_eighth_of_live_data_within_bounds() {
         let due = |live: u64| BOUNDS.checkpoint_bytes(live);
         assert_eq!([0, 7 * MIB, 8 * MIB].map(due), [MIB; 3]);
         assert_eq!(due(40 * MIB), 5 * MIB);
@@ -84,12 +82,12 @@ mod tests {
     }
 
     #[test]
-    fn what_transactions_hold_is_logged_again_before_the_next_checkpoint() {
+    fn undecided_transactions_delay_the_next_checkpoint() {
         assert_eq!(BOUNDS.checkpoint_bytes(measure(40 * MIB, 10 * MIB)), 15 * MIB);
     }
 
     #[test]
-    fn a_nodes_log_is_a_quarter_of_what_it_holds_within_bounds() {
+    fn node_log_is_a_quarter_of_live_data_within_bounds() {
         let log = |live: u64| BOUNDS.log_bytes(live);
         assert_eq!([0, 11 * MIB, 128 * MIB].map(log), [32 * MIB; 3]);
         assert_eq!(log(200 * MIB), 50 * MIB);
@@ -97,11 +95,11 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_log_up_to_their_bound_stay_within_the_nodes() {
+    fn partition_bounds_add_up_to_at_most_the_node_bound() {
         for live in (0..100_000).step_by(77).map(|mib| mib * MIB) {
             for partitions in [1, 3, 16] {
                 let log = 2 * partitions * BOUNDS.checkpoint_bytes(live / partitions);
-                // More data than that has the bound of the node's settings, which is met by force.
+                // With more data the configured maximum applies, which forced checkpoints enforce.
                 if live <= 4096 * MIB {
                     assert!(log <= BOUNDS.log_bytes(live), "{log} with {live} in {partitions}");
                 }
@@ -110,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_bounds_even_the_least() {
+    fn configured_maximum_overrides_the_minimums() {
         let small = LogBounds { checkpoint_bytes_max: 64 << 10 };
         assert_eq!((small.checkpoint_bytes(MIB), small.log_bytes(MIB)), (64 << 10, 256 << 10));
         assert_eq!(LogBounds { checkpoint_bytes_max: u64::MAX }.log_bytes(u64::MAX), u64::MAX / 4);

@@ -1,7 +1,7 @@
-//! The versions of keys: a value or a tombstone, since when, and by which entry of the log.
+//! Versions of keys: a value or a tombstone, with its timestamp and the log entry that installed it.
 //!
-//! A version's name is its key and its timestamp. Checkpoints and snapshots consist of versions; how a partition keeps those
-//! of one key in memory is told in `partition/chain.rs`.
+//! A version is identified by its key and timestamp. Checkpoints and snapshots consist of versions;
+//! `partition/chain.rs` describes how a partition keeps a key's versions in memory.
 
 use crate::digest::Digest;
 use crate::key::EncodedKey;
@@ -10,16 +10,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
 
-/// What a version costs in memory besides its value: its timestamp and log index, and what allocations round up.
+/// A version's memory cost besides its value: its timestamp, its log index and allocator rounding.
 pub const VERSION_OVERHEAD_BYTES: usize = 32;
 
-/// What a key costs in memory besides its bytes and versions: its place among the others.
+/// A key's memory cost besides its bytes and versions: its entry in the key index.
 pub const KEY_OVERHEAD_BYTES: usize = 32;
 
-/// What a key costs more that has older versions: their list, and when they may be forgotten.
+/// The additional cost of a key that has older versions: their list, and its garbage collection entry.
 pub const PAST_OVERHEAD_BYTES: usize = 192;
 
-/// A value or tombstone that a key had from some point in time on.
+/// A key's value or tombstone as of a timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     /// When it was committed.
@@ -28,7 +28,7 @@ pub struct Version {
     pub index: u64,
     /// The value; none is a tombstone: the key was deleted.
     pub value: Option<Bytes>,
-    /// From when on nobody sees the value any more; none: it stays until somebody changes it.
+    /// When the value expires; none if it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends: Option<Timestamp>,
 }
@@ -71,13 +71,13 @@ impl Version {
         VersionView { timestamp, index, value: self.value.as_ref().map(Value::Shared), ends }
     }
 
-    /// About how many bytes it takes in memory, its key apart.
+    /// Its approximate size in memory, excluding its key.
     pub fn weight(&self) -> usize {
         self.view().weight()
     }
 }
 
-/// A key's version: what checkpoints and snapshots consist of. Key and timestamp together name it.
+/// A version with its key, the unit of checkpoints and snapshots. Key and timestamp identify it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredVersion {
     /// The key.
@@ -93,7 +93,7 @@ impl StoredVersion {
     }
 }
 
-/// A [`Version`] where it lies in memory.
+/// A borrowed view of a [`Version`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VersionView<'a> {
     pub(crate) timestamp: Timestamp,
@@ -173,10 +173,10 @@ impl<'a> VersionView<'a> {
     }
 }
 
-/// The bytes of a value, and whether who wants to keep them must copy them.
+/// The bytes of a value, and whether they must be copied to be retained.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Value<'a> {
-    /// Between other bytes: to be copied.
+    /// Part of a larger buffer; must be copied.
     Packed(&'a [u8]),
     /// Can be shared.
     Shared(&'a Bytes),

@@ -1,4 +1,4 @@
-//! Issuing timestamps: strictly increasing over the whole cluster, whatever clocks and leaders do.
+//! The timestamp oracle. Timestamps increase strictly across the cluster, despite clock errors and leader changes.
 //!
 //! The leader of the system group reserves a window of future timestamps through Raft before it issues any of them. A new leader
 //! starts where the window ends, since its predecessor may have issued all of it. It first waits until that time has come: TTLs and
@@ -28,7 +28,7 @@ use crate::fault::{Planted, is_planted};
 use crate::timeline::{Tag, Timeline};
 use crate::timestamp::Timestamp;
 
-/// Timestamps that one grant may be asked for: far above any batch of requests, far below a window.
+/// The most timestamps in one grant: far above any batch of requests, far below a window.
 pub const GRANT_MAX: u64 = 1 << 20;
 
 /// The longest window, and so the longest that a new leader waits.
@@ -46,10 +46,10 @@ pub struct Time {
     pub uptime_ms: u64,
 }
 
-/// What [`Oracle::grant`] answers.
+/// The result of [`Oracle::grant`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grant {
-    /// The timestamps from `first` on, as many as were asked for, are the caller's.
+    /// The requested number of timestamps is granted, starting at `first`.
     Ready {
         /// The first of them.
         first: Timestamp,
@@ -83,8 +83,8 @@ struct Window {
     next: Timestamp,
     /// Nothing from here on may be issued.
     end: Timestamp,
-    /// Whether it is worth extending ahead of need: something was issued since the last extension, or there
-    /// was none yet. An idle cluster writes nothing.
+    /// Whether to extend the window in advance: it was used since the last extension, or has had none yet. An
+    /// idle cluster writes nothing.
     in_use: bool,
     /// The uptime before which nothing is issued.
     opens_ms: u64,
@@ -128,8 +128,8 @@ impl Oracle {
         Self { window_ms_min: window_ms.clamp(1, WINDOW_MS_MAX), reservations_ms: [0; 2], window: None }
     }
 
-    /// This node now leads the system group and has applied an entry of its own term: `window_end` is what is
-    /// reserved in that state, and what another leader may have issued up to.
+    /// Called when this node leads the system group and has applied an entry of its own term. `window_end` is
+    /// the end of the reserved window in that state; another leader may have issued timestamps up to it.
     pub fn lead(&mut self, window_end: Timestamp, time: Time) {
         let mut window = Window {
             next: window_end,
@@ -178,7 +178,7 @@ impl Oracle {
     /// Issues `count` timestamps, at least one: never below the clock, never below an earlier one.
     ///
     /// # Panics
-    /// When `count` is over [`GRANT_MAX`]: callers check what peers ask for.
+    /// When `count` exceeds [`GRANT_MAX`]. Callers validate the requests of peers.
     pub fn grant(&mut self, time: Time, count: u64) -> Grant {
         assert!(count <= GRANT_MAX, "{count} timestamps at once, the limit is {GRANT_MAX}");
         let window_ms = self.window_ms();
@@ -206,7 +206,7 @@ impl Oracle {
             return;
         }
         if from > window.end {
-            // Somebody else reserved what lies between, and may have issued it.
+            // Another leader reserved the timestamps in between, and may have issued them.
             window.skip_to(from, time, self.window_ms_min);
         }
         window.end = until;

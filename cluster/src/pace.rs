@@ -1,35 +1,34 @@
-//! How fast heavy work may go on, so that light work beside it is not held up.
+//! Adaptive rate limit for heavy work, so that it does not delay concurrent small requests.
 //!
-//! A node that copies megabytes has no idle core, and then each step of a small request (a wakeup of a task here, there,
-//! and on the way back) waits for one. What tells is *lag*: how much later than it asked for a task is woken. The pace
-//! of heavy work is cut by a quarter for every window in which lag was often high, and grows by a sixteenth for every other
-//! one, so it falls faster than it comes back. Growth in steps of equal size would make nodes that share cores converge to
-//! equal shares (Chiu and Jain 1989, "Analysis of the increase and decrease algorithms for congestion avoidance"); that is
-//! given up here for being back soon from far below. That lag is the right signal, and better than use of the processor, is
-//! from CockroachDB's elastic CPU control (2022).
+//! A node that copies megabytes has no idle core, so every task wakeup of a small request has to wait for one. The
+//! signal is scheduler *lag*: how late a task wakes after its deadline. The rate of heavy work is cut by a quarter
+//! after each window in which lag was often high, and grows by a sixteenth after any other, so it falls faster than
+//! it recovers. Additive increase would make nodes that share cores converge to equal shares (Chiu and Jain 1989,
+//! "Analysis of the increase and decrease algorithms for congestion avoidance"); that is traded here for quick
+//! recovery from a low rate. Using lag rather than CPU utilization follows CockroachDB's elastic CPU control (2022).
 //!
 //! Heavy work is never starved: the pace has a floor.
 
-/// Between what a pace lies, and what it goes by.
+/// The bounds of a pace, and the thresholds that adjust it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// A task that is woken later than this was held up.
+    /// The lag from which a sample counts as late.
     pub late_ms: u64,
-    /// Samples of a window that may be late.
+    /// Late samples tolerated per window.
     pub late_allowed: u32,
-    /// Samples that are judged together.
+    /// Samples per window.
     pub window: u32,
-    /// Bytes per second, at the least.
+    /// The minimum rate in bytes per second.
     pub slowest: u64,
-    /// Bytes per second that are as good as no limit.
+    /// The rate in bytes per second that counts as unlimited.
     pub fastest: u64,
 }
 
-/// Of large values on their way through a node.
+/// The limits for large values that pass through a node.
 pub const LARGE_VALUES: Limits =
     Limits { late_ms: 3, late_allowed: 1, window: 32, slowest: 32 << 20, fastest: 1 << 30 };
 
-/// A pure state machine; the caller brings the samples and keeps the rests.
+/// A pure state machine; the caller supplies the samples and performs the pauses.
 #[derive(Debug, Clone)]
 pub struct Pace {
     limits: Limits,
@@ -39,17 +38,17 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// As fast as it may be, for work that is short: it has passed before anybody could tell.
+    /// Starts at the maximum rate, for short work that ends before it can have a noticeable effect.
     pub fn fastest(limits: Limits) -> Self {
         Self { limits, per_second: limits.fastest, samples: 0, late: 0 }
     }
 
-    /// As slow as it may be, for work that goes on for long: it is soon as fast as it can.
+    /// Starts at the minimum rate, for long-running work, which soon reaches a sustainable rate.
     pub fn slowest(limits: Limits) -> Self {
         Self { per_second: limits.slowest, ..Self::fastest(limits) }
     }
 
-    /// A task was woken this many milliseconds after the time that it asked for.
+    /// Records that a task woke `lag_ms` milliseconds after its deadline.
     pub fn sample(&mut self, lag_ms: u64) {
         self.samples += 1;
         self.late += u32::from(lag_ms >= self.limits.late_ms);
@@ -66,12 +65,12 @@ impl Pace {
         (self.samples, self.late) = (0, 0);
     }
 
-    /// Bytes per second of heavy work; the limits' fastest is none.
+    /// The allowed bytes per second of heavy work; [`Limits::fastest`] means unlimited.
     pub fn per_second(&self) -> u64 {
         self.per_second
     }
 
-    /// Milliseconds of rest after so many bytes of heavy work.
+    /// The pause in milliseconds after `bytes` of heavy work.
     pub fn rest_ms(&self, bytes: u64) -> u64 {
         if self.per_second == self.limits.fastest { 0 } else { bytes.saturating_mul(1000) / self.per_second }
     }
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_rests_while_nothing_is_late() {
+    fn no_pause_without_late_samples() {
         let pace = sampled(Pace::fastest(LARGE_VALUES), [LATE_MS - 1; 1000]);
         assert_eq!((pace.per_second(), pace.rest_ms(VALUE)), (FASTEST, 0));
     }
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn it_falls_faster_than_it_grows_and_comes_back_whole() {
+    fn rate_falls_faster_than_it_grows_and_recovers_fully() {
         let slow = sampled(Pace::fastest(LARGE_VALUES), [100; 1000]);
         let (fallen, grown) = (
             sampled(Pace::fastest(LARGE_VALUES), [100; WINDOW as usize]),
@@ -129,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_begins_slowly_grows_from_its_floor() {
+    fn slow_start_grows_from_the_floor() {
         let pace = Pace::slowest(LARGE_VALUES);
         assert_eq!(pace.rest_ms(VALUE), 125);
         assert_eq!(sampled(pace, [0; WINDOW as usize]).per_second(), SLOWEST + SLOWEST / 16);

@@ -1,8 +1,8 @@
-//! Which partition holds a key.
+//! The partition map, which routes keys to partitions.
 //!
-//! Most keyspaces share the partitions of the ring, each of which holds an interval of hashes. A keyspace whose keys are in order, or
-//! that wants another number of replicas, has partitions of its own. The members of a [colocation group](crate::colocation) share the
-//! group's partitions.
+//! Most keyspaces share the partitions of the ring, each of which holds an interval of hashes. A keyspace
+//! that is ordered, or needs a different number of replicas, has its own partitions. The members of a
+//! [colocation group](crate::colocation) share the group's partitions.
 
 use crate::colocation::{Colocation, PastRelocation};
 use crate::fault::{Planted, is_planted};
@@ -19,9 +19,9 @@ use trandb_collections::SharedMap;
 pub struct PartitionMap {
     /// In order: the shared ones first, then by keyspace.
     partitions: Vec<(Territory, PartitionId)>,
-    /// How many are shared.
+    /// The number of shared partitions.
     shared: usize,
-    /// Places of others in `partitions`.
+    /// The positions in `partitions` of each other ring.
     own: BTreeMap<KeyspaceId, Range<usize>>,
     /// Partitions that a split or merge has replaced.
     retired: BTreeMap<PartitionId, Span>,
@@ -34,7 +34,7 @@ pub struct PartitionMap {
 }
 
 impl PartitionMap {
-    /// Of all partitions.
+    /// Builds the map from all partitions.
     pub fn new(partitions: impl IntoIterator<Item = (Territory, PartitionId)>) -> Self {
         let mut partitions: Vec<_> = partitions.into_iter().collect();
         partitions.sort();
@@ -161,7 +161,7 @@ impl PartitionMap {
         if let [(_, only)] = self.of_keyspace(keyspace) { Some(*only) } else { None }
     }
 
-    /// The same by their ids.
+    /// The IDs of all partitions that can hold keys of a keyspace or group.
     pub fn partitions_of(&self, keyspace: KeyspaceId) -> impl Iterator<Item = PartitionId> {
         self.of_keyspace(keyspace).iter().map(|(_, id)| *id)
     }
@@ -184,8 +184,8 @@ impl PartitionMap {
         Some(partitions[at].1)
     }
 
-    /// The partitions that can hold keys from `start` on and before `end`, which are of one keyspace or end it. In order, where the
-    /// keys are.
+    /// The partitions that can hold keys in `start..end`, in key order if the keyspace is ordered. `end`
+    /// belongs to the same keyspace as `start`, or marks the end of that keyspace.
     pub fn partitions_in(&self, start: &EncodedKey, end: &EncodedKey) -> Vec<PartitionId> {
         let keyspace = start.keyspace();
         let partitions = self.of_keyspace(keyspace);
@@ -227,10 +227,10 @@ fn after(partitions: &[(Territory, PartitionId)], token: Token) -> usize {
     partitions.partition_point(|(territory, _)| territory.start <= token)
 }
 
-/// What all keys from `start` on and before `end` begin with.
+/// The common prefix of all keys in `start..end`.
 fn common_prefix<'a>(start: &'a [u8], end: &[u8]) -> &'a [u8] {
     let same = start.iter().zip(end).take_while(|(one, other)| one == other).count();
-    // From "ab" on and before "ac" all keys begin with "ab".
+    // All keys in "ab".."ac" begin with "ab".
     let next = start.get(same).and_then(|byte| byte.checked_add(1));
     let ends_there = next.is_some_and(|next| end[same..] == [next]);
     &start[..same + usize::from(ends_there)]
@@ -262,7 +262,7 @@ mod tests {
         EncodedKey::from_parts(keyspace(number), text.as_bytes())
     }
 
-    /// Eight shared partitions, three of a keyspace in order, and two of one with a ring of its own.
+    /// Eight shared partitions, three of an ordered keyspace, and two of a keyspace with its own ring.
     fn map() -> PartitionMap {
         let ring = |keyspace, count: u64, first: u32| {
             (0..count).map(move |at| {
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_ask_no_partition_in_vain() {
+    fn ranges_map_to_only_the_necessary_partitions() {
         let map = map();
         let within =
             |number, start: &str, end: &str| map.partitions_in(&key(number, start), &key(number, end)).len();

@@ -1,44 +1,44 @@
-//! Where a node looks for the others: where the system group's state has them, but for what it was told since.
+//! The addresses of a node's peers: those in the system group's state, overridden by newer reports.
 //!
-//! The state comes from the group's leader, who may itself be somewhere that only others know yet. So what they say counts until the
-//! state says as much.
+//! The state comes from the group's leader, whose own new address may so far be known only to other nodes.
+//! Their reports therefore take precedence until the state has caught up.
 
 use crate::ids::{Epoch, NodeId};
 use crate::system::SystemState;
 use std::collections::BTreeMap;
 
-/// What a node was told of where others are.
+/// The peer addresses that were reported to a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PeerAddresses {
-    /// By another node: the peer address, and the epoch of the map that has it, or an earlier one. It counts for as long as the
-    /// state is older than that, or does not know the member at all.
-    told: BTreeMap<NodeId, (Epoch, String)>,
-    /// By members that have moved themselves: from where, as the state has it still, and where to. The group may need them to
-    /// change that.
+    /// Reported by another node: the peer address, with a lower bound on the epoch of the map that contains
+    /// it. An entry applies while the state is older than that epoch or does not know the member.
+    reported: BTreeMap<NodeId, (Epoch, String)>,
+    /// Announced by members that have moved: the old address, which the state still has, and the new one. The
+    /// group may need these members to record the change.
     moved: BTreeMap<NodeId, (String, String)>,
 }
 
 impl PeerAddresses {
-    /// Of a node that begins with these peers.
+    /// Starts with these initial peers.
     pub fn new(peers: BTreeMap<NodeId, String>) -> Self {
         let mut new = Self::default();
         new.tell(Epoch::default(), peers);
         new
     }
 
-    /// Another node, whose map is of this epoch or a later one, has `members` at these peer addresses.
+    /// Records the peer addresses of `members`, as reported by a node whose map has at least this epoch.
     pub fn tell(&mut self, epoch: Epoch, members: BTreeMap<NodeId, String>) {
-        // What one said itself goes on counting only against who has not heard of that either.
+        // A member's own announcement overrides only reports that still have its old address.
         self.moved.retain(|node, (from, _)| members.get(node).is_none_or(|at| at == from));
-        self.told.extend(members.into_iter().map(|(node, at)| (node, (epoch, at))));
+        self.reported.extend(members.into_iter().map(|(node, at)| (node, (epoch, at))));
     }
 
-    /// A member says that it is at the peer address `to`. Whether that is news.
+    /// Records a member's announcement of its peer address `to`. Returns whether anything changed.
     pub fn moves(&mut self, state: &SystemState, node: NodeId, to: String) -> bool {
         let Some(info) = state.nodes.get(&node) else { return false };
         let from = info.addresses.peer.clone();
-        // Nobody knows it better.
-        let overruled = self.told.remove(&node).is_some_and(|(_, told)| told != to);
+        // The member's own announcement is authoritative.
+        let overruled = self.reported.remove(&node).is_some_and(|(_, reported)| reported != to);
         let news = match from == to {
             true => self.moved.remove(&node).is_some(),
             false => self.moved.insert(node, (from, to.clone())).is_none_or(|(_, before)| before != to),
@@ -46,15 +46,15 @@ impl PeerAddresses {
         news || overruled
     }
 
-    /// Where the node `me` looks for all others, now that this is the state. What that has caught up with is forgotten.
+    /// The addresses of all peers of `me`, given this state. Reports that the state has caught up with are discarded.
     pub fn peers(&mut self, state: &SystemState, me: NodeId) -> BTreeMap<NodeId, String> {
-        self.told.retain(|node, (epoch, _)| *epoch > state.epoch || !state.nodes.contains_key(node));
+        self.reported.retain(|node, (epoch, _)| *epoch > state.epoch || !state.nodes.contains_key(node));
         let at = |node: &NodeId| state.nodes.get(node).map(|info| &info.addresses.peer);
         self.moved.retain(|node, (from, _)| at(node) == Some(from));
         let known = state.members().map(|(node, info)| (node, &info.addresses.peer));
-        let told = self.told.iter().map(|(&node, (_, at))| (node, at));
+        let reported = self.reported.iter().map(|(&node, (_, at))| (node, at));
         let moved = self.moved.iter().map(|(&node, (_, to))| (node, to));
-        let mut peers: BTreeMap<NodeId, &String> = known.chain(told).chain(moved).collect();
+        let mut peers: BTreeMap<NodeId, &String> = known.chain(reported).chain(moved).collect();
         peers.retain(|node, at| *node != me && !at.is_empty());
         peers.into_iter().map(|(node, at)| (node, at.clone())).collect()
     }
@@ -86,30 +86,30 @@ mod tests {
     }
 
     #[test]
-    fn others_are_where_the_state_has_them() {
+    fn addresses_come_from_the_state() {
         let mut state = state(5, &["a:1", "b:1", "c:1", "d:1", ""]);
         state.nodes.get_mut(&NodeId(4)).expect("is there").removed = true;
         assert_eq!(PeerAddresses::default().peers(&state, ME), members(&[(1, "a:1"), (2, "b:1")]));
     }
 
     #[test]
-    fn a_node_begins_with_its_peers_until_the_state_knows_them() {
+    fn initial_peers_apply_until_the_state_knows_them() {
         let mut peer_addresses = PeerAddresses::new(members(&[(1, "a:1"), (2, "b:1")]));
         assert_eq!(peer_addresses.peers(&state(0, &[]), ME), members(&[(1, "a:1"), (2, "b:1")]));
         assert_eq!(peer_addresses.peers(&state(1, &["a:2"]), ME), members(&[(1, "a:2"), (2, "b:1")]));
         assert_eq!(
             peer_addresses.peers(&state(0, &[]), ME),
             members(&[(2, "b:1")]),
-            "what was known is forgotten"
+            "the initial address was discarded"
         );
     }
 
     #[test]
-    fn what_a_newer_map_says_counts_until_the_state_is_as_new() {
+    fn newer_map_applies_until_the_state_catches_up() {
         let mut peer_addresses = PeerAddresses::default();
         peer_addresses.tell(Epoch(7), members(&[(1, "a:2"), (4, "d:1")]));
-        let told = members(&[(1, "a:2"), (2, "b:1"), (4, "d:1")]);
-        assert_eq!(peer_addresses.peers(&state(6, &["a:1", "b:1"]), ME), told);
+        let reported = members(&[(1, "a:2"), (2, "b:1"), (4, "d:1")]);
+        assert_eq!(peer_addresses.peers(&state(6, &["a:1", "b:1"]), ME), reported);
         let known = members(&[(1, "a:1"), (2, "b:1"), (4, "d:1")]);
         assert_eq!(
             peer_addresses.peers(&state(7, &["a:1", "b:1"]), ME),
@@ -119,10 +119,10 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_where_it_says_until_the_state_has_it_somewhere_else_than_before() {
+    fn announced_address_applies_until_the_stored_one_changes() {
         let before = state(5, &["a:1", "b:1"]);
         let mut peer_addresses = PeerAddresses::default();
-        assert!(!peer_addresses.moves(&before, NodeId(9), "z:1".into()), "it is none of them");
+        assert!(!peer_addresses.moves(&before, NodeId(9), "z:1".into()), "not a member");
         assert!(peer_addresses.moves(&before, NodeId(1), "a:2".into()));
         assert!(!peer_addresses.moves(&before, NodeId(1), "a:2".into()), "it is known");
         assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:2"), (2, "b:1")]));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_member_that_has_moved_others_count_who_know_that() {
+    fn only_reports_of_a_changed_address_override_an_announcement() {
         let before = state(5, &["a:1", "b:1"]);
         let mut peer_addresses = PeerAddresses::default();
         assert!(peer_addresses.moves(&before, NodeId(1), "a:2".into()));

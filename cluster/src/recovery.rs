@@ -1,4 +1,4 @@
-//! Going on without a majority that is lost for good: what one survivor has, as a person is told it before anything is changed.
+//! Recovery from the permanent loss of a majority: the summary of a survivor's data that the operator sees before anything is changed.
 
 use crate::ids::{ClusterId, NodeId, PartitionId};
 use std::collections::BTreeMap;
@@ -9,11 +9,11 @@ use std::fmt;
 pub struct LastEntry {
     /// The term in which it was proposed.
     pub term: u64,
-    /// Its place in the log.
+    /// Its log index.
     pub index: u64,
 }
 
-/// What a survivor has of its cluster.
+/// A surviving node's view of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Survivor {
     /// The node.
@@ -27,7 +27,7 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Partitions that no replica here has.
+    /// Partitions that have no replica on this node.
     pub fn lost(&self) -> impl Iterator<Item = PartitionId> {
         self.groups.iter().filter(|(_, last)| last.is_none()).map(|(&id, _)| id)
     }
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_is_told_what_is_there_and_what_is_lost() {
+    fn summary_lists_replicas_and_losses() {
         let last = |term, index| Some(LastEntry { term, index });
         let groups = [(0, last(3, 40)), (1, last(2, 17)), (2, None), (5, None)];
         let survivor = Survivor {

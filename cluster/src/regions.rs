@@ -55,7 +55,7 @@ impl Policy {
         policy.check().map(|()| policy)
     }
 
-    /// Checks what does not depend on the cluster.
+    /// Performs the checks that do not depend on the cluster.
     ///
     /// # Errors
     /// The reason why it is invalid.
@@ -80,7 +80,7 @@ impl Policy {
         }
     }
 
-    /// Whether it leaves everything open.
+    /// Whether all fields are unset.
     pub fn is_empty(&self) -> bool {
         *self == INHERITED
     }
@@ -196,9 +196,9 @@ pub enum PolicyRequest {
 /// How far the placement follows a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Compliance {
-    /// Replicas and leaders are where it says.
+    /// Replicas and leaders are placed as the policy requires.
     Met,
-    /// They are on their way.
+    /// They are being moved.
     Moving,
     /// It cannot be met now, for this reason.
     Unmet(String),
@@ -209,7 +209,7 @@ pub enum Compliance {
 pub struct PolicyReport {
     /// `cluster`, or `keyspace`, `database` or `table` and a name.
     pub target: String,
-    /// With what it inherits.
+    /// The policy, including inherited fields.
     pub policy: Policy,
     /// How far it is met.
     pub compliance: Compliance,

@@ -36,7 +36,7 @@ pub struct Notation {
     pub parse_size: fn(&str) -> Option<u64>,
     /// Its error says what is expected.
     pub parse_window: fn(&str) -> Result<u64, &'static str>,
-    /// The inverse of that.
+    /// The inverse of `parse_window`.
     pub format_window: fn(u64) -> String,
 }
 
@@ -48,7 +48,7 @@ pub struct Setting {
     kind: Kind,
     /// Its value unless it is set.
     pub default: u64,
-    /// Its meaning, for people.
+    /// A human-readable description.
     pub about: &'static str,
 }
 

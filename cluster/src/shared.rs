@@ -1,14 +1,13 @@
-//! Decoding without copying what is large.
+//! Zero-copy decoding of large values.
 //!
-//! Decoding copies byte strings out of the message that carried them, so that a value of 100 bytes does not keep a
-//! message of a megabyte alive. For a value that is most of its message the copy is pure cost: 4 MiB of fresh memory
-//! takes longer to fault in than everything else that is done for its key. So [`decode_sharing`] lets a field marked
-//! `#[serde(with = "shared")]` (or `shared::option`) keep a slice of the message where it is at least
-//! [`SHARE_BYTES_MIN`] long and at least half of it; at most as much again is kept alive with it. A value that is taken
-//! out of a command that was itself taken out of a message may be a quarter of what it keeps.
+//! Decoding normally copies byte strings out of their message, so that a 100-byte value does not keep a megabyte message alive.
+//! For a value that makes up most of its message the copy is pure cost: faulting in 4 MiB of fresh memory takes longer than all
+//! other work for its key. [`decode_sharing`] therefore lets a field marked `#[serde(with = "shared")]` (or `shared::option`)
+//! keep a slice of the message if the field has at least [`SHARE_BYTES_MIN`] bytes and half of the message's size, so it keeps at
+//! most twice its own size alive. A value in a command that was itself sliced from a message may keep four times its size alive.
 //!
-//! serde has no way to hand the message's owner down to a field, so it stands in a thread-local for the time of one
-//! call. Fields that are decoded without it, or from text formats, are copied.
+//! serde cannot pass the message's buffer down to a field, so the buffer is stored in a thread-local for the
+//! duration of the call. Fields that are decoded without it, or from text formats, are copied.
 
 use crate::error::Error;
 use crate::wire::Message;

@@ -12,6 +12,6 @@ pub struct Stepped {
     pub txn: TxnId,
     /// It holds keys here now.
     pub holds: bool,
-    /// The decision, if the step made or brought one: when it was committed, or none if it was aborted.
+    /// The decision, if the step made or delivered one: the commit timestamp, or none for an abort.
     pub decided: Option<Option<Timestamp>>,
 }

@@ -1,4 +1,4 @@
-//! The partition map as requests use it: immutable, one per epoch, made from the system group's state.
+//! The routing table: an immutable view of the system group's state, built once per epoch.
 
 use crate::access::Rules;
 use crate::error::Error;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_collections::{SharedMap, SharedSet};
 
-/// Where every key lives, as of one epoch. Empty before the cluster is founded.
+/// The location of every key as of one epoch. Empty before the cluster is founded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RoutingTable {
     epoch: Epoch,
@@ -28,13 +28,13 @@ pub struct RoutingTable {
     last_keyspace: u32,
     /// The keyspaces that may be read only from some timestamp on.
     readable_from: SharedMap<KeyspaceId, Timestamp>,
-    /// Of the keyspaces whose values end by themselves.
+    /// The default TTL of each keyspace that has one.
     lifetimes: BTreeMap<KeyspaceId, Lifetime>,
-    /// Of the keyspaces that have limits.
+    /// The settings of the keyspaces that have quotas.
     limits: BTreeMap<KeyspaceId, KeyspaceSettings>,
     /// Members that are not removed.
     nodes: BTreeMap<NodeId, NodeInfo>,
-    /// What users may do.
+    /// The access rules.
     rules: Arc<Rules>,
 }
 
@@ -76,7 +76,7 @@ impl RoutingTable {
         self.epoch
     }
 
-    /// Which partition holds a key.
+    /// The partition map.
     pub fn map(&self) -> &PartitionMap {
         &self.map
     }
@@ -155,17 +155,17 @@ impl RoutingTable {
         }
     }
 
-    /// How long a value stays whose writer has said nothing of it; none: for ever.
+    /// A keyspace's default TTL; none means no expiry.
     pub fn lifetime(&self, keyspace: KeyspaceId) -> Option<Lifetime> {
         self.lifetimes.get(&keyspace).copied()
     }
 
-    /// The keyspaces that have limits, and which.
+    /// The keyspaces that have quotas, with their settings.
     pub fn limits(&self) -> &BTreeMap<KeyspaceId, KeyspaceSettings> {
         &self.limits
     }
 
-    /// What users may do.
+    /// The access rules.
     pub fn rules(&self) -> &Arc<Rules> {
         &self.rules
     }

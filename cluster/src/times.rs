@@ -1,4 +1,4 @@
-//! Lengths of time as people write them, and how long values stay.
+//! Parsing of durations, and the lifetimes (TTLs) of values.
 
 use crate::error::Error;
 use crate::limits::TTL_MS_MAX;
@@ -6,19 +6,19 @@ use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How long a value stays that is written.
+/// The lifetime of a written value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lifetime {
-    /// Until somebody changes it.
+    /// No expiry.
     Unlimited,
-    /// So many milliseconds from the write on; where a transaction writes, from its commit on.
+    /// Milliseconds after the write, or after the commit for a transactional write.
     Millis(u64),
-    /// Until then.
+    /// Expires at this timestamp.
     Until(Timestamp),
 }
 
 impl From<Duration> for Lifetime {
-    /// In whole milliseconds, one at least.
+    /// Rounds up to whole milliseconds, at least one.
     fn from(ttl: Duration) -> Self {
         let ms = ttl.as_nanos().div_ceil(1_000_000).max(1);
         Self::Millis(ms.try_into().unwrap_or(u64::MAX))
@@ -26,12 +26,12 @@ impl From<Duration> for Lifetime {
 }
 
 impl Lifetime {
-    /// So many milliseconds; zero is for ever.
+    /// A lifetime of `ms` milliseconds; zero means unlimited.
     pub fn of_ms(ms: u64) -> Self {
         if ms == 0 { Self::Unlimited } else { Self::Millis(ms) }
     }
 
-    /// When a value ends that is written at `timestamp`.
+    /// The expiry of a value written at `timestamp`.
     pub fn end(self, timestamp: Timestamp) -> Option<Timestamp> {
         match self {
             Self::Unlimited => None,
@@ -40,7 +40,7 @@ impl Lifetime {
         }
     }
 
-    /// Checks it.
+    /// Validates the lifetime.
     ///
     /// # Errors
     /// `invalid` beyond [`TTL_MS_MAX`].
@@ -57,10 +57,10 @@ impl Lifetime {
     }
 }
 
-/// A length of time in milliseconds: `500ms`, `2s`, `1.5s`, `3m`, `1h`, `7d`; a bare number is seconds.
+/// Parses a duration into milliseconds: `500ms`, `2s`, `1.5s`, `3m`, `1h`, `7d`; a bare number is seconds.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The reason why the text is invalid.
 pub fn parse_ms(text: &str) -> Result<u64, String> {
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_of_time() {
+    fn durations_are_parsed() {
         let good = [
             ("500ms", 500),
             ("2s", 2000),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_stays_for_a_hundred_years_at_most() {
+    fn ttl_is_at_most_a_hundred_years() {
         assert!(Lifetime::Millis(TTL_MS_MAX).check().is_ok());
         assert!(Lifetime::Millis(TTL_MS_MAX + 1).check().is_err());
         assert_eq!(Lifetime::of_ms(0).end(Timestamp(7)), None);

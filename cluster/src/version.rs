@@ -43,10 +43,10 @@ pub enum ClusterVersion {
     V12 = 12,
 }
 
-/// What the previous release lacks. Delete a variant with its gates once [`ClusterVersion::PREVIOUS`] has it.
+/// A feature that the previous release lacks. Delete a variant with its gates once [`ClusterVersion::PREVIOUS`] has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
-    /// A leader goes on without a follower that lacks memory or disk space.
+    /// A leader continues without a follower that lacks memory or disk space.
     UnfitFollowers,
     /// Locks have no leases. They are revoked, and commits validate them.
     LockRevocation,

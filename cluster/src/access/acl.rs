@@ -47,7 +47,7 @@ pub enum Grantee {
 /// A change to one grantee's list. Revocations are applied last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AclChange {
-    /// Whose list changes.
+    /// The owner of the list.
     pub grantee: Grantee,
     /// Bits to set.
     pub grant: Acl,

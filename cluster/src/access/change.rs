@@ -7,16 +7,16 @@ use crate::system::TokenDigest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Users of a cluster: every node knows all of them. At the limit a new one is refused.
+/// Maximum users of a cluster; every node holds all of them. At the limit a new one is refused.
 pub const USERS_MAX: usize = 10_000;
 
-/// Bytes of a user's name: OpenID Connect allows so many for a subject. A longer one is refused.
+/// Maximum bytes of a user's name, which is OpenID Connect's limit for a subject. A longer one is refused.
 pub const USER_NAME_BYTES_MAX: usize = 255;
 
-/// Roles of a cluster, beside those that are always there. At the limit a new one is refused.
+/// Maximum roles of a cluster, besides the built-in ones. At the limit a new one is refused.
 pub const ROLES_MAX: usize = 1000;
 
-/// Grants of a role: each request is held against all of them. At the limit: refused.
+/// Maximum grants of a role, since each request is checked against all of them. More are refused.
 pub const GRANTS_MAX: usize = 64;
 
 /// Tokens of a cluster. At the limit a new one is refused.
@@ -25,55 +25,55 @@ pub const TOKENS_MAX: usize = 10_000;
 /// A change. New kinds are added at the end; a kind is never reused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessCommand {
-    /// There is such a user.
+    /// Creates or updates a user.
     PutUser {
         /// Its name.
         name: String,
-        /// Its password; none: as it is, or none.
+        /// Its password; none keeps the current one, if any.
         password: Option<Password>,
-        /// All of its roles; none: as they are.
+        /// All of its roles; none keeps the current ones.
         roles: Option<BTreeSet<String>>,
-        /// Whether somebody else may say who it is; none: as it is.
+        /// Whether it may authenticate externally; none keeps the current setting.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         external: Option<bool>,
-        /// All of its limits; none: as they are.
+        /// All of its limits; none keeps the current ones.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         limits: Option<UserLimits>,
         /// The name may have any printable characters, as in `eve@example.com`. Set from cluster version 2 on.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         any_name: bool,
     },
-    /// A user is gone, with its tokens.
+    /// Drops a user and its tokens.
     DropUser {
         /// Its name.
         name: String,
     },
-    /// A role allows this.
+    /// Creates a role or replaces its grants.
     PutRole {
         /// Its name.
         name: String,
-        /// All that it allows.
+        /// All of its grants.
         grants: Vec<Grant>,
-        /// Refused if it does not allow this before; none: whatever it was.
+        /// The expected current grants; the command is refused if they differ. None skips the check.
         was: Option<Vec<Grant>>,
     },
-    /// A role is gone.
+    /// Drops a role.
     DropRole {
         /// Its name.
         name: String,
     },
-    /// There is such a token.
+    /// Creates a token.
     MakeToken {
-        /// Whose it is.
+        /// Its owner.
         user: String,
-        /// By which it is known again.
+        /// The digest by which it is recognized.
         digest: TokenDigest,
-        /// When it ends.
+        /// When it expires.
         ends_ms: Option<u64>,
-        /// What time it is: tokens that have ended are forgotten.
+        /// The current time, at which expired tokens are removed.
         now_ms: u64,
     },
-    /// A token is gone.
+    /// Drops a token.
     DropToken {
         /// Its number.
         id: u64,
@@ -115,7 +115,7 @@ impl Access {
     /// Applies the change in the log entry at `index`.
     ///
     /// # Errors
-    /// Why nothing was done.
+    /// The reason why the change was refused. The state is then unchanged.
     pub fn apply(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
         let mut next = self.clone();
         match command {
@@ -168,7 +168,7 @@ impl Access {
                 next.tokens.remove(&id).ok_or_else(|| format!("there is no token {id}"))?;
             }
         }
-        // Else nobody could change anything any more, or all could again.
+        // A user manager must remain: otherwise either access could never be changed again, or the cluster would be open to all.
         let can_sign_in = |user: &&User| {
             let has_token =
                 || next.tokens.values().any(|token| token.user == user.id && token.ends_ms.is_none());
@@ -222,7 +222,7 @@ impl Access {
         grants: Vec<Grant>,
         was: Option<Vec<Grant>>,
     ) -> Result<(), String> {
-        check_name(&name).map_err(|_| format!("{name:?} is not a valid role name: {NAMES}"))?;
+        check_name(&name).map_err(|_| format!("{name:?} is not a valid role name: {NAME_RULE}"))?;
         if READY.iter().any(|(ready, _)| *ready == name) {
             return Err(format!("the role {name} is built in and cannot be changed"));
         }
@@ -235,7 +235,7 @@ impl Access {
         for Grant { keyspace, prefix, .. } in &grants {
             if let Some(keyspace) = keyspace {
                 check_name(keyspace)
-                    .map_err(|_| format!("{keyspace:?} is not a valid keyspace name: {NAMES}"))?;
+                    .map_err(|_| format!("{keyspace:?} is not a valid keyspace name: {NAME_RULE}"))?;
             }
             if prefix.len() > KEY_BYTES_MAX {
                 return Err(format!("the prefix has {} bytes, the limit is {KEY_BYTES_MAX}", prefix.len()));
@@ -251,7 +251,7 @@ impl Access {
 
 pub(super) fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
     if !any_name {
-        return check_name(name).map_err(|_| format!("{name:?} is not a valid user name: {NAMES}"));
+        return check_name(name).map_err(|_| format!("{name:?} is not a valid user name: {NAME_RULE}"));
     }
     let is_printable = !name.chars().any(|sign| sign.is_control() || sign.is_whitespace());
     match is_printable && name.starts_with(char::is_alphanumeric) && name.len() <= USER_NAME_BYTES_MAX {
@@ -262,8 +262,8 @@ pub(super) fn check_user_name(name: &str, any_name: bool) -> Result<(), String> 
     }
 }
 
-/// What names may be.
-const NAMES: &str = "it must have at most 64 letters, digits, dots, hyphens and underscores, and begin with a letter or a digit";
+/// The rule for valid names, for error messages.
+const NAME_RULE: &str = "it must have at most 64 letters, digits, dots, hyphens and underscores, and begin with a letter or a digit";
 
 #[cfg(test)]
 mod tests {
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn privileges_go_with_their_grantee_and_have_a_limit() {
+    fn privileges_are_limited_and_dropped_with_their_grantee() {
         use crate::access::{ACL_ENTRIES_MAX, Grantee};
         let mut access = Access::default();
         access.apply(1, put("ada", true, &["admin"])).expect("the first");
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_always_somebody_who_can_manage_users() {
+    fn last_user_manager_cannot_be_removed() {
         let mut access = Access::default();
         let mut apply = |command| access.apply(1, command);
         let first = Err("the first user must have a password and the role admin".to_owned());
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_go_with_their_user_and_roles_stay_with_theirs() {
+    fn dropping_a_user_drops_its_tokens_and_frees_its_roles() {
         let mut access = Access::default();
         access.apply(1, put("ada", true, &["admin"])).expect("the first");
         let grants = vec![Grant::default()];
@@ -390,7 +390,7 @@ mod tests {
         };
         access.apply(5, token(Some(10), 0)).expect("a token");
         access.apply(6, token(None, 10)).expect("another");
-        assert_eq!(access.tokens.keys().copied().collect::<Vec<_>>(), [6], "the first has ended");
+        assert_eq!(access.tokens.keys().copied().collect::<Vec<_>>(), [6], "the first has expired");
         let drop_role =
             |access: &mut Access| access.apply(7, AccessCommand::DropRole { name: "seller".to_owned() });
         assert_eq!(drop_role(&mut access), Err("the user bob has the role seller".to_owned()));

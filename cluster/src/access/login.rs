@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Login {
     /// `NOLOGIN`.
     pub is_disabled: bool,
-    /// `VALID UNTIL`, in milliseconds of Unix time; none: for ever.
+    /// `VALID UNTIL`, in milliseconds of Unix time; none means no expiry.
     pub valid_until_ms: Option<u64>,
 }
 

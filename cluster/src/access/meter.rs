@@ -1,12 +1,12 @@
-//! Limits of what may be asked for in a second.
+//! Rate limits.
 //!
-//! A user can be a second's worth ahead of his limit. Then he has to wait. A single request is done however large it is, and the wait after it
-//! is longer.
+//! A user may burst one second's allowance beyond the limit, and must then wait. A single request is admitted
+//! regardless of its size; a larger one lengthens the following wait.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// What may be asked of one node in a second; none: as much as it can do.
+/// Per-second limits on one node; none means unlimited.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rate {
     /// Operations.
@@ -22,19 +22,19 @@ impl Rate {
     }
 }
 
-/// What somebody has left.
+/// The remaining allowance under one rate limit.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Meter {
-    requests: Left,
-    bytes: Left,
+    requests: PaidUntil,
+    bytes: PaidUntil,
 }
 
-/// When all that was asked for is paid, by the clock of whoever asks.
+/// The time, on the caller's clock, at which all usage so far is paid off.
 #[derive(Debug, Default, Clone, Copy)]
-struct Left(Duration);
+struct PaidUntil(Duration);
 
-impl Left {
-    /// How long until there is something left; nothing is taken yet.
+impl PaidUntil {
+    /// How long until allowance is available. Charges nothing.
     fn wait(self, now: Duration) -> Duration {
         self.0.saturating_sub(now + Duration::from_secs(1))
     }
@@ -48,13 +48,14 @@ impl Left {
 }
 
 impl Meter {
-    /// Takes something, if a second's worth is not used up.
+    /// Admits and charges a request, unless the one-second burst allowance is exhausted.
     ///
     /// # Errors
     /// How long to wait.
     pub fn take(&mut self, rate: Rate, now: Duration, requests: u64, bytes: u64) -> Result<(), Duration> {
-        let wait =
-            |left: Left, limit: Option<u64>| if limit.is_some() { left.wait(now) } else { Duration::ZERO };
+        let wait = |paid_until: PaidUntil, limit: Option<u64>| {
+            if limit.is_some() { paid_until.wait(now) } else { Duration::ZERO }
+        };
         let longest = wait(self.requests, rate.requests).max(wait(self.bytes, rate.bytes));
         if longest > Duration::ZERO {
             return Err(longest);
@@ -63,13 +64,13 @@ impl Meter {
         Ok(())
     }
 
-    /// Takes something that has been done.
+    /// Charges work that has already been done.
     pub fn charge(&mut self, rate: Rate, now: Duration, requests: u64, bytes: u64) {
         self.requests.take(now, requests, rate.requests);
         self.bytes.take(now, bytes, rate.bytes);
     }
 
-    /// Whether it has nothing to remember.
+    /// Whether all usage is paid off, so that the meter can be discarded.
     pub fn is_rested(&self, now: Duration) -> bool {
         self.requests.0 <= now && self.bytes.0 <= now
     }
@@ -84,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_is_as_long_for_who_asks_evenly_as_for_who_asks_at_once() {
+    fn steady_and_bursty_callers_get_the_same_rate() {
         let rate = Rate { requests: Some(10), bytes: None };
         let taken = |every_ms: u64| {
             let mut meter = Meter::default();
@@ -93,12 +94,12 @@ mod tests {
                 .filter(|&ms| meter.take(rate, at(ms), 1, 1 << 30).is_ok())
                 .count()
         };
-        // Ten seconds' worth, and the one that was saved up.
+        // Ten seconds' allowance plus the one-second burst.
         assert_eq!([taken(1), taken(7), taken(200)], [110, 110, 50]);
     }
 
     #[test]
-    fn what_is_larger_than_a_second_is_done_once_and_paid_for() {
+    fn oversized_request_is_admitted_and_delays_the_next() {
         let rate = Rate { requests: None, bytes: Some(1000) };
         let mut meter = Meter::default();
         assert_eq!(meter.take(rate, at(0), 1, 5000), Ok(()));

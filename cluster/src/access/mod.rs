@@ -1,12 +1,12 @@
-//! Who may do what: users, the roles that they have, and what these allow.
+//! Access control: users, their roles, and the grants of these roles.
 //!
 //! ```text
 //! user ──▶ roles ──▶ grants: rights on a keyspace, or on the keys in it with a prefix
 //! ```
 //!
-//! As long as there is no user, everybody may do everything. From the first one on, who asks for anything must be a user. The system group
-//! keeps all of this, so every node knows it; a node checks each request of a client with [`Rules::check`] before it does anything else.
-//! Between nodes there is no check: a request that comes from another node was checked there.
+//! While there are no users, all requests are allowed. Once a user exists, every request must be authenticated. The
+//! system group stores this state, so every node has it. A node checks each client request with [`Rules::check`]
+//! before any other processing. Requests between nodes are not checked, because the sending node has checked them.
 //!
 //! SQL checks its own privileges ([`Acls`]) and then reaches storage without these checks. No client may write to its keyspaces.
 
@@ -37,29 +37,29 @@ use std::fmt;
 #[serde(transparent)]
 pub struct UserId(pub u32);
 
-/// Something that can be allowed.
+/// A right that can be granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Right {
     /// Read keys by name.
     Read,
-    /// Put values, and change them in place. What a change answers is the new value, so it takes [`Right::Read`], too.
+    /// Put values, and change them in place. A change returns the new value, so it also requires [`Right::Read`].
     Write,
     /// Remove keys.
     Delete,
     /// Read ranges of keys.
     Scan,
-    /// Alter and drop the keyspace. Granted on all keyspaces: operate the cluster, which is all that is not about data or users.
+    /// Alter and drop the keyspace. If granted on all keyspaces, also all cluster operations that concern neither data nor users.
     Admin,
-    /// Manage users, roles and tokens. Counts if it is granted on all keyspaces.
+    /// Manage users, roles and tokens. Effective only if granted on all keyspaces.
     Users,
 }
 
 impl Right {
-    /// All of them.
+    /// All rights.
     pub const ALL: [Self; 6] = [Self::Read, Self::Write, Self::Delete, Self::Scan, Self::Admin, Self::Users];
 
-    /// As people write it.
+    /// The name that users see.
     pub fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -92,15 +92,15 @@ impl std::str::FromStr for Right {
 #[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Grant {
-    /// Which.
+    /// The granted rights.
     pub rights: BTreeSet<Right>,
-    /// On which keyspace; none: on all that there are and will be.
+    /// The keyspace; none means all present and future keyspaces.
     pub keyspace: Option<String>,
-    /// On the keys that begin so.
+    /// The prefix of the covered keys.
     pub prefix: String,
 }
 
-/// The roles that are always there, with what they allow.
+/// The built-in roles and their rights.
 pub const READY: [(&str, &[Right]); 4] = [
     ("reader", &[Right::Read, Right::Scan]),
     ("writer", &[Right::Read, Right::Write, Right::Delete, Right::Scan]),
@@ -108,13 +108,13 @@ pub const READY: [(&str, &[Right]); 4] = [
     ("admin", &Right::ALL),
 ];
 
-/// A password as it is kept: nobody can sign in with what is known here. These are the values of SCRAM-SHA-256 (RFC 5802), which PostgreSQL's
-/// clients use as well.
+/// A stored password verifier, which is not sufficient to sign in. These are the values of SCRAM-SHA-256 (RFC
+/// 5802), which PostgreSQL's clients use as well.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Password {
     /// Random.
     pub salt: [u8; 16],
-    /// How often it was hashed.
+    /// The number of hash iterations.
     pub iterations: u32,
     /// `StoredKey`.
     pub stored_key: [u8; 32],
@@ -126,7 +126,7 @@ pub struct Password {
 }
 
 impl Password {
-    /// By which one password is told from the next, which says nothing about either.
+    /// A fingerprint that distinguishes successive passwords without revealing them.
     pub fn mark(&self) -> [u8; 8] {
         *self.stored_key.first_chunk().expect("it is longer")
     }
@@ -138,19 +138,19 @@ impl fmt::Debug for Password {
     }
 }
 
-/// Somebody who signs in.
+/// A user account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
     /// Its number.
     pub id: UserId,
     /// None: it signs in with tokens only.
     pub password: Option<Password>,
-    /// What it is.
+    /// Its roles.
     pub roles: BTreeSet<String>,
-    /// Somebody else may say who it is: the authority of a client's certificate, or the issuer of a token.
+    /// It may authenticate externally, with a client certificate or a token from an identity provider.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub external: bool,
-    /// How much it may ask for.
+    /// Its resource limits.
     #[serde(default, skip_serializing_if = "UserLimits::are_none")]
     pub limits: UserLimits,
     /// Whether it may sign in. Never restricted below cluster version 8.
@@ -158,15 +158,15 @@ pub struct User {
     pub login: Login,
 }
 
-/// How much a user may ask of one node; none: as much as that can do.
+/// A user's limits on one node; none means unlimited.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct UserLimits {
-    /// Operations in a second.
+    /// Operations per second.
     pub requests_per_second: Option<u64>,
-    /// Bytes of keys and values in a second, written and read.
+    /// Bytes of keys and values per second, written and read.
     pub bytes_per_second: Option<u64>,
-    /// Native connections at a time.
+    /// Concurrent native connections.
     pub connections: Option<u32>,
     /// Bytes that its open transactions hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -174,57 +174,57 @@ pub struct UserLimits {
 }
 
 impl UserLimits {
-    /// Whether there are none.
+    /// Whether no limit is set.
     pub fn are_none(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Those that are counted by the second.
+    /// The rate limits.
     pub fn rate(&self) -> Rate {
         Rate { requests: self.requests_per_second, bytes: self.bytes_per_second }
     }
 }
 
-/// Who has signed in, and with what: it counts as long as that is good.
+/// An authenticated user. The authentication lasts as long as its proof is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedIn {
-    /// As whom.
+    /// The user.
     pub user: UserId,
-    /// With what.
+    /// The credential that was presented.
     pub proof: Proof,
 }
 
-/// What somebody has signed in with.
+/// The credential with which a user has signed in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Proof {
     /// The password with this mark.
     Password([u8; 8]),
     /// A token.
     Token(TokenDigest),
-    /// The word of somebody else, good until then.
+    /// External authentication.
     External {
-        /// In milliseconds of Unix time; none: as long as the connection lasts.
+        /// The expiry in milliseconds of Unix time; none lasts as long as the connection.
         ends_ms: Option<u64>,
     },
 }
 
-/// What a program signs in with, instead of a password.
+/// A token with which a program signs in, instead of a password.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserToken {
-    /// By which the token is known again.
+    /// The digest by which the token is recognized.
     pub digest: TokenDigest,
-    /// As whom.
+    /// Its owner.
     pub user: UserId,
-    /// When it ends, in milliseconds of Unix time; none: when it is dropped.
+    /// The expiry in milliseconds of Unix time; none means until it is dropped.
     pub ends_ms: Option<u64>,
 }
 
-/// All that is known about who may do what.
+/// The complete access control state.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Access {
     /// By name.
     pub users: BTreeMap<String, User>,
-    /// Those beside [`READY`], by name.
+    /// The roles other than the built-in ones ([`READY`]), by name.
     pub roles: BTreeMap<String, Vec<Grant>>,
     /// By ID: the index of the log entry that created it, or the next number that no token had.
     pub tokens: BTreeMap<u64, UserToken>,
@@ -236,7 +236,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// What a role allows; nothing if there is none.
+    /// A role's grants; empty if the role does not exist.
     pub fn grants(&self, role: &str) -> Vec<Grant> {
         match READY.into_iter().find(|(name, _)| *name == role) {
             Some((_, rights)) => vec![Grant { rights: rights.iter().copied().collect(), ..Grant::default() }],
@@ -244,7 +244,7 @@ impl Access {
         }
     }
 
-    /// Whether a role is there.
+    /// Whether a role exists.
     pub fn has_role(&self, role: &str) -> bool {
         READY.iter().any(|(name, _)| *name == role) || self.roles.contains_key(role)
     }

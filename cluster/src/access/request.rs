@@ -1,11 +1,11 @@
-//! What clients ask about users, and how they sign in.
+//! Client credentials, and requests for managing users, roles and tokens.
 
 use super::{Grant, UserLimits};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A text that no log shows.
+/// A secret that is redacted in logs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Hidden(pub String);
@@ -16,67 +16,67 @@ impl fmt::Debug for Hidden {
     }
 }
 
-/// What somebody signs in with.
+/// The credentials with which a client signs in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Credentials {
-    /// As a person.
+    /// A user name and password.
     Password {
         /// The user.
         user: String,
         /// Its password.
         password: Hidden,
     },
-    /// As a program.
+    /// A token, for programs.
     Token(Hidden),
 }
 
-/// What is asked.
+/// A request about users, roles or tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessRequest {
-    /// Who is there, and what they may do. Answered with [`AccessResponse::All`].
+    /// Lists users, roles and tokens. Returns [`AccessResponse::All`].
     List,
-    /// Make a user, or change one.
+    /// Creates or updates a user.
     PutUser {
         /// Its name.
         name: String,
-        /// Its password; none: as it is, or none.
+        /// Its password; none keeps the current one, if any.
         password: Option<Hidden>,
-        /// All of its roles; none: as they are.
+        /// All of its roles; none keeps the current ones.
         roles: Option<Vec<String>>,
-        /// Whether somebody else may say who it is, by a client's certificate or an issuer's token; none: as it is.
+        /// Whether it may authenticate with a client certificate or an identity provider's token; none keeps the current setting.
         #[serde(default)]
         external: Option<bool>,
-        /// All of its limits; none: as they are.
+        /// All of its limits; none keeps the current ones.
         #[serde(default)]
         limits: Option<UserLimits>,
     },
-    /// Remove a user, with its tokens. What it has open ends with its next request.
+    /// Drops a user and its tokens. Its open sessions end at their next request.
     DropUser {
         /// Its name.
         name: String,
     },
-    /// Make a role, or give it other grants.
+    /// Creates a role or replaces its grants.
     PutRole {
         /// Its name.
         name: String,
-        /// All that it allows.
+        /// All of its grants.
         grants: Vec<Grant>,
-        /// What it allowed when this was decided; none: whatever it was.
+        /// The expected current grants; none skips the check.
         was: Option<Vec<Grant>>,
     },
-    /// Remove a role, which nobody has any more.
+    /// Drops a role that no user has.
     DropRole {
         /// Its name.
         name: String,
     },
-    /// Make a token. Answered with [`AccessResponse::Token`].
+    /// Creates a token. Returns [`AccessResponse::Token`].
     MakeToken {
-        /// For whom.
+        /// Its owner.
         user: String,
-        /// How long it is good for, in milliseconds; zero: until it is dropped.
+        /// Its validity in milliseconds; zero means until it is dropped.
         lasts_ms: u64,
     },
-    /// Remove a token.
+    /// Drops a token.
     DropToken {
         /// Its number.
         id: u64,
@@ -90,14 +90,14 @@ impl AccessRequest {
     }
 }
 
-/// What is answered.
+/// The response to an [`AccessRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessResponse {
-    /// Everything.
+    /// All users, roles and tokens.
     All(AccessView),
-    /// It is so, and all nodes that can be reached know it.
+    /// The change was applied, and all reachable nodes have it.
     Done,
-    /// A new token, which is told this once.
+    /// A new token. It is returned only once.
     Token {
         /// Its number.
         id: u64,
@@ -106,12 +106,12 @@ pub enum AccessResponse {
     },
 }
 
-/// Users, roles and tokens as people and programs see them.
+/// Users, roles and tokens as reported to clients.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessView {
     /// By name.
     pub users: Vec<UserView>,
-    /// What roles allow, by name; those that are always there, too.
+    /// The grants of each role, including the built-in ones.
     pub roles: BTreeMap<String, Vec<Grant>>,
     /// By number.
     pub tokens: Vec<TokenView>,
@@ -122,14 +122,14 @@ pub struct AccessView {
 pub struct UserView {
     /// Its name.
     pub name: String,
-    /// What it is.
+    /// Its roles.
     pub roles: Vec<String>,
     /// Whether it can sign in with a password.
     pub has_password: bool,
-    /// Whether somebody else may say who it is.
+    /// Whether it may authenticate externally.
     #[serde(default)]
     pub external: bool,
-    /// How much it may ask for.
+    /// Its resource limits.
     #[serde(default, skip_serializing_if = "UserLimits::are_none")]
     pub limits: UserLimits,
 }
@@ -139,8 +139,8 @@ pub struct UserView {
 pub struct TokenView {
     /// Its number.
     pub id: u64,
-    /// Whose it is.
+    /// Its owner.
     pub user: String,
-    /// When it ends, in milliseconds of Unix time; none: when it is dropped.
+    /// The expiry in milliseconds of Unix time; none means until it is dropped.
     pub ends_ms: Option<u64>,
 }

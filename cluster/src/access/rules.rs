@@ -1,4 +1,4 @@
-//! What every user may do, as requests are held against it: made anew with each map.
+//! The access rules against which requests are checked. They are rebuilt with each partition map.
 
 use super::{Access, Login, Proof, Rate, Right, SignedIn, UserId, UserLimits};
 use crate::change::Change;
@@ -16,14 +16,14 @@ use std::sync::Arc;
 /// The start of the message with which a read-only cluster refuses a write.
 pub const READ_ONLY: &str = "the cluster is read-only";
 
-/// What a request needs. A new kind of request has to say it.
+/// The permission that a request requires. Every new kind of request must declare one.
 #[derive(Debug, Clone, Copy)]
 pub enum Need<'a> {
-    /// To be a user.
+    /// Any authenticated user.
     SignedIn,
     /// Rights on a key.
     Key(&'a [Right], &'a EncodedKey),
-    /// To read all keys of a keyspace that begin so.
+    /// To scan the keys of a keyspace that have this prefix.
     Range(KeyspaceId, &'a [u8]),
     /// To change a keyspace.
     Keyspace(KeyspaceId),
@@ -42,25 +42,25 @@ pub fn is_sql_keyspace(name: &str) -> bool {
     name == SQL_CATALOG || numbers.is_some_and(|(table, index)| is_number(table) && is_number(index))
 }
 
-/// The keyspaces that a grant on `name` is about: the one of that name. Those of a table's rows and indexes are named after the table,
-/// `sql-16384.16385`, and a grant on `sql-16384` is about all of them.
-fn meant(name: &str, keyspaces: &KeyspaceNames) -> Vec<KeyspaceId> {
+/// The keyspaces that a grant on `name` covers: normally just the one of that name. The keyspaces of a
+/// table's rows and indexes have names like `sql-16384.16385`, and a grant on `sql-16384` covers all of them.
+fn covered_keyspaces(name: &str, keyspaces: &KeyspaceNames) -> Vec<KeyspaceId> {
     let of_table = format!("{name}.");
     let all = keyspaces.seek(|known| *known < of_table).take_while(|(known, _)| known.starts_with(&of_table));
     let is_table = name.starts_with(SQL_PREFIX);
     keyspaces.get(name).into_iter().chain(all.map(|(_, id)| id).filter(|_| is_table)).copied().collect()
 }
 
-/// A grant with names looked up.
+/// A grant whose keyspace name is resolved to an ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Allowed {
+struct ResolvedGrant {
     rights: Vec<Right>,
     keyspace: Option<KeyspaceId>,
     prefix: Vec<u8>,
 }
 
-impl Allowed {
-    /// Whether it covers all keys of a keyspace that begin with `prefix`; none: all of all keyspaces.
+impl ResolvedGrant {
+    /// Whether it covers all keys of a keyspace that begin with `prefix`. A `keyspace` of none means all keyspaces.
     fn covers(&self, right: Right, keyspace: Option<KeyspaceId>, prefix: &[u8]) -> bool {
         self.rights.contains(&right)
             && (self.keyspace.is_none() || self.keyspace == keyspace)
@@ -68,42 +68,42 @@ impl Allowed {
     }
 }
 
-/// A user, as requests are held against it.
+/// A user with resolved grants, for checking requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Known {
+struct ResolvedUser {
     name: String,
-    allowed: Vec<Allowed>,
+    allowed: Vec<ResolvedGrant>,
     password: Option<[u8; 8]>,
     external: bool,
     limits: UserLimits,
     login: Login,
 }
 
-/// What is asked of all requests for a keyspace.
+/// The rules for all requests to a keyspace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyspaceRules {
     /// Its name.
     pub name: String,
-    /// How much may be asked for.
+    /// Its rate limits.
     pub rate: Rate,
-    /// Whether the audit log has each of them.
+    /// Whether each request is recorded in the audit log.
     pub is_audited: bool,
 }
 
 /// The part of the rules that follows from the users, roles and tokens.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Principals {
-    users: BTreeMap<UserId, Known>,
+    users: BTreeMap<UserId, ResolvedUser>,
     tokens: BTreeMap<TokenDigest, (UserId, Option<u64>)>,
     /// Some grant names a keyspace, so a change of the keyspaces may change it too.
     names_keyspaces: bool,
 }
 
-/// Which users and tokens there are, and what each may do.
+/// The users and tokens, and their permissions.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Rules {
     principals: Arc<Principals>,
-    /// Those with rules of their own.
+    /// The keyspaces that have their own rules.
     keyspaces: BTreeMap<KeyspaceId, KeyspaceRules>,
     names: KeyspaceNames,
     access: Arc<Access>,
@@ -117,13 +117,13 @@ impl Principals {
         let allowed = |role: &String| {
             access.grants(role).into_iter().flat_map(|grant| {
                 let on = match &grant.keyspace {
-                    // Of a keyspace that is not there, there is nothing to allow.
-                    Some(name) => meant(name, keyspaces).into_iter().map(Some).collect(),
+                    // A grant on a nonexistent keyspace allows nothing.
+                    Some(name) => covered_keyspaces(name, keyspaces).into_iter().map(Some).collect(),
                     None => vec![None],
                 };
                 let rights: Vec<Right> = grant.rights.into_iter().collect();
                 let prefix = grant.prefix.into_bytes();
-                on.into_iter().map(move |keyspace| Allowed {
+                on.into_iter().map(move |keyspace| ResolvedGrant {
                     rights: rights.clone(),
                     keyspace,
                     prefix: prefix.clone(),
@@ -131,7 +131,7 @@ impl Principals {
             })
         };
         let users = access.users.iter().map(|(name, user)| {
-            let known = Known {
+            let known = ResolvedUser {
                 name: name.clone(),
                 allowed: user.roles.iter().flat_map(allowed).collect(),
                 password: user.password.as_ref().map(super::Password::mark),
@@ -148,7 +148,7 @@ impl Principals {
 }
 
 impl Rules {
-    /// Those of a state. They share what has not changed with `earlier`.
+    /// Builds the rules of a state, sharing unchanged parts with `earlier`.
     pub fn new(
         access: &Arc<Access>,
         keyspaces: &KeyspaceNames,
@@ -201,7 +201,7 @@ impl Rules {
         self.version
     }
 
-    /// The users, roles and privileges that they were made of.
+    /// The users, roles and privileges from which the rules were built.
     pub fn access(&self) -> &Access {
         &self.access
     }
@@ -217,7 +217,7 @@ impl Rules {
         names.take_while(|name| name.starts_with(SQL_PREFIX)).any(|name| is_sql_keyspace(name))
     }
 
-    /// Refuses a client's change to a keyspace of SQL, whoever the user is.
+    /// Refuses a client's change to a keyspace of SQL, regardless of the user.
     ///
     /// # Errors
     /// `denied`.
@@ -228,41 +228,41 @@ impl Rules {
         }
     }
 
-    /// Whether everybody may do everything.
+    /// Whether there are no users, so that all requests are allowed.
     pub fn are_open(&self) -> bool {
         self.principals.users.is_empty()
     }
 
-    /// Whether no request has to be looked at.
+    /// Whether requests need no checks at all.
     pub fn are_silent(&self) -> bool {
         self.principals.users.is_empty() && self.keyspaces.is_empty() && self.read_only.is_none()
     }
 
-    /// Who shows a token, if it is good.
+    /// Authenticates a token; none if it is invalid.
     pub fn by_token(&self, token: TokenDigest, now_ms: u64) -> Option<SignedIn> {
         let (user, _) = self.principals.tokens.get(&token)?;
         let signed = SignedIn { user: *user, proof: Proof::Token(token) };
         self.user(signed, now_ms).map(|_| signed)
     }
 
-    /// The user of whom somebody else says that it is him, if that counts.
+    /// Accepts an externally authenticated identity, if that user allows external authentication.
     pub fn by_word(&self, name: &str, ends_ms: Option<u64>) -> Option<SignedIn> {
         let (user, _) = self.principals.users.iter().find(|(_, user)| user.external && user.name == name)?;
         Some(SignedIn { user: *user, proof: Proof::External { ends_ms } })
     }
 
-    /// Who it is, if what he has signed in with is still good.
+    /// The signed-in user, if its proof is still valid.
     pub fn user(&self, signed: SignedIn, now_ms: u64) -> Option<UserId> {
         let user = self.principals.users.get(&signed.user)?;
         let lasts = |ends_ms: Option<u64>| ends_ms.is_none_or(|end| now_ms < end);
-        let is_good = match signed.proof {
+        let is_valid = match signed.proof {
             Proof::Password(mark) => user.password == Some(mark),
             Proof::Token(token) => {
                 self.principals.tokens.get(&token).is_some_and(|(_, ends_ms)| lasts(*ends_ms))
             }
             Proof::External { ends_ms } => user.external && lasts(ends_ms),
         };
-        is_good.then_some(signed.user)
+        is_valid.then_some(signed.user)
     }
 
     /// The restrictions on signing in as a user.
@@ -275,15 +275,15 @@ impl Rules {
         self.principals.users.get(&user).map(|user| (user.name.as_str(), user.limits))
     }
 
-    /// What is asked of all requests for a keyspace, if anything.
+    /// A keyspace's own rules, if it has any.
     pub fn keyspace(&self, keyspace: KeyspaceId) -> Option<&KeyspaceRules> {
         self.keyspaces.get(&keyspace)
     }
 
-    /// Whether somebody may do something.
+    /// Checks that a user has a permission.
     ///
     /// # Errors
-    /// `unauthenticated` for nobody, and for a user who is gone; `denied` for one who may not.
+    /// `unauthenticated` if there is no user or it was dropped; `denied` if it lacks the permission.
     pub fn check(&self, user: Option<UserId>, need: &Need<'_>) -> Result<(), Error> {
         self.check_rights(user, need)?;
         match need {
@@ -331,10 +331,10 @@ impl Rules {
         })
     }
 
-    /// The same of an operation on a key.
+    /// Like [`Self::check`], for an operation on a key.
     ///
     /// # Errors
-    /// As of [`Self::check`].
+    /// As for [`Self::check`].
     pub fn check_op(&self, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
         let rights = match op {
             KeyOp::Get { .. } | KeyOp::Exists { .. } => &[Right::Read][..],
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn each_role_may_do_what_the_table_says() {
+    fn each_role_has_the_expected_rights() {
         let rules = rules();
         let in_shop = EncodedKey::from_parts(OTHER, b"shop/1");
         let beside = EncodedKey::from_parts(OTHER, b"shop");
@@ -420,8 +420,8 @@ mod tests {
                 let result = rules.check(Some(UserId(id)), &need);
                 assert_eq!(result.is_ok(), expected, "{need:?} by user {id}: {result:?}");
             }
-            for nobody in [None, Some(UserId(9))] {
-                let error = rules.check(nobody, &need).expect_err("nobody may do anything");
+            for unknown in [None, Some(UserId(9))] {
+                let error = rules.check(unknown, &need).expect_err("an unknown user has no rights");
                 assert_eq!(error.code, ErrorCode::Unauthenticated);
             }
             assert_eq!(Rules::default().check(None, &need), Ok(()), "there are no users");
@@ -438,13 +438,13 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_on_a_table_is_one_on_all_its_keyspaces() {
+    fn table_grant_covers_all_its_keyspaces() {
         let names = ["sql-1.1", "sql-1.7", "sql-12.1", "sql-1", "sql-catalog", "shop", "shop.1"];
         let keyspaces =
             names.iter().zip(1..).map(|(name, id)| ((*name).to_owned(), KeyspaceId(id))).collect();
-        assert_eq!(meant("sql-1", &keyspaces), [4, 1, 2].map(KeyspaceId));
-        assert_eq!(meant("shop", &keyspaces), [KeyspaceId(6)]);
-        assert_eq!(meant("sql-9", &keyspaces), []);
+        assert_eq!(covered_keyspaces("sql-1", &keyspaces), [4, 1, 2].map(KeyspaceId));
+        assert_eq!(covered_keyspaces("shop", &keyspaces), [KeyspaceId(6)]);
+        assert_eq!(covered_keyspaces("sql-9", &keyspaces), []);
 
         let user = User {
             id: UserId(1),
@@ -473,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_signed_in_stays_so_as_long_as_his_proof_is_good() {
+    fn authentication_lasts_while_the_proof_is_valid() {
         let password = |first| super::super::Password {
             salt: [0; 16],
             iterations: 1,
@@ -503,7 +503,7 @@ mod tests {
         for signed in [by_password, by_token, by_word] {
             assert_eq!(before.user(signed, 9), Some(one), "{signed:?}");
         }
-        assert_eq!([by_token, by_word].map(|signed| before.user(signed, 10)), [None; 2], "they have ended");
+        assert_eq!([by_token, by_word].map(|signed| before.user(signed, 10)), [None; 2], "they have expired");
         assert_eq!((before.by_token(token, 10), before.by_word("bob", None)), (None, None));
 
         (user.password, user.external) = (Some(password(2)), false);

@@ -11,28 +11,28 @@ use serde::{Deserialize, Serialize};
 pub enum Answer<T> {
     /// Done.
     Done(T),
-    /// Surely not done: this replica does not lead, or is about to hand over.
+    /// Not executed: this replica is not the leader, or is about to transfer leadership.
     NotLeader {
         /// The leader, as far as this replica knows.
         leader: Option<NodeId>,
     },
-    /// Surely not done: this replica leads but has heard from no majority for so long that another may lead elsewhere, or its
-    /// disk takes no writes. To ask it again soon is of no use.
+    /// Not executed: this replica leads, but has been without a majority for so long that another may have
+    /// been elected, or its disk rejects writes. An immediate retry here is pointless.
     CutOff(Error),
-    /// Not done (or, with the code `unknown`, perhaps done), and why.
+    /// The request failed. With the code `unknown` it may have taken effect.
     Failed(Error),
-    /// Surely not done: the partition is retired, or does not hold the key by the map of the node that was asked.
+    /// Not executed: the partition is retired, or does not hold the key according to the receiving node's map.
     Elsewhere(Error),
 }
 
-/// What a transaction asks about key locks.
+/// A transaction's request about key locks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum LockAsk {
-    /// A key's lock.
+    /// Acquires a key's lock.
     Lock {
         /// The key.
         key: EncodedKey,
-        /// How strong it is.
+        /// The lock mode.
         mode: LockMode,
         /// How long to wait for it.
         within_ms: u64,
@@ -40,11 +40,11 @@ pub enum LockAsk {
         #[serde(default)]
         keep_ms: u64,
     },
-    /// Locks that nobody else has: of these keys in order, up to the first one that is taken.
+    /// Acquires the locks of these keys in order without waiting, and stops at the first one that is held.
     Free {
         /// The keys.
         keys: Vec<EncodedKey>,
-        /// How strong the locks are.
+        /// The lock mode.
         mode: LockMode,
     },
     /// Weaken these locks. Release those without a mode.
@@ -75,7 +75,7 @@ pub enum LockAnswer {
         #[serde(default)]
         serial: u64,
     },
-    /// It was not got in time.
+    /// The wait for the lock timed out.
     TimedOut {
         /// The transaction that holds it.
         holder: TxnId,

@@ -18,64 +18,64 @@ crate::messages!(Result<ControlAnswer, String>);
 /// A control request to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ControlCall {
-    /// Of the system leader: put this into the system log.
+    /// To the system leader: propose this command to the system log.
     Propose(SystemCommand),
-    /// Of a group's leader: make its members these.
+    /// To a group's leader: change the group's membership.
     Reconfigure {
         /// The group.
         group: PartitionId,
-        /// Which map wants that.
+        /// The epoch of the map that requires the change.
         map: Epoch,
-        /// Voters, exactly.
+        /// The complete set of voters.
         voters: Vec<NodeId>,
-        /// Members that only follow.
+        /// The non-voting members.
         learners: Vec<NodeId>,
     },
-    /// Of a node with a replica: write a checkpoint now.
+    /// To a node with a replica: write a checkpoint now.
     Checkpoint {
-        /// Of which partition.
+        /// The partition.
         group: PartitionId,
-        /// How long that may take.
+        /// The timeout.
         within_ms: u64,
     },
-    /// Do a part of a query.
+    /// Execute a plan fragment of a query.
     #[serde(rename = "Errand")]
     Fragment(FragmentCall),
     /// List or signal this node's SQL sessions. Needs cluster version 2.
     Sessions(crate::activity::SessionRequest),
-    /// Tell this node's clients.
+    /// Deliver these announcements to this node's clients.
     Announce(Vec<Announcement>),
-    /// Of a group's leader: hand leadership to this node.
+    /// To a group's leader: transfer leadership.
     Transfer {
         /// The group.
         group: PartitionId,
         /// The intended leader.
         to: NodeId,
     },
-    /// Of every member, before an upgrade is finalized: refuse releases that do not support this version.
+    /// To every member, before an upgrade is finalized: refuse releases that do not support this version.
     RaiseFence(ClusterVersion),
-    /// Of the system leader: return its epoch, if it holds a lease. Needs cluster version 4.
+    /// To the system leader: return its epoch, if it holds a lease. Needs cluster version 4.
     Epoch,
     /// Check that this directory has this probe file. Needs cluster version 4.
     FindProbe(String, String),
-    /// Of a partition's leader: a bound that divides its data, or its requests if true. Needs cluster version 5.
+    /// To a partition's leader: return a bound that divides its data, or its requests if true. Needs cluster version 5.
     SplitPoint(PartitionId, bool),
-    /// Of a decommissioned node: shut down. Needs cluster version 5.
+    /// To a decommissioned node: shut down. Needs cluster version 5.
     Leave,
-    /// Of the system leader: remove this member.
+    /// To the system leader: remove a member.
     Remove {
-        /// Which one.
+        /// The member.
         node: NodeId,
-        /// How long that may take.
+        /// The timeout.
         within_ms: u64,
     },
     /// Return this node's statements for the index advisor. Needs cluster version 7.
     Workload,
     /// An encoded Raft message of the system group from this node, too large to be posted. Needs cluster version 8.
     SystemRaft(NodeId, Bytes),
-    /// Of a node with a replica of a split's or merge's target: how far it is with its first state. Needs cluster version 10.
+    /// To a node with a replica of a split's or merge's target: report the progress of its base. Needs cluster version 10.
     BaseProgress(PartitionId),
-    /// Of the leader of a split's or merge's source: copy a page of its versions to the targets. Needs cluster version 10.
+    /// To the leader of a split's or merge's source: copy a page of its versions to the targets. Needs cluster version 10.
     CopyPage(CopyPage),
     /// An encoded `NodeRequest` of the runtime crate, whose rights the caller has checked. Needs cluster version 11.
     Node(Bytes),
@@ -83,7 +83,7 @@ pub enum ControlCall {
     Closed(NodeId, Vec<ClosedPartitions>),
     /// The sender serves stale reads, so leaders should close timestamps. Needs cluster version 11.
     WantClosed,
-    /// Of a node with a replica of this partition: merge away its garbage. Needs cluster version 12.
+    /// To a node with a replica of this partition: compact it to remove garbage. Needs cluster version 12.
     Compact(PartitionId),
 }
 
@@ -115,10 +115,10 @@ pub struct CopyPage {
     pub is_relocated_only: bool,
 }
 
-/// A part of another node's query.
+/// A plan fragment of another node's query.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FragmentCall {
-    /// The fragment, and for which rows.
+    /// The encoded fragment, with the rows that it applies to.
     #[serde(rename = "errand")]
     pub fragment: Bytes,
     /// How long the other node waits.
@@ -159,7 +159,7 @@ pub enum ControlAnswer {
     Node(Result<Bytes, Error>),
 }
 
-/// How far a replica of a split's or merge's target is with its first state.
+/// The progress of a replica of a split's or merge's target in obtaining its initial state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BaseProgress {
     /// It is building or fetching the state.

@@ -44,14 +44,14 @@ pub struct HoldersCall(pub Vec<TxnId>);
 /// The first timestamp of the node's process, and the transactions that need no locks. None if it cannot tell.
 pub type HoldersAnswer = Option<(Timestamp, Vec<TxnId>)>;
 
-/// A request that another node took in.
+/// A request that another node received from a client.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TxnAsk {
     /// The request. Shared, since it may be sent again.
     pub request: Arc<TxnRequest>,
     /// How long its client waits.
     pub within_ms: u64,
-    /// The span that asked.
+    /// The caller's trace span.
     #[serde(default)]
     pub trace: Option<TraceContext>,
     /// The user whose request it is.
@@ -62,24 +62,24 @@ pub struct TxnAsk {
 /// A message between nodes about lock waits.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum DeadlockCall {
-    /// A transaction of the node that is told waits behind others.
+    /// A transaction of the receiving node is waiting for others.
     Waits {
         /// The waiting transaction.
         txn: TxnId,
-        /// The transactions in its way.
+        /// The transactions that block it.
         behind: Vec<TxnId>,
         /// Its place in the queue.
         #[serde(default)]
         tickets: crate::txn::Tickets,
     },
-    /// A path of waits, whose last one is of the node that is told.
+    /// A wait path whose last transaction belongs to the receiving node.
     Probe(Probe),
-    /// A cycle, whose first one, of the node that is told, gives way.
+    /// A cycle whose first transaction, which belongs to the receiving node, is the victim.
     Victim(Vec<TxnId>),
 }
 
 impl DeadlockCall {
-    /// The node that is told.
+    /// The receiving node.
     pub fn node(&self) -> Option<NodeId> {
         match self {
             Self::Waits { txn, .. } => Some(txn.node),

@@ -30,7 +30,7 @@ pub struct ForwardCall {
     pub anchor: Option<PartitionId>,
     /// The work to run.
     pub work: Work,
-    /// The span that asked.
+    /// The caller's trace span.
     pub trace: Option<TraceContext>,
 }
 

@@ -12,13 +12,13 @@ crate::messages!(Gossip);
 pub struct Gossip {
     /// Group, term, last applied index, voters.
     pub leads: Vec<(PartitionId, u64, u64, Vec<NodeId>)>,
-    /// It is about to stop, or can write nothing, so nothing should be handed to it.
+    /// It is about to stop or cannot write, so no leadership should be transferred to it.
     #[serde(default)]
     pub stopping: bool,
-    /// It has no memory for more values, so none should be put where it keeps them.
+    /// It has no memory for more values, so puts to the partitions that it stores should be rejected.
     #[serde(default)]
     pub full: bool,
-    /// That of the partition map that it knows.
+    /// The epoch of its partition map.
     #[serde(default)]
     pub epoch: Epoch,
     /// Learners of the groups in `leads` that have any.
@@ -30,16 +30,16 @@ pub struct Gossip {
     /// The oldest point in time that its open transactions read at.
     #[serde(default)]
     pub oldest_snapshot: Option<Timestamp>,
-    /// Those of the groups in `leads` of which it hears from no majority.
+    /// The groups in `leads` in which it has no contact with a majority.
     #[serde(default)]
     pub cut_off: BTreeSet<PartitionId>,
-    /// Its disk takes no writes.
+    /// Its disk rejects writes.
     #[serde(default)]
     pub read_only: bool,
     /// Keys and bytes of each keyspace with a limit, in the partitions that this node leads.
     #[serde(default)]
     pub usage: Vec<(KeyspaceId, [u64; 2])>,
-    /// Those of the groups in `leads` that commit nothing.
+    /// The groups in `leads` that are unable to commit.
     #[serde(default)]
     pub stalled: BTreeSet<PartitionId>,
     /// Its replicas have not caught up since it started.

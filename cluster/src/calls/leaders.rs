@@ -1,4 +1,4 @@
-//! Work of an open transaction that the node which leads its keys does in one round trip. Sent from cluster version 9 on.
+//! Operations of an open transaction that the leader of its keys executes in one round trip. Sent from cluster version 9 on.
 
 use crate::txn::{LockReply, LockRequest};
 use crate::wire::{Page, TraceContext, Versioned};
@@ -19,18 +19,18 @@ pub struct LockAndReadCall {
     pub request: Arc<LockRequest>,
     /// How long the caller waits.
     pub within_ms: u64,
-    /// The span that asked.
+    /// The caller's trace span.
     pub trace: Option<TraceContext>,
 }
 
 /// Asks the oracle's node for a new snapshot, and for the first read at it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SnapshotReadCall {
-    /// What to read.
+    /// The keys to read.
     pub target: ReadTarget,
     /// How long the caller waits.
     pub within_ms: u64,
-    /// The span that asked.
+    /// The caller's trace span.
     pub trace: Option<TraceContext>,
 }
 
@@ -61,6 +61,6 @@ pub enum ReadTarget {
 pub enum SnapshotRead {
     /// The snapshot, and a value for each key.
     Values(Timestamp, Vec<Option<Versioned>>),
-    /// A page, which names its snapshot.
+    /// A page, which includes its snapshot's timestamp.
     Page(Page),
 }

@@ -43,12 +43,12 @@ pub struct PeerCall {
 /// Operations that one session sends to one partition together.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Execute {
-    /// In any order; results come in the same. Shared, since a misdirected call is sent again.
+    /// Results are returned in the same order. Shared, since a misrouted call is sent again.
     pub ops: Arc<Vec<KeyOp>>,
-    /// That of the partition map by which they are sent here.
+    /// The epoch of the partition map that routed them here.
     #[serde(default)]
     pub epoch: Epoch,
-    /// The span that asked; of the first one where several were batched.
+    /// The caller's trace span; the first caller's if several were batched.
     #[serde(default)]
     pub trace: Option<TraceContext>,
 }
@@ -56,12 +56,12 @@ pub struct Execute {
 /// A scan of one partition.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ScanCall {
-    /// What to read.
+    /// The range to read.
     pub scan: RangeScan,
-    /// As of [`Execute::epoch`].
+    /// See [`Execute::epoch`].
     #[serde(default)]
     pub epoch: Epoch,
-    /// The span that asked.
+    /// The caller's trace span.
     #[serde(default)]
     pub trace: Option<TraceContext>,
 }
@@ -69,9 +69,9 @@ pub struct ScanCall {
 /// A step of a transaction in one partition.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TxnCall {
-    /// Shared, since a misdirected call is sent again.
+    /// Shared, since a misrouted call is sent again.
     pub step: Arc<TxnStep>,
-    /// The span that asked.
+    /// The caller's trace span.
     #[serde(default)]
     pub trace: Option<TraceContext>,
 }
@@ -99,39 +99,39 @@ pub struct DigestReply {
     pub applied: u64,
     /// Digest and live keys at the index asked for; none when it is ahead of this replica or forgotten.
     pub digest: Option<(Digest, u64)>,
-    /// Its memory is what was written, as far as it has been walked, and it was not found wrong otherwise.
+    /// The memory check has found no damage so far, and no other fault was detected.
     pub sound: bool,
 }
 
-/// Tells a replica that it is wrong.
+/// Notifies a replica that an audit has found it faulty.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SuspectCall {
-    /// The log index at which it was found so.
+    /// The log index of the audit.
     pub index: u64,
-    /// How.
+    /// The fault.
     pub fault: Fault,
-    /// Nodes whose replicas are right.
+    /// The nodes whose replicas are correct.
     pub lenders: Vec<NodeId>,
 }
 
 /// A request from a snapshot's receiver.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum TransferCall {
-    /// Freeze the state as it is.
+    /// Starts a transfer by freezing the current state.
     Open {
-        /// The borrower.
+        /// The receiver.
         by: NodeId,
     },
     /// The next versions.
     Chunk {
-        /// The loan.
+        /// The transfer's ID.
         loan: u64,
-        /// Resume after this; none begins.
+        /// Resume after this position; none starts at the beginning.
         after: Option<SnapshotCursor>,
     },
     /// The next blocks of a run, after [`TransferAnswer::Runs`].
     Blocks {
-        /// The loan.
+        /// The transfer's ID.
         loan: u64,
         /// The run's position in the manifest.
         run: usize,
@@ -140,16 +140,16 @@ pub enum TransferCall {
     },
     /// The next versions of a shared run, whose blocks also hold the keys of other partitions. Needs cluster version 10.
     Versions {
-        /// The loan.
+        /// The transfer's ID.
         loan: u64,
         /// The run's position in the manifest.
         run: usize,
         /// The last version that was received.
         after: Option<(EncodedKey, Timestamp)>,
     },
-    /// It has all, or gives up.
+    /// Ends the transfer, which is complete or abandoned.
     Close {
-        /// The loan.
+        /// The transfer's ID.
         loan: u64,
     },
 }
@@ -157,15 +157,15 @@ pub enum TransferCall {
 /// A response from a snapshot's sender.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum TransferAnswer {
-    /// Frozen.
+    /// The state is frozen for the transfer.
     Opened(Box<Opened>),
-    /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the borrower copies.
+    /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the receiver copies.
     Runs(Box<Opened>, Manifest),
     /// Consecutive blocks of a run, at least one.
     Blocks {
         /// Compressed and checksummed.
         blocks: Vec<bytes::Bytes>,
-        /// As of [`Self::Chunk`].
+        /// As in [`Self::Chunk`].
         rest_ms: u64,
     },
     /// A part of the state.
@@ -174,26 +174,26 @@ pub enum TransferAnswer {
         versions: Vec<StoredVersion>,
         /// Where to resume; none when these were the last.
         resume: Option<SnapshotCursor>,
-        /// How long to wait before the next chunk, so that others are not held up.
+        /// How long to wait before the next chunk, so that other work is not delayed.
         rest_ms: u64,
     },
     /// Consecutive versions of a shared run.
     Versions {
         /// Empty after the last one.
         versions: Vec<StoredVersion>,
-        /// As of [`Self::Chunk`].
+        /// As in [`Self::Chunk`].
         rest_ms: u64,
     },
-    /// Let go.
+    /// The frozen state was released.
     Closed,
 }
 
-/// A loan's beginning.
+/// The start of a snapshot transfer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Opened {
-    /// Its name.
+    /// The transfer's ID.
     pub loan: u64,
-    /// What the state is.
+    /// The header of the frozen state.
     pub header: PartitionHeader,
     /// The last entry in it, and the members as of it.
     pub at: MembershipAt,

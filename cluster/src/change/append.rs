@@ -1,14 +1,14 @@
-//! Adding bytes at the end.
+//! The append operation.
 
 use super::{Kind, Made, Misfit};
 use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Adds bytes at the value's end. No value counts as an empty one.
+/// Appends bytes to the value. A missing value counts as empty.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
-    /// They.
+    /// The bytes to append.
     pub bytes: Bytes,
 }
 

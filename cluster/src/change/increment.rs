@@ -1,9 +1,9 @@
-//! Adding to a whole number.
+//! The increment operation.
 
 use super::{Kind, Made, Misfit};
 use serde::{Deserialize, Serialize};
 
-/// Adds to the whole number that the value is, written in decimal digits. No value counts as zero.
+/// Adds to a value that is a decimal integer. A missing value counts as zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Increment {
     /// May be negative.
@@ -29,7 +29,7 @@ impl Kind for Increment {
     }
 }
 
-/// A number as it is written here, and in no other way: what is read is what was counted.
+/// Parses an integer in canonical form only, so that the stored text is exactly what an increment would write.
 fn number(value: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(value).ok()?;
     text.parse().ok().filter(|number: &i64| number.to_string() == text)

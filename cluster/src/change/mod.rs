@@ -1,8 +1,8 @@
-//! Changes: writes whose new value is made from the old one where the data is. They take one log entry, nobody reads first, and nobody
-//! can come between.
+//! Changes: atomic read-modify-write operations that run at the partition. Each takes one log entry and needs
+//! no prior read, so no other write can intervene.
 //!
-//! A kind of change is one file here, with a variant of [`Change`] and its line in `kind`. Variants stand in logs: new ones come at the
-//! end, and none goes.
+//! Each kind of change has a file here, a variant of [`Change`] and a line in `kind`. Variants are stored in
+//! logs, so new ones are added at the end and none is removed.
 
 mod append;
 mod increment;
@@ -30,9 +30,9 @@ pub enum Change {
     Overwrite(Overwrite),
 }
 
-/// What a kind of change does. Every replica must come to the same.
+/// The behavior of a kind of change. It must be deterministic across replicas.
 trait Kind {
-    /// The new value, from what the key has.
+    /// Computes the new value from the current one.
     fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit>;
 
     fn bytes(&self) -> usize;
@@ -41,12 +41,12 @@ trait Kind {
     fn keeps_length(&self) -> bool;
 }
 
-/// What a change has made.
+/// The result of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Made {
     /// The new value.
     pub value: Bytes,
-    /// What the caller is told: the number that it is, or how many bytes it has.
+    /// The result for the caller: the new integer, or the new length in bytes.
     pub result: i64,
 }
 
@@ -56,18 +56,18 @@ impl Made {
     }
 }
 
-/// Why a change does not fit what the key has.
+/// Why a change cannot be applied to the current value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Misfit {
-    /// A number was to be changed, and the value is none.
+    /// The value is not an integer.
     NoNumber,
     /// The number would not fit 64 bits.
     OutOfRange,
-    /// The value would be longer than any may be.
+    /// The value would exceed the size limit.
     TooLong,
-    /// The bytes that were to be replaced are not those that were expected.
+    /// The existing bytes differ from the expected ones.
     OtherBytes,
-    /// What is stored is not what was written.
+    /// The stored value is corrupt.
     Damaged,
 }
 
@@ -99,23 +99,23 @@ impl Change {
     /// The new value of a key that has `value` now.
     ///
     /// # Errors
-    /// Why there can be none.
+    /// The reason why the change cannot be applied.
     pub fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit> {
         let made = self.kind().make(value)?;
         if made.value.len() > VALUE_BYTES_MAX { Err(Misfit::TooLong) } else { Ok(made) }
     }
 
-    /// The same for a value as its keyspace stores it, before and after.
+    /// Like [`Self::make`], but takes and returns the value in its keyspace's stored format.
     ///
     /// # Errors
-    /// Why there can be none.
+    /// The reason why the change cannot be applied.
     pub(crate) fn make_stored(&self, keyspace: KeyspaceId, value: Option<&[u8]>) -> Result<Made, Misfit> {
         let value = value.map(|value| compression::look(keyspace, value)).transpose();
         let made = self.make(value.map_err(|_| Misfit::Damaged)?.as_deref())?;
         Ok(Made { value: compression::stored_plain(keyspace, made.value), ..made })
     }
 
-    /// The bytes that it brings along.
+    /// The size of its payload.
     pub fn bytes(&self) -> usize {
         self.kind().bytes()
     }
@@ -137,10 +137,10 @@ mod tests {
     }
 
     #[test]
-    fn numbers_go_up_and_down_and_stay_within_their_bounds() {
+    fn increment_checks_range_and_canonical_form() {
         let by = |by| Change::Increment(Increment { by });
         let is = |text: &str, result| Ok((text.to_owned(), result));
-        assert_eq!(made(&by(1), ""), is("1", 1), "no value counts as zero");
+        assert_eq!(made(&by(1), ""), is("1", 1), "a missing value counts as zero");
         assert_eq!(made(&by(-5), "3"), is("-2", -2));
         assert_eq!(made(&by(-1), &i64::MAX.to_string()), is("9223372036854775806", i64::MAX - 1));
         assert_eq!(made(&by(1), &i64::MAX.to_string()), Err(Misfit::OutOfRange));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn no_value_becomes_longer_than_any_may_be() {
+    fn changes_enforce_the_value_size_limit() {
         let full = vec![b'v'; VALUE_BYTES_MAX];
         let append = |bytes| Change::Append(Append { bytes });
         assert!(append(Bytes::new()).make(Some(&full)).is_ok());

@@ -1,19 +1,19 @@
-//! Replacing bytes in the middle.
+//! The overwrite operation.
 
 use super::{Kind, Made, Misfit};
 use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Replaces bytes of the value from some place on, if those there are the expected ones. A value that ends before is filled up with
-/// zero bytes.
+/// Replaces bytes of the value from an offset on, if the existing bytes are the expected ones. A shorter
+/// value is padded with zero bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Overwrite {
-    /// Bytes in front of the first one that is replaced.
+    /// The offset of the first replaced byte.
     pub offset: u32,
-    /// The new ones.
+    /// The new bytes.
     pub bytes: Bytes,
-    /// What must stand there; none: anything.
+    /// The bytes expected at the offset; none skips the check.
     #[serde(default)]
     pub expected: Option<Bytes>,
 }

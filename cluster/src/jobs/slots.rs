@@ -29,7 +29,7 @@ pub struct SlotOwner {
     pub token: u64,
 }
 
-/// How far the consumer of a slot is.
+/// The progress of a slot's consumer.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotProgress {
     /// It needs no transaction up to this timestamp.
@@ -93,7 +93,7 @@ pub struct Slots {
     pub by_name: BTreeMap<String, Slot>,
     /// The names of the dropped keyspaces that slots may still read.
     pub dropped_keyspaces: SharedMap<KeyspaceId, String>,
-    /// Since cluster version 12: what the dropped slots of each database have confirmed.
+    /// Since cluster version 12: the transactions that the dropped slots of each database have confirmed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     dropped: BTreeMap<u32, Consumed>,
 }
@@ -103,7 +103,7 @@ impl Slots {
         self.by_name.is_empty() && self.dropped_keyspaces.is_empty() && self.dropped.is_empty()
     }
 
-    /// What the present and former slots of a database have confirmed.
+    /// The last transactions that the present and former slots of a database have confirmed.
     pub fn consumed(&self, database: u32, now: Timestamp) -> Consumed {
         let own = self.by_name.values().filter(|slot| slot.database == database);
         let dropped = self.dropped.get(&database).copied().unwrap_or_default();

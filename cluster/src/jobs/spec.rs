@@ -131,7 +131,7 @@ pub struct Primary {
     pub addresses: String,
     /// A directory on the standby's nodes with the primary's CA and a client certificate. If none, the connection is not encrypted.
     pub tls_dir: Option<String>,
-    /// Those of an administrator of the primary.
+    /// The credentials of an administrator of the primary.
     pub credentials: Option<Credentials>,
 }
 
@@ -184,7 +184,7 @@ impl JobSpec {
         }
     }
 
-    /// The same, to be changed.
+    /// The same, mutably.
     pub fn destinations_mut(&mut self) -> &mut [Destination] {
         match self {
             Self::Backup { destination, .. }

@@ -74,7 +74,7 @@ pub struct NodeReport {
     pub replicas: usize,
     /// The groups that it leads.
     pub leads: usize,
-    /// Those that it leads beside these, which serve no keys.
+    /// The other groups that it leads, which serve no keys.
     pub retired_leads: usize,
     /// The live data of these replicas.
     pub bytes: u64,

@@ -1,9 +1,9 @@
 //! Spreading leaders evenly with the fewest changes.
 //!
-//! This is a minimum-cost flow: partitions flow to nodes that may lead them, a node's cost grows with the
-//! square of what it leads, and a partition that changes hands costs a little. Starting from the leaders as they are, it
-//! cancels negative cycles (Klein, "A Primal Method for Minimal Cost Flows", 1967) until there is none, which is when
-//! the cost is least: leaders as even as they can be, and among all such spreads the nearest one.
+//! This is a minimum-cost flow problem: partitions flow to nodes that may lead them, a node's cost grows with the
+//! square of the number that it leads, and each leader change has a small cost. Starting from the current leaders,
+//! it cancels negative cycles (Klein, "A Primal Method for Minimal Cost Flows", 1967) until none remains. The cost
+//! is then minimal: the leaders are as even as possible, with the fewest changes among all such assignments.
 //!
 //! The graph has a vertex per node and a hub. An edge from u to v is a partition that u leads and v could;
 //! its cost is 1 if that takes it from its original leader, -1 if that brings it back, else 0. An edge from v to the
@@ -12,7 +12,7 @@
 use crate::ids::{NodeId, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What one unit of evenness is worth in moved partitions: more than all there can be.
+/// The weight of one unit of evenness, in moved partitions: more than the maximum number of partitions.
 const EVEN: i64 = 1 << 20;
 
 /// Cycles that one call cancels. Each takes a pass over all partitions and ends in transfers; the next call continues.
@@ -28,8 +28,8 @@ struct Edge {
     partition: Option<usize>,
 }
 
-/// A partition that takes part, nodes by their place in the list of nodes.
-struct RingPosition {
+/// A partition's leader assignment. Nodes are identified by their index in the node list.
+struct Assignment {
     id: PartitionId,
     original: usize,
     leader: usize,
@@ -44,47 +44,47 @@ pub(super) fn balance(
 ) -> Vec<(PartitionId, NodeId)> {
     let nodes: Vec<NodeId> = up.iter().copied().collect();
     let place = |node: &NodeId| nodes.binary_search(node).ok();
-    let mut ring_positions: Vec<RingPosition> = leaders
+    let mut assignments: Vec<Assignment> = leaders
         .iter()
         .filter_map(|(&id, leader)| {
             let leader = place(leader)?;
             let mut candidates: Vec<usize> = replicas.get(&id)?.iter().filter_map(place).collect();
-            // A leader that should hold no replica any more may keep leading, so a partition that was moved off it
-            // must be able to come back while the cycles are cancelled; else the nearest spread can be missed.
+            // A leader that should no longer hold a replica may keep leading. A partition that was moved off it must therefore
+            // be able to return while cycles are cancelled, or the assignment with the fewest changes can be missed.
             if !candidates.contains(&leader) {
                 candidates.push(leader);
             }
-            Some(RingPosition { id, original: leader, leader, candidates })
+            Some(Assignment { id, original: leader, leader, candidates })
         })
         .collect();
     for _ in 0..CYCLES_MAX {
-        let Some(cycle) = negative_cycle(&edges(&ring_positions, nodes.len()), nodes.len() + 1) else {
+        let Some(cycle) = negative_cycle(&edges(&assignments, nodes.len()), nodes.len() + 1) else {
             break;
         };
         for edge in cycle {
-            if let Some(position) = edge.partition {
-                ring_positions[position].leader = edge.to;
+            if let Some(index) = edge.partition {
+                assignments[index].leader = edge.to;
             }
         }
     }
-    ring_positions
+    assignments
         .into_iter()
-        .filter(|position| position.leader != position.original)
-        .map(|position| (position.id, nodes[position.leader]))
+        .filter(|assignment| assignment.leader != assignment.original)
+        .map(|assignment| (assignment.id, nodes[assignment.leader]))
         .collect()
 }
 
-/// Every way to change the leaders by one step; of several between the same nodes the cheapest.
-fn edges(ring_positions: &[RingPosition], nodes: usize) -> Vec<Edge> {
+/// All single-step leader changes, keeping only the cheapest between each pair of nodes.
+fn edges(assignments: &[Assignment], nodes: usize) -> Vec<Edge> {
     let mut loads = vec![0_i64; nodes];
     let mut moves: BTreeMap<(usize, usize), Edge> = BTreeMap::new();
-    for (partition, position) in ring_positions.iter().enumerate() {
-        loads[position.leader] += 1;
-        let leaves = i64::from(position.leader == position.original);
-        for &to in position.candidates.iter().filter(|&&to| to != position.leader) {
-            let cost = leaves - i64::from(to == position.original);
-            let edge = Edge { from: position.leader, to, cost, partition: Some(partition) };
-            let cheapest = moves.entry((position.leader, to)).or_insert(edge);
+    for (partition, assignment) in assignments.iter().enumerate() {
+        loads[assignment.leader] += 1;
+        let leaves = i64::from(assignment.leader == assignment.original);
+        for &to in assignment.candidates.iter().filter(|&&to| to != assignment.leader) {
+            let cost = leaves - i64::from(to == assignment.original);
+            let edge = Edge { from: assignment.leader, to, cost, partition: Some(partition) };
+            let cheapest = moves.entry((assignment.leader, to)).or_insert(edge);
             if cost < cheapest.cost {
                 *cheapest = edge;
             }
@@ -119,7 +119,7 @@ fn negative_cycle(edges: &[Edge], vertices: usize) -> Option<Vec<Edge>> {
         }
         improved?;
     }
-    // Still improving after as many rounds as there are vertices: going back as often ends up in a cycle.
+    // A distance still improved after one round per vertex, so following as many edges backwards ends in a cycle.
     let back = |vertex: usize| reached_by[vertex].expect("a cycle's vertices were all reached");
     let mut start = improved?;
     for _ in 0..vertices {

@@ -26,7 +26,7 @@ pub struct CpuUse {
     pub partitions: BTreeMap<PartitionId, f64>,
 }
 
-/// A node's verdict on its processors. The default says nothing.
+/// A node's verdict on its processors. The default reports nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CpuReport {

@@ -1,4 +1,4 @@
-//! Where partitions live, and who should lead them.
+//! Placement of replicas and leaders.
 //!
 //! Planning is pure. The consistent-hash ring ([`place`]) gives new partitions their first nodes. From there `trandb-controller` moves replicas,
 //! and splits and merges partitions.
@@ -27,43 +27,42 @@ pub fn start_token(i: u32, count: u32) -> Token {
     Token(((u128::from(i) << 64) / u128::from(count.max(1))) as u64)
 }
 
-/// A partition's place on the ring that nodes stand on.
+/// A partition's position on the ring of nodes, with its replica requirements.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RingPosition {
     /// The partition.
     pub id: PartitionId,
-    /// The place.
+    /// The position.
     pub at: Token,
     /// How many replicas it should have.
     pub replicas: usize,
-    /// The nodes that may have them; none: all may.
+    /// The eligible nodes; empty means all.
     pub among: Vec<NodeId>,
 }
 
 impl RingPosition {
-    /// Of a partition that any nodes may hold.
+    /// The position of a partition that any node may hold.
     pub fn new(id: PartitionId, at: Token, replicas: usize) -> Self {
         Self { id, at, replicas, among: Vec::new() }
     }
 }
 
-/// The seats of so many equal partitions, with ids from 1 on: their first tokens.
+/// The positions of `partitions` equal partitions with IDs from 1. Each is at the partition's first token.
 pub fn equal_positions(partitions: u32, replicas: usize) -> Vec<RingPosition> {
     (0..partitions)
         .map(|i| RingPosition::new(PartitionId(i + 1), start_token(i, partitions), replicas))
         .collect()
 }
 
-/// The seat of a partition that holds no interval of the ring. Those of ids in a row are far from each other, as with Fibonacci
-/// hashing.
+/// The position of a partition that holds no interval of the ring. Fibonacci hashing keeps consecutive IDs far apart.
 pub fn spread_position(id: PartitionId, replicas: usize) -> RingPosition {
     const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
     RingPosition::new(id, Token(u64::from(id.0).wrapping_mul(GOLDEN)), replicas)
 }
 
-/// Gives each partition its replicas: the first distinct nodes on the ring clockwise from its seat, as many as it should have, or
-/// all nodes that may have one if there are fewer. Most preferred leader first, and those within one of even where the replicas allow it, else as even
-/// as they allow.
+/// Assigns each partition its replicas: the first distinct nodes clockwise from its position, up to its
+/// replica count, or all eligible nodes if there are fewer. The preferred leader comes first. Leader counts
+/// differ by at most one if the replicas allow it, and are otherwise as even as possible.
 ///
 /// A node that joins takes about its share of replicas, each from the last of a partition's nodes; no other
 /// replica moves, though leaders may.
@@ -86,9 +85,9 @@ pub fn place(nodes: &[NodeId], ring_positions: &[RingPosition]) -> BTreeMap<Part
     placement
 }
 
-/// The fewest leadership transfers, as (partition, from, to), after which leaders are within one of even among
-/// the nodes that are up, or as even as the replicas allow. Leaders that are down cannot hand over and stay out of it,
-/// and so do partitions without a leader. If many hundreds are needed, it returns a part of them.
+/// The fewest leadership transfers, as (partition, from, to), after which the leader counts of the nodes that
+/// are up differ by at most one, or are as even as the replicas allow. Partitions whose leader is down or
+/// missing are ignored. If many hundreds of transfers are needed, only some are returned.
 pub fn rebalance_leaders(
     leaders: &BTreeMap<PartitionId, NodeId>,
     replicas: &BTreeMap<PartitionId, Vec<NodeId>>,

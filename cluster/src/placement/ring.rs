@@ -1,9 +1,8 @@
-//! The ring that nodes stand on, each with many points.
+//! The consistent-hash ring, on which each node has many points.
 //!
-//! `hashring` keeps the points in order. It has no points of its own per node and no walk over distinct nodes, so
-//! both are here. It would also hash through `std::hash::Hash`, whose bytes for a type are nobody's promise; all
-//! nodes must agree on the ring for as long as the data lives, so positions are XXH3 over fixed bytes and
-//! pass through it unhashed.
+//! `hashring` keeps the points sorted, but offers neither virtual nodes nor a walk over distinct nodes, so both are implemented
+//! here. It would also hash through `std::hash::Hash`, whose output is not guaranteed to be stable. All nodes must agree on the
+//! ring for the lifetime of the data, so positions are XXH3 hashes of fixed bytes, which pass through `hashring` unhashed.
 
 use crate::ids::NodeId;
 use crate::key::Token;
@@ -15,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Points per node. Shares of the ring then deviate from even by about 1/sqrt(128), 9 %.
 const POINTS_PER_NODE: u32 = 128;
 
-/// One of a node's places.
+/// One of a node's points.
 #[derive(Debug, Clone, Copy)]
 struct Point {
     position: u64,
@@ -37,7 +36,7 @@ impl Hash for Position {
     }
 }
 
-/// Takes positions as they are.
+/// A hasher that leaves positions unchanged.
 #[derive(Debug, Clone, Copy)]
 struct Unhashed;
 
@@ -85,7 +84,7 @@ impl Ring {
     pub(super) fn walk(&self, token: Token, count: usize) -> Vec<NodeId> {
         let mut found = Vec::new();
         let mut position = token.0;
-        // Once around, point by point: each is the first one after the one before.
+        // At most one full turn, looking up each point as the successor of the previous one.
         for _ in 0..self.0.len() {
             if found.len() == count {
                 break;
@@ -100,7 +99,7 @@ impl Ring {
     }
 }
 
-/// Where a node's point stands: XXH3 over the node and the point's number, big-endian.
+/// The position of a node's point: XXH3 over the node ID and the point's number, big-endian.
 fn position(node: NodeId, point: u32) -> u64 {
     let mut bytes = [0; 12];
     bytes[..8].copy_from_slice(&node.0.to_be_bytes());

@@ -1,17 +1,17 @@
-//! Which members groups should have next, and which of them vote.
+//! Computes the next membership of a group: its voters and learners.
 //!
-//! A group needs most of its voters, so every voter is also a way to stop it. Therefore:
+//! A group needs a majority of its voters, so every added voter can also cost it its availability. Therefore:
 //!
-//! - **Founders vote from the start.** Whoever comes later follows as a learner first, which stops nobody when it is lost.
-//! - **A newcomer votes only when it has stayed**: up for [`STAY_MS`] without a break. Only where the group needs no more votes than
-//!   before, and keeps all that it has, it need not have stayed, as in the place of a voter that is removed: until that one has
-//!   a successor, the next loss may stop the group for good. The leader gives a vote only to who has caught up.
-//! - **Newcomers never make the number of voters even.** Two voters need each other, and four outlive no more than three. So a
-//!   group of one goes to three voters at once, and a second node follows until there is a third.
-//! - **No vote is taken away for that.** After a removal two voters may remain.
+//! - **Founders vote from the start.** Later nodes join as learners, whose loss does not affect the quorum.
+//! - **A new node votes only after it has been up** for [`STAY_MS`] without interruption. It need not wait if the
+//!   change neither raises the quorum nor reduces the tolerated failures, as when it replaces a removed voter: until
+//!   then, one more failure could stop the group permanently. The leader promotes only learners that have caught up.
+//! - **New nodes never make the number of voters even.** Two voters depend on each other, and four tolerate no more failures
+//!   than three. A group of one therefore goes directly to three voters, and a second node is a learner until there is a third.
+//! - **No voter is demoted to keep the number odd.** After a removal two voters may remain.
 //!
-//! The system group comes first: a node starts a replica when the system group tells it of one, so a partition that asks a node
-//! to catch up which the system group does not know yet waits for ever, and holds a turn that others need.
+//! The system group changes first, because a node starts a replica only when it learns of it from the system group. A partition
+//! that added a node outside that group would wait forever for it to catch up, and block the changes of other partitions.
 
 use crate::Epoch;
 use crate::ids::NodeId;
@@ -20,139 +20,139 @@ use std::collections::BTreeSet;
 /// Voters of the system group; further nodes follow it as learners.
 pub const SYSTEM_VOTERS_MAX: usize = 5;
 
-/// How long a newcomer must have been up without a break before it votes. Longer than somebody tries a second node for, and no
-/// longer than anybody minds to wait for a node that is to stay for months.
+/// How long a new node must have been up without interruption before it votes: longer than a brief trial of a
+/// second node, yet an acceptable wait for a node that will stay for months.
 pub const STAY_MS: u64 = 10_000;
 
 /// The members of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Members {
-    /// Those that elect and commit.
+    /// The members that elect leaders and commit entries.
     pub voters: BTreeSet<NodeId>,
-    /// Those that follow.
+    /// The members that only replicate the log.
     pub learners: BTreeSet<NodeId>,
 }
 
 impl Members {
-    /// Whether the node is told what the group decides.
+    /// Whether the node is a voter or a learner.
     pub fn contains(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 }
 
-/// Which nodes can be reached, and counted on.
+/// The nodes that are reachable, and those that have been so for long enough to vote.
 #[derive(Debug, Clone, Default)]
 pub struct Presence {
-    /// Those that are up.
+    /// The nodes that are up.
     pub up: BTreeSet<NodeId>,
-    /// Those of them that have been for [`STAY_MS`].
+    /// The nodes that have been up for [`STAY_MS`].
     pub stayed: BTreeSet<NodeId>,
 }
 
-/// What the system group's members, which `are` these, should be next, where the cluster consists of `nodes`, oldest first.
-/// None where nothing is to be done.
-pub fn shape_system(are: &Members, nodes: &[NodeId], presence: &Presence) -> Option<Members> {
-    shape_system_among(are, nodes, nodes, presence)
+/// The next membership of the system group, given the current one and the cluster's `nodes`, oldest first.
+/// None if no change is needed.
+pub fn shape_system(current: &Members, nodes: &[NodeId], presence: &Presence) -> Option<Members> {
+    shape_system_among(current, nodes, nodes, presence)
 }
 
-/// The same where the voters should be the first of these `candidates`.
+/// Like [`shape_system`], but the voters should be the first of `candidates`.
 pub fn shape_system_among(
-    are: &Members,
+    current: &Members,
     candidates: &[NodeId],
     nodes: &[NodeId],
     presence: &Presence,
 ) -> Option<Members> {
     let wanted = &candidates[..candidates.len().min(SYSTEM_VOTERS_MAX)];
-    let voters = next_voters(&are.voters, wanted, nodes, presence, |_| true);
-    let follows = |node: NodeId| are.contains(node) || presence.up.contains(&node);
-    shape(are, voters, nodes, follows)
+    let voters = next_voters(&current.voters, wanted, nodes, presence, |_| true);
+    let follows = |node: NodeId| current.contains(node) || presence.up.contains(&node);
+    shape(current, voters, nodes, follows)
 }
 
-/// The same for a partition, which should have `replicas` in the end, the most wanted first. Only members of the `system` group
-/// can become new ones.
+/// The next membership of a partition whose target is `replicas`, most preferred first. Only members of the
+/// `system` group can be added.
 pub fn shape_partition(
-    are: &Members,
+    current: &Members,
     replicas: &[NodeId],
     nodes: &[NodeId],
     system: &Members,
     presence: &Presence,
 ) -> Option<Members> {
     let known = |node| system.contains(node);
-    let voters = next_voters(&are.voters, replicas, nodes, presence, known);
-    let follows = |node: NodeId| are.contains(node) || (known(node) && presence.up.contains(&node));
-    shape(are, voters, replicas, follows)
+    let voters = next_voters(&current.voters, replicas, nodes, presence, known);
+    let follows = |node: NodeId| current.contains(node) || (known(node) && presence.up.contains(&node));
+    shape(current, voters, replicas, follows)
 }
 
-/// These voters, and as learners the others of the `wanted` members that can follow, if that is not so yet.
+/// A membership of `voters`, with the other `wanted` members that can follow as learners. None if it equals the current one.
 fn shape(
-    are: &Members,
+    current: &Members,
     voters: BTreeSet<NodeId>,
     wanted: &[NodeId],
     follows: impl Fn(NodeId) -> bool,
 ) -> Option<Members> {
-    // A group without voters is one that nobody leads yet.
-    if are.voters.is_empty() {
+    // A group without voters has no leader yet.
+    if current.voters.is_empty() {
         return None;
     }
     let learners = wanted.iter().copied().filter(|node| !voters.contains(node) && follows(*node)).collect();
     let next = Members { voters, learners };
-    (next != *are).then_some(next)
+    (next != *current).then_some(next)
 }
 
-/// Who should vote next in a group where these voters `are`, and the `wanted` ones should be, the most wanted first. Only those
-/// that can `follow` come in.
+/// The next voters of a group, given the current ones and the `wanted` ones, most preferred first. Only nodes
+/// that can `follow` are added.
 fn next_voters(
-    are: &BTreeSet<NodeId>,
+    current: &BTreeSet<NodeId>,
     wanted: &[NodeId],
     nodes: &[NodeId],
     presence: &Presence,
     follow: impl Fn(NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
-    let early = with_new(are, wanted, nodes, |node| follow(node) && presence.up.contains(&node));
-    let may_leave = |node: &NodeId| !are.contains(node) && !presence.stayed.contains(node);
+    let early = with_new(current, wanted, nodes, |node| follow(node) && presence.up.contains(&node));
+    let may_leave = |node: &NodeId| !current.contains(node) && !presence.stayed.contains(node);
     let staying: Vec<NodeId> = nodes.iter().copied().filter(|node| !may_leave(node)).collect();
-    if majority(&early) <= majority(are) && spare_voters(&early, &staying) >= spare_voters(are, nodes) {
+    if majority(&early) <= majority(current) && spare_voters(&early, &staying) >= spare_voters(current, nodes)
+    {
         return early;
     }
-    with_new(are, wanted, nodes, |node| follow(node) && presence.stayed.contains(&node))
+    with_new(current, wanted, nodes, |node| follow(node) && presence.stayed.contains(&node))
 }
 
-/// The voters with those new ones that are `ready`, as many at once as it takes for an odd number.
+/// The wanted current voters plus the new ones that are `ready`, leaving out one if that makes the number odd.
 ///
-/// Voters change all at once, since one that leaves may be needed for as long as another has not come in. Where some of the new
-/// ones are not ready, the others come in only if the group can then do without more voters than before.
+/// Voters change all at once, since a departing voter may be needed until its replacement has joined. If some
+/// new voters are not ready, the others are added only if the group then tolerates more failures than before.
 fn with_new(
-    are: &BTreeSet<NodeId>,
+    current: &BTreeSet<NodeId>,
     wanted: &[NodeId],
     nodes: &[NodeId],
     ready: impl Fn(NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
-    let (stay, come): (Vec<NodeId>, Vec<NodeId>) = wanted.iter().partition(|node| are.contains(node));
-    let mut ready: Vec<NodeId> = come.iter().copied().filter(|&node| ready(node)).collect();
-    let all_ready = ready.len() == come.len();
+    let (stay, joining): (Vec<NodeId>, Vec<NodeId>) = wanted.iter().partition(|node| current.contains(node));
+    let mut ready: Vec<NodeId> = joining.iter().copied().filter(|&node| ready(node)).collect();
+    let all_ready = ready.len() == joining.len();
     if (stay.len() + ready.len()).is_multiple_of(2) {
         ready.pop();
     }
     let next: BTreeSet<NodeId> = stay.into_iter().chain(ready).collect();
-    let better = spare_voters(&next, nodes) > spare_voters(are, nodes);
-    if !next.is_empty() && (all_ready || better) { next } else { are.clone() }
+    let better = spare_voters(&next, nodes) > spare_voters(current, nodes);
+    if !next.is_empty() && (all_ready || better) { next } else { current.clone() }
 }
 
-/// How many more of these voters the group can do without, where those are lost that are not among the cluster's `nodes` any
-/// more. Negative if it cannot go on.
+/// The number of further voter failures that the group tolerates, counting voters that are no longer among
+/// the cluster's `nodes` as lost. Negative if it has no majority.
 fn spare_voters(voters: &BTreeSet<NodeId>, nodes: &[NodeId]) -> isize {
-    let there = nodes.iter().filter(|node| voters.contains(node)).count();
-    there as isize - majority(voters) as isize
+    let present = nodes.iter().filter(|node| voters.contains(node)).count();
+    present as isize - majority(voters) as isize
 }
 
-/// How many of these voters the group needs.
+/// The quorum size of these voters.
 fn majority(voters: &BTreeSet<NodeId>) -> usize {
     voters.len() / 2 + 1
 }
 
-/// Whether it is in vain to wait for these `new` members of a partition to catch up, which the map of the epoch `asked` wants, where
-/// the map that is known has the epoch `map` and these `replicas`: one that is not wanted any more may have gone. An earlier map
-/// than the one that was asked with says nothing.
+/// Whether to stop waiting for a partition's `new` members to catch up. They were requested by the map of epoch `asked`, and the known
+/// map has epoch `map` and these `replicas`. A member that a newer map no longer includes may be gone; an older map is no evidence.
 pub fn is_overtaken(new: &BTreeSet<NodeId>, asked: Epoch, replicas: &[NodeId], map: Epoch) -> bool {
     map > asked && new.iter().any(|node| !replicas.contains(node))
 }

@@ -151,13 +151,13 @@ pub struct BlockBuilder {
 }
 
 impl BlockBuilder {
-    /// With room for a block of so many entries without an expiry, whose keys and values have so many bytes.
+    /// Preallocates a block for `entries` entries without an expiry, whose keys and values total `bytes`.
     pub(crate) fn with_capacity(entries: usize, bytes: usize) -> Self {
         let bytes = bytes + entries * ENTRY_OVERHEAD_BYTES + 2 * OFFSET_BYTES;
         Self { bytes: Vec::with_capacity(bytes), offsets: Vec::with_capacity(entries) }
     }
 
-    /// Makes room for so many more bytes of entries.
+    /// Reserves capacity for `bytes` more bytes of entries.
     pub(crate) fn reserve(&mut self, bytes: usize) {
         self.bytes.reserve(bytes);
     }

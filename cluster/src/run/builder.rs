@@ -55,7 +55,7 @@ pub struct RunBuilder {
     data: Level,
     section: Level,
     root: Level,
-    /// Of the keys of the current section.
+    /// The hashes of the current section's keys.
     hashes: Vec<u64>,
     last_key: Vec<u8>,
     keyspaces: Vec<(KeyspaceId, u64)>,

@@ -21,7 +21,7 @@ pub(crate) struct Census {
 }
 
 impl Census {
-    /// Of these runs, oldest first.
+    /// A census of these runs, oldest first.
     pub(crate) fn new(runs: &[Arc<Run>]) -> Self {
         let inputs = runs.iter().map(|run| Cursor::new(run.clone(), Access::Background)).collect();
         Self { inputs, heads: None, last_key: Vec::new(), bytes: vec![0; runs.len()] }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// A merge's decision on an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Keep it, and look at the key's older versions.
+    /// Keep it, and examine the key's older versions.
     Keep,
     /// Keep it, and discard the key's older versions.
     KeepLast,
@@ -38,7 +38,7 @@ pub struct Merge {
 }
 
 impl Merge {
-    /// Of these runs, oldest first.
+    /// A merge of these runs, oldest first.
     pub fn new(runs: &[Arc<Run>], filter: Box<dyn MergeFilter>) -> Self {
         let inputs = runs.iter().rev().map(|run| Cursor::new(run.clone(), Access::Background)).collect();
         Self {

@@ -148,7 +148,7 @@ pub struct Run {
     root: Block,
     blocks: Arc<dyn Blocks>,
     slice: Option<Slice>,
-    /// Of its entries, or those of its slice.
+    /// The size of its entries, or of those in its slice.
     bytes: u64,
     /// The average size of its file's blocks.
     block_bytes: u64,

@@ -8,7 +8,7 @@ use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A filter on the entries of a run. It never includes the keys that a partition keeps for itself.
+/// A filter on the entries of a run. It never includes a partition's internal keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slice {
     /// The first key.

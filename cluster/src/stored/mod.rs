@@ -17,7 +17,7 @@ crate::messages!(Applied, MembershipAt, StoredMeta, StoredVote);
 pub struct StoredVote {
     /// The term, and the candidate that received the vote.
     pub vote: Vote,
-    /// After the loss of all other members this node went on alone, with the log as it was up to this index.
+    /// Set after a recovery from the loss of all other members: the last log index at which this node continued alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alone_since: Option<u64>,
 }

@@ -27,7 +27,7 @@ const DECISION_MAX: Duration = Duration::from_secs(5);
 pub enum Step {
     /// Send [`SwitchoverCall::Check`](super::SwitchoverCall::Check).
     Check,
-    /// Apply all that the primary has committed so far.
+    /// Apply everything that the primary has committed so far.
     CatchUp,
     /// Send [`SwitchoverCall::Fence`](super::SwitchoverCall::Fence).
     Fence,

@@ -65,7 +65,7 @@ impl WriteFence {
     }
 }
 
-/// How far one switchover is at the primary.
+/// The state of one switchover at the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FenceState {
     /// It has had no effect.

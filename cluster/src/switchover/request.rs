@@ -112,7 +112,7 @@ impl SwitchoverCall {
     }
 }
 
-/// All that a primary needs to follow its standby without a copy.
+/// The state that a primary needs to follow its standby without a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Demotion {
     /// The standby has the primary's transactions up to this timestamp.

@@ -1,18 +1,18 @@
-//! Who becomes a member of a running cluster: nobody who was not asked in.
+//! Admission of nodes to a running cluster. A new node needs an invitation.
 //!
-//! | a data directory that is no member's | is let in |
+//! | an unknown data directory | is admitted |
 //! |---|---|
 //! | at the address of a founder that has not reported in yet | as this founder |
-//! | that says which member's it was before its data was put aside | in that member's place |
-//! | with an invitation | as a new member, in the place of the one at its address, if there is one |
-//! | without | not at all |
+//! | that identifies the member it belonged to before its data was set aside | as that member's replacement |
+//! | with an invitation | as a new member, replacing the one at its address, if any |
+//! | without an invitation | never |
 //!
-//! An **invitation** is for whoever shows its token, of which only a digest is kept, or for one data directory, whose node waits at
-//! the door and says its number in its log. It counts how many have come in by it, in the log, so that one use is one use. A node
-//! whose answer was lost asks again and is known by its directory.
+//! An **invitation** admits either any node that presents its token, of which only a digest is stored, or one
+//! data directory, whose waiting node logs its ID. Uses are counted in the Raft log, so each is counted
+//! exactly once. A node whose response was lost retries, and is recognized by its directory.
 //!
-//! **Caveat**: the number of a data directory is told to every node that knows the peer secret. It keeps away those that come by
-//! mistake; against others there is the secret.
+//! **Caveat**: a data directory's ID is disclosed to every node that knows the peer secret. The ID only keeps
+//! out nodes that connect by mistake; the secret protects against attackers.
 
 use super::{NodeInfo, SystemState};
 use crate::ids::{InstanceId, NodeId};
@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TokenDigest(pub [u8; 32]);
 
-/// Whom an invitation is for.
+/// The invitee of an invitation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Guest {
-    /// Whoever shows the token with this digest.
+    /// Any node that presents the token with this digest.
     Token(TokenDigest),
     /// The node with this data directory.
     Directory(InstanceId),
@@ -35,16 +35,16 @@ pub enum Guest {
 /// An invitation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
-    /// For whom.
+    /// The invitee.
     pub guest: Guest,
-    /// How many more nodes may come in by it; none: any number.
+    /// The remaining uses; none means unlimited.
     pub uses_left: Option<u32>,
-    /// When it ends, in milliseconds of Unix time; none: never.
+    /// The expiry in milliseconds of Unix time; none means never.
     pub ends_ms: Option<u64>,
 }
 
 impl Invitation {
-    /// Why nobody comes in by it any more, if that is so at this time.
+    /// The reason why it is no longer valid at `now_ms`, if any.
     pub fn spent(&self, now_ms: u64) -> Option<&'static str> {
         if self.uses_left == Some(0) {
             Some("used up")
@@ -56,31 +56,31 @@ impl Invitation {
     }
 }
 
-/// What a node shows that is no member.
+/// The credentials that a joining node presents.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shown {
-    /// Of the token that it was started with, if any.
+    /// The digest of the token that it was started with, if any.
     pub token: Option<TokenDigest>,
-    /// The data directory that its own was before its data was put aside, if it was.
+    /// Its previous instance ID, if its data was set aside.
     pub was: Option<InstanceId>,
 }
 
-/// As what a node is let in.
+/// The identity under which a node is admitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// It is this member, or this founder, which had not reported in.
+    /// As this existing member, or as this founder, which had not reported in.
     Member(NodeId),
-    /// As a new member that takes this one's place.
+    /// As a new member that replaces this one.
     Successor(NodeId),
-    /// As a new member, by this invitation, in the place of the one at its address.
+    /// As a new member with this invitation, replacing the member at its address, if any.
     Invited(u64, Option<NodeId>),
 }
 
 impl SystemState {
-    /// As what a node is let in that claims to be no member.
+    /// Decides how to admit a node that claims no node ID.
     ///
     /// # Errors
-    /// Why it is not.
+    /// The reason why it is refused.
     pub fn admission(
         &self,
         instance: InstanceId,
@@ -96,8 +96,8 @@ impl SystemState {
             Some((&id, _)) => return Ok(Admission::Member(id)),
             None => {}
         }
-        let there = self.members().find(|(_, info)| info.addresses.peer == peer);
-        if let Some((id, info)) = there
+        let at_address = self.members().find(|(_, info)| info.addresses.peer == peer);
+        if let Some((id, info)) = at_address
             && info.instance == InstanceId::default()
         {
             return Ok(Admission::Member(id));
@@ -107,10 +107,10 @@ impl SystemState {
             return Ok(Admission::Successor(id));
         }
         let why = match self.invitation(instance, shown.token, now_ms) {
-            Ok(invitation) => return Ok(Admission::Invited(invitation, there.map(|(id, _)| id))),
+            Ok(invitation) => return Ok(Admission::Invited(invitation, at_address.map(|(id, _)| id))),
             Err(why) => why,
         };
-        Err(match (was, there) {
+        Err(match (was, at_address) {
             (Some((id, _)), _) => format!("{why}, and {id}, whose data it had, is removed"),
             (None, Some((id, _))) => {
                 format!("{why}, and {id}, which is known at {peer}, has another data directory")
@@ -119,10 +119,10 @@ impl SystemState {
         })
     }
 
-    /// The member that a node is which claims to be this one: itself, or a founder that has not reported in.
+    /// Verifies a node's claim to be member `node`. It must be that member, or a founder that has not reported in.
     ///
     /// # Errors
-    /// Why it is not.
+    /// The reason why the claim is refused.
     pub fn claim(&self, instance: InstanceId, node: NodeId) -> Result<NodeId, String> {
         match self.nodes.iter().find(|(_, info)| info.instance == instance) {
             Some((id, info)) if info.removed => {
@@ -142,7 +142,7 @@ impl SystemState {
         }
     }
 
-    /// The invitation by which a node comes in.
+    /// Finds a valid invitation for a node.
     fn invitation(
         &self,
         instance: InstanceId,
@@ -154,12 +154,12 @@ impl SystemState {
             None => "this node has not been invited".to_owned(),
         };
         for (&id, invitation) in &self.invitations {
-            let is_meant = match invitation.guest {
+            let is_addressed = match invitation.guest {
                 Guest::Token(digest) => token == Some(digest),
                 Guest::Directory(directory) => directory == instance,
             };
             match invitation.spent(now_ms) {
-                _ if !is_meant => {}
+                _ if !is_addressed => {}
                 None => return Ok(id),
                 Some(spent) => why = format!("this node's invitation, {id}, is {spent}"),
             }
@@ -173,8 +173,8 @@ impl SystemState {
         invitation.uses_left = invitation.uses_left.map(|left| left - 1);
     }
 
-    /// Keeps an invitation under this number, instead of the oldest one that is spent if there are too many. None, and nothing
-    /// is kept, if none is.
+    /// Stores an invitation under this ID. At the limit it replaces the oldest spent one; if there is none,
+    /// nothing is stored and the result is none.
     pub(super) fn invite(&mut self, id: u64, invitation: Invitation, now_ms: u64) -> Option<u64> {
         if self.invitations.len() >= INVITATIONS_MAX {
             let mut kept = self.invitations.iter();

@@ -1,4 +1,4 @@
-//! Applying the system group's log entries. Every replica computes the same answer, refusals too.
+//! Applies the system group's log entries. Every replica computes the same result, including refusals.
 
 use super::{
     Admission, DEFAULT_KEYSPACE, Guest, Invitation, NodeAddresses, NodeInfo, PartitionInfo, Shown,
@@ -15,12 +15,12 @@ use crate::version::ClusterVersion;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Why a command is refused: lower case, what is the matter, with which values.
+/// The reason why a command is refused: lower case, the problem first, then the values.
 pub(super) type Refusal = String;
 
 impl SystemState {
-    /// Applies the log entry at `index` and answers what its proposer is told. The epoch becomes `index` when
-    /// nodes, keyspaces or partitions change, and only then.
+    /// Applies the log entry at `index` and returns the result for its proposer. The epoch becomes `index`
+    /// when nodes, keyspaces or partitions change, and only then.
     pub fn apply(&mut self, index: u64, command: SystemCommand) -> SystemApplied {
         if let Err(refusal) = self.check_fence(&command) {
             return SystemApplied::Refused(refusal);
@@ -181,20 +181,20 @@ impl SystemState {
         node: NodeId,
         addresses: NodeAddresses,
     ) -> Result<NodeId, Refusal> {
-        self.can_take_in(instance)?;
+        self.check_can_join(instance)?;
         let known = self.nodes.iter().find(|(_, info)| info.instance == instance).map(|(&id, _)| id);
         let id = match known {
             _ if node != NodeId(0) => self.claim(instance, node)?,
             Some(id) => self.claim(instance, id)?,
             None => {
-                let there = self.members().find(|(_, info)| info.addresses.peer == addresses.peer);
-                match there.map(|(id, info)| (id, info.instance == InstanceId::default())) {
+                let at_address = self.members().find(|(_, info)| info.addresses.peer == addresses.peer);
+                match at_address.map(|(id, info)| (id, info.instance == InstanceId::default())) {
                     Some((founder, true)) => founder,
-                    there => self.next_id(there.map(|(id, _)| id))?,
+                    at_address => self.next_id(at_address.map(|(id, _)| id))?,
                 }
             }
         };
-        self.note(epoch, id, NodeInfo { instance, addresses, removed: false });
+        self.store_member(epoch, id, NodeInfo { instance, addresses, removed: false });
         Ok(id)
     }
 
@@ -206,7 +206,7 @@ impl SystemState {
         shown: &Shown,
         now_ms: u64,
     ) -> Result<NodeId, Refusal> {
-        self.can_take_in(instance)?;
+        self.check_can_join(instance)?;
         let id = match self.admission(instance, &addresses.peer, shown, now_ms)? {
             Admission::Member(id) => id,
             Admission::Successor(of) => self.next_id(Some(of))?,
@@ -216,11 +216,11 @@ impl SystemState {
                 id
             }
         };
-        self.note(epoch, id, NodeInfo { instance, addresses, removed: false });
+        self.store_member(epoch, id, NodeInfo { instance, addresses, removed: false });
         Ok(id)
     }
 
-    fn can_take_in(&self, instance: InstanceId) -> Result<(), Refusal> {
+    fn check_can_join(&self, instance: InstanceId) -> Result<(), Refusal> {
         if self.cluster_id.is_none() {
             return Err("the cluster is not bootstrapped yet".to_owned());
         }
@@ -230,15 +230,15 @@ impl SystemState {
         Ok(())
     }
 
-    /// What is known of a member from now on.
-    fn note(&mut self, epoch: Epoch, id: NodeId, info: NodeInfo) {
+    /// Stores a member's record, and advances the epoch if it has changed.
+    fn store_member(&mut self, epoch: Epoch, id: NodeId, info: NodeInfo) {
         if self.nodes.get(&id) != Some(&info) {
             self.nodes.insert(id, info);
             self.epoch = epoch;
         }
     }
 
-    /// The id for a new member, in the place of the one that is `replaced`, which is marked removed.
+    /// Allocates the ID of a new member, and marks the member that it replaces as removed.
     fn next_id(&mut self, replaced: Option<NodeId>) -> Result<NodeId, Refusal> {
         let members = self.members().count() - usize::from(replaced.is_some());
         let limit = if self.version() >= ClusterVersion::V5 { NODES_MAX } else { OLD_NODES_MAX };
@@ -258,11 +258,11 @@ impl SystemState {
         planned: Epoch,
         replicas: BTreeMap<PartitionId, Vec<NodeId>>,
     ) -> Result<(), Refusal> {
-        let is_so = |(id, wanted): (&PartitionId, &Vec<NodeId>)| {
+        let is_placed = |(id, wanted): (&PartitionId, &Vec<NodeId>)| {
             self.partitions.get(id).is_some_and(|info| info.replicas == *wanted)
         };
-        // An answer that was lost is asked for again, with an epoch that this very command has made old.
-        if replicas.iter().all(is_so) {
+        // After a lost response the command is retried, with an epoch that its first application has made stale.
+        if replicas.iter().all(is_placed) {
             return Ok(());
         }
         if planned != self.epoch {
@@ -290,8 +290,8 @@ impl SystemState {
         }
         for (id, wanted) in replicas {
             let info = self.partitions.get_mut(&id).expect("all were checked");
-            // Only a group that has a leader is placed anew. Had it founders still, one that it has left and that comes back with nothing
-            // would found it once more, beside itself.
+            // Only a group that has a leader is placed again. If its founders were kept, a former member that
+            // returned with no data would bootstrap a second instance of the group.
             info.founders.clear();
             info.replicas = wanted;
         }

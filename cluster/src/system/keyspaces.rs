@@ -1,4 +1,4 @@
-//! Keyspaces come and go.
+//! Creation, alteration and removal of keyspaces.
 //!
 //! ```text
 //! MakeKeyspace ──▶ it has a name, and perhaps partitions of its own
@@ -37,7 +37,7 @@ enum Origin {
 }
 
 impl SystemState {
-    /// Which partition holds a key.
+    /// Builds the partition map.
     pub fn partition_map(&self) -> PartitionMap {
         let retired = self.layout.retired.iter().map(|(&id, (span, _))| (id, span.clone())).collect();
         PartitionMap::new(self.active_partitions().map(|(id, info)| (info.territory.clone(), id)))
@@ -46,12 +46,12 @@ impl SystemState {
             .with_removable(self.removable_groups())
     }
 
-    /// Where partitions stand on the ring of nodes, and how many replicas each should have.
+    /// The position of each partition on the ring of nodes, with its replica count.
     pub fn ring_positions(&self) -> Vec<RingPosition> {
         self.partitions.iter().map(|(&id, info)| self.position(id, &info.territory)).collect()
     }
 
-    /// The seat of one partition.
+    /// The ring position of one partition.
     pub fn ring_position_of(&self, id: PartitionId) -> Option<RingPosition> {
         Some(self.position(id, &self.partitions.get(&id)?.territory))
     }
@@ -84,13 +84,13 @@ impl SystemState {
         }
     }
 
-    /// For how many milliseconds a partition keeps the past, where its keyspace says so.
+    /// A partition's history retention in milliseconds, if its keyspace sets one.
     pub fn history_ms(&self, partition: PartitionId) -> Option<u64> {
         let keyspace = self.partitions.get(&partition)?.territory.keyspace?;
         self.keyspace_settings.get(&keyspace)?.history_ms
     }
 
-    /// Whether there was such a partition, which is gone for good. One that a later map has is not.
+    /// Whether the partition existed and was removed. False for one that only a later map contains.
     pub fn is_dropped(&self, partition: PartitionId) -> bool {
         partition <= self.last_partition && !self.partitions.contains_key(&partition)
     }
@@ -261,7 +261,7 @@ impl SystemState {
         territories
     }
 
-    /// What partitions of its own a new keyspace needs, if any.
+    /// The dedicated partitions that a new keyspace needs, if any.
     fn own_territories(
         &self,
         id: KeyspaceId,
@@ -269,7 +269,7 @@ impl SystemState {
         settings: &KeyspaceSettings,
     ) -> Vec<Territory> {
         if !id.placement().is_ordered() {
-            // As many as there are for all others, each like one of these.
+            // One for each shared partition, with the same bounds.
             let shared = self
                 .active_partitions()
                 .map(|(_, info)| info)
@@ -307,7 +307,7 @@ impl SystemState {
         }
     }
 
-    /// Whether the prefixes that settings name can lie where they say.
+    /// Checks that the directory's prefixes can be placed on their node groups.
     fn check_directory(&self, id: KeyspaceId, settings: &KeyspaceSettings) -> Result<(), Refusal> {
         match (id.placement(), settings.directory.is_empty()) {
             (Placement::Directory, true) => {
@@ -317,7 +317,7 @@ impl SystemState {
             (Placement::Directory, false) => {}
             _ => return Err("only the placement directory has prefixes with groups of nodes".to_owned()),
         }
-        // Else data that belongs on three nodes would begin on the one that was quickest to say where it stands.
+        // Otherwise data that belongs on three nodes could start on only the first node that reported its group.
         if let Some((node, _)) = self.members().find(|(_, info)| info.addresses.native.is_empty()) {
             return Err(format!("{node} has not reported its group yet"));
         }
@@ -340,7 +340,7 @@ impl SystemState {
         self.keyspace_settings.get(&keyspace).cloned().unwrap_or_default()
     }
 
-    /// How long values stay, of the keyspaces where that is not for ever.
+    /// The default TTL of each keyspace that has one.
     pub(crate) fn lifetimes(&self) -> impl Iterator<Item = (KeyspaceId, Lifetime)> {
         let lifetimes = self.keyspace_settings.iter().map(|(&id, settings)| (id, settings.lifetime()));
         lifetimes.filter(|(_, lifetime)| *lifetime != Lifetime::Unlimited)
@@ -471,7 +471,7 @@ fn may_be_reused(name: &str) -> bool {
     !name.starts_with(SQL_PREFIX) && !is_hidden(name)
 }
 
-/// The first keys of the partitions of a keyspace in order, but the first: those that are asked for, and where its prefixes begin and end.
+/// The bounds between an ordered keyspace's partitions: the requested ones, and the start and end of each directory prefix.
 fn all_bounds(bounds: &[Bytes], settings: &KeyspaceSettings) -> Vec<Bytes> {
     let begin = settings.directory.keys().map(|prefix| Bytes::copy_from_slice(prefix.as_bytes()));
     let end = settings.directory.keys().filter_map(|prefix| after_prefix(prefix.as_bytes()));

@@ -46,7 +46,7 @@ pub const PARTITION_NUMBER_MAX: u32 = (1 << 29) - 1;
 /// The same before cluster version 10.
 pub const OLD_PARTITION_NUMBER_MAX: u32 = u16::MAX as u32;
 
-/// What a node says of itself: where it can be reached, and what it is.
+/// A node's report on itself: its addresses, group and release level.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAddresses {
     /// Peer links.
@@ -55,7 +55,7 @@ pub struct NodeAddresses {
     pub http: String,
     /// Native protocol.
     pub native: String,
-    /// The group of nodes that it belongs to; empty: none.
+    /// The node group that it belongs to; empty if none.
     #[serde(default)]
     pub group: String,
     /// Its release's [`LEVEL`]; zero for those that had none.
@@ -66,11 +66,11 @@ pub struct NodeAddresses {
 /// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its data directory's own number; zero until a seed has reported in.
+    /// Its data directory's ID; zero until a seed has reported in.
     pub instance: InstanceId,
-    /// Where it is.
+    /// Its addresses.
     pub addresses: NodeAddresses,
-    /// Gone for good: it was removed, or its place was taken by a fresh data directory. Kept so that its id is never reused.
+    /// It was removed, or replaced by a fresh data directory. The record is kept so that its ID is never reused.
     #[serde(default)]
     pub removed: bool,
 }
@@ -83,26 +83,26 @@ pub struct PartitionInfo {
     pub territory: Territory,
     /// The nodes that should hold a replica, most preferred leader first.
     pub replicas: Vec<NodeId>,
-    /// The members that the group is created with. A node in here whose replica is empty initialises the
-    /// group with exactly this set, which is the same whoever does it first. None once the partition was placed anew.
+    /// The group's initial members. A listed node whose replica is empty initializes the group with exactly this
+    /// set, so the result does not depend on which node is first. Empty once the partition has been placed again.
     pub founders: Vec<NodeId>,
 }
 
-/// Everything the system group knows. Each change publishes a copy, so the maps that grow with the number of SQL tables are shared.
+/// The system group's complete state. Each change publishes a copy, so the maps that grow with the number of SQL tables are shared.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemState {
     /// None until [`SystemCommand::Found`] is applied.
     pub cluster_id: Option<ClusterId>,
     /// Replicas that each partition should have, where there are enough nodes.
     pub replication: u32,
-    /// Members, the removed ones too.
+    /// All members, including removed ones.
     pub nodes: BTreeMap<NodeId, NodeInfo>,
     /// Keyspaces by name.
     pub keyspaces: KeyspaceNames,
     /// Their settings, where these are not the default ones.
     #[serde(default)]
     pub keyspace_settings: BTreeMap<KeyspaceId, KeyspaceSettings>,
-    /// The highest number that a keyspace ever had; zero as long as there was none but `default`.
+    /// The highest keyspace number ever assigned; zero while only `default` has existed.
     #[serde(default)]
     pub last_keyspace: u32,
     /// Keyspaces that are dropped, and of which some partition may still have keys.
@@ -110,14 +110,14 @@ pub struct SystemState {
     pub dropped_keyspaces: SharedSet<KeyspaceId>,
     /// The partition map.
     pub partitions: BTreeMap<PartitionId, PartitionInfo>,
-    /// The highest number that a partition ever had; zero as long as none was ever dropped or added.
+    /// The highest partition number ever assigned; zero until a partition is added or dropped.
     #[serde(default)]
     pub last_partition: PartitionId,
     /// The index of the log entry that last changed nodes, keyspaces, partitions or users.
     pub epoch: Epoch,
     /// Timestamps up to here (exclusive) may have been issued.
     pub timestamp_window: Timestamp,
-    /// By number, which is the index of the log entry that made it.
+    /// Invitations by ID, which is the index of the log entry that created each.
     #[serde(default)]
     pub invitations: BTreeMap<u64, Invitation>,
     /// Users, roles and tokens.
@@ -170,9 +170,9 @@ impl SystemState {
 /// An entry in the system group's log. New kinds are added at the end; a kind is never reused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SystemCommand {
-    /// The cluster begins. The first one applied wins; later ones change nothing.
+    /// Founds the cluster. The first one applied wins; later ones change nothing.
     Found {
-        /// A random name, made by whoever proposes.
+        /// A random ID, chosen by the proposer.
         cluster_id: ClusterId,
         /// The first members.
         nodes: BTreeMap<NodeId, NodeInfo>,
@@ -180,7 +180,7 @@ pub enum SystemCommand {
         partitions: u32,
         /// Replicas per partition where there are enough nodes.
         replication: u32,
-        /// Whoever shows a token with this digest is let in, for good.
+        /// The digest of a token that admits any number of nodes and does not expire.
         #[serde(default)]
         token: Option<TokenDigest>,
         /// The version that it begins with.
@@ -190,22 +190,20 @@ pub enum SystemCommand {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         colocates: Option<bool>,
     },
-    /// A member is there, or its addresses changed. In logs of earlier versions also: somebody wants to be one, and is
-    /// taken in whoever it is.
+    /// Records a member's start or its new addresses. In the logs of earlier versions it also admits any new node.
     Join {
-        /// The data directory's number.
+        /// The data directory's ID.
         instance: InstanceId,
-        /// The id that it believes it has; zero asks for one.
+        /// The node ID that it claims; zero requests a new one.
         node: NodeId,
-        /// Where it is.
+        /// Its addresses.
         addresses: NodeAddresses,
     },
-    /// Where partitions should live, as the planner wants it. Refused when the map has moved on from
-    /// `epoch`.
+    /// Sets the planned replicas of partitions. Refused if the map has changed since `epoch`.
     Place {
         /// The epoch that it was planned from.
         epoch: Epoch,
-        /// Wanted replicas of each partition named.
+        /// The target replicas of each listed partition.
         replicas: BTreeMap<PartitionId, Vec<NodeId>>,
     },
     /// Timestamps below `until` may be issued by the leader that proposed this.
@@ -213,60 +211,60 @@ pub enum SystemCommand {
         /// Exclusive. Never moves the window back.
         until: Timestamp,
     },
-    /// A node wants to be a member. It is let in as [`SystemState::admission`] says; a member whose place it takes is marked removed.
+    /// Admits a node as [`SystemState::admission`] decides. A member that it replaces is marked as removed.
     Admit {
-        /// The data directory's number.
+        /// The data directory's ID.
         instance: InstanceId,
-        /// Where it is.
+        /// Its addresses.
         addresses: NodeAddresses,
-        /// What it shows.
+        /// The credentials that it presents.
         shown: Shown,
-        /// The proposer's Unix time, by which invitations end.
+        /// The proposer's Unix time, against which invitations expire.
         now_ms: u64,
     },
-    /// Nodes may come in.
+    /// Creates an invitation.
     Invite {
-        /// Which, how many and until when.
+        /// The invitee, the number of uses and the expiry.
         invitation: Invitation,
         /// The proposer's Unix time.
         now_ms: u64,
     },
-    /// An invitation is taken back.
+    /// Revokes an invitation.
     Revoke {
         /// Its number.
         invitation: u64,
     },
-    /// A member is gone for good: it is let in no more, and others take over its replicas. Refused for the last member, and for
-    /// one that has the only replica of a partition.
+    /// Removes a member permanently: it cannot rejoin, and other nodes take over its replicas. Refused for
+    /// the last member, and for one that has the only replica of a partition.
     Remove {
-        /// Which one.
+        /// The member.
         node: NodeId,
     },
-    /// The cluster goes on from one survivor, under another name. Proposed by nobody: it is put into the survivor's log while that
-    /// does not run.
+    /// Continues the cluster from one survivor, under a new ID. It is never proposed, but appended to the
+    /// survivor's log while that node is stopped.
     Recover {
-        /// The new name.
+        /// The new cluster ID.
         cluster_id: ClusterId,
         /// The only member from now on.
         survivor: NodeId,
-        /// Partitions of which it has no replica: they begin anew, empty.
+        /// Partitions of which it has no replica. They restart empty.
         lost: BTreeSet<PartitionId>,
     },
-    /// There is to be a keyspace. Refused if another one has its name.
+    /// Creates a keyspace. Refused if a different one has the same name.
     MakeKeyspace(NewKeyspace),
-    /// A keyspace has other settings from now on.
+    /// Replaces a keyspace's settings.
     AlterKeyspace {
         /// Its name.
         name: String,
         /// All of its settings.
         settings: KeyspaceSettings,
     },
-    /// A keyspace has no name any more, and its keys are to go.
+    /// Frees a keyspace's name and schedules its keys for deletion.
     DropKeyspace {
         /// Its name.
         name: String,
     },
-    /// No partition has keys of a dropped keyspace any more. Those that were its own go, too.
+    /// Forgets a dropped keyspace once no partition has its keys, and removes its dedicated partitions.
     ForgetKeyspace {
         /// Its number.
         keyspace: KeyspaceId,
@@ -323,37 +321,37 @@ impl SystemCommand {
     }
 }
 
-/// What applying a [`SystemCommand`] answers to whoever proposed it.
+/// The result of applying a [`SystemCommand`], which is returned to the proposer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SystemApplied {
-    /// The cluster's name, whether this command or an earlier one founded it.
+    /// The cluster's ID, whether this command or an earlier one founded it.
     Founded(ClusterId),
     /// The node's id.
     Joined(NodeId),
-    /// The map has changed (or was already so).
+    /// The map has the requested placement.
     Placed,
     /// The window's end before and after.
     Reserved {
-        /// Before: nothing below this may be issued by whoever reserved.
+        /// The previous end. The reserving leader may not issue timestamps below it.
         from: Timestamp,
-        /// After.
+        /// The new end.
         until: Timestamp,
     },
-    /// Nothing was done, and why.
+    /// The command was refused for this reason.
     Refused(String),
     /// The new invitation's number; none where too many are open.
     Invited(Option<u64>),
-    /// Whether there was such an invitation. Now there is none.
+    /// Whether the revoked invitation existed.
     Revoked(bool),
-    /// The node is no member any more.
+    /// The node is no longer a member.
     Removed,
-    /// There is such a keyspace.
+    /// The keyspace exists as requested.
     KeyspaceIs(KeyspaceId),
     /// The keyspace that had the name.
     KeyspaceDropped(KeyspaceId),
-    /// Nothing is left of the keyspace.
+    /// The keyspace is completely removed.
     KeyspaceForgotten,
-    /// It is so, from this map on.
+    /// The change is in effect from this epoch on.
     AccessChanged(Epoch),
     /// The version is active in this map and all later ones.
     Finalized(Epoch),

@@ -1,4 +1,4 @@
-//! The tag in a timestamp, which tells apart timelines that run at the same time.
+//! The tag in a timestamp, which distinguishes concurrent timelines.
 //!
 //! The upper 6 bits of a timestamp's counter divide each millisecond into 64 bands. A timeline issues timestamps only in the band of its tag.
 //! Wall-clock times have a counter of zero, and timestamps from before cluster version 8 count up from zero, so the low bands are no tags.

@@ -83,7 +83,7 @@ fn a_copy_refuses_the_positions_of_the_original_even_with_the_same_tag() {
 }
 
 #[test]
-fn concurrent_copies_are_told_apart_by_tag_and_by_origin() {
+fn concurrent_copies_differ_by_tag_and_by_origin() {
     let mut original = History::new(1);
     original.restart(1_000);
     let mut copy = original.copy(10);

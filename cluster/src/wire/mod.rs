@@ -1,6 +1,5 @@
-//! What travels between clients and nodes, and between nodes on a client's behalf. MessagePack with field
-//! names, so that fields can be added: readers ignore what they do not know, `#[serde(default)]` fills what
-//! is missing.
+//! The messages between clients and nodes, and between nodes on a client's behalf. They are MessagePack with field
+//! names, so that fields can be added: readers ignore unknown fields, and `#[serde(default)]` fills in missing ones.
 //!
 //! A client connection is a stream of frames, each a 32-bit big-endian length and that many bytes:
 //!
@@ -67,18 +66,18 @@ pub struct RequestFrame {
     /// The span this request is part of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<TraceContext>,
-    /// What to do.
+    /// The request.
     pub body: Request,
 }
 
-/// What a client asks for. Keys are raw bytes here so that a bad one is answered by name.
+/// A client's request. Keys are raw bytes here, so that an invalid key gets a specific error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// A key's value.
     Get {
         /// The key.
         key: Bytes,
-        /// Read as of then; none reads the latest, linearizably.
+        /// The timestamp to read at; none reads the latest value, linearizably.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<Timestamp>,
         /// None is `default`.
@@ -99,21 +98,21 @@ pub enum Request {
         key: Bytes,
         /// Its new value.
         value: Bytes,
-        /// What must hold for it.
+        /// The precondition.
         #[serde(default, skip_serializing_if = "Condition::is_any")]
         condition: Condition,
         /// None is `default`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         keyspace: Option<String>,
-        /// How long the value stays; none: as the keyspace says.
+        /// The value's TTL; none means the keyspace's default.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lifetime: Option<Lifetime>,
     },
-    /// Removes a key; removing an absent one is done, too.
+    /// Removes a key. Removing an absent key also succeeds.
     Delete {
         /// The key.
         key: Bytes,
-        /// What must hold for it.
+        /// The precondition.
         #[serde(default, skip_serializing_if = "Condition::is_any")]
         condition: Condition,
         /// None is `default`.
@@ -130,39 +129,39 @@ pub enum Request {
     Verify,
     /// A checkpoint of every replica, now.
     Checkpoint,
-    /// Nothing; proves the connection.
+    /// Does nothing; checks the connection.
     Ping,
     /// A transaction, or a part of one.
     Txn(crate::txn::TxnRequest),
-    /// Who may become a member.
+    /// Manages the invitations of new nodes.
     Invitations(crate::invitations::InvitationRequest),
-    /// That a member which is gone for good is one no more.
+    /// Removes a member that is permanently gone.
     RemoveNode(NodeId),
-    /// Which keyspaces there are, or should be.
+    /// Lists, creates, alters or drops keyspaces.
     Keyspaces(crate::keyspace::KeyspaceRequest),
-    /// Makes a key's new value from the old one.
+    /// Computes a key's new value from the old one.
     Change {
         /// The key.
         key: Bytes,
-        /// How.
+        /// The operation.
         change: Change,
-        /// What must hold for it.
+        /// The precondition.
         #[serde(default, skip_serializing_if = "Condition::is_any")]
         condition: Condition,
         /// None is `default`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         keyspace: Option<String>,
-        /// As of a put, where the key has no value yet. One that is there ends when it would have ended.
+        /// The TTL as for a put, if the key has no value yet. An existing value keeps its expiry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lifetime: Option<Lifetime>,
     },
-    /// Says who asks from now on, on this connection.
+    /// Authenticates the following requests on this connection.
     SignIn(Credentials),
     /// Users, roles and tokens.
     Access(AccessRequest),
 }
 
-/// Which keys a scan wants.
+/// The range and options of a scan.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanRequest {
     /// Only keys that start with these bytes.
@@ -174,13 +173,13 @@ pub struct ScanRequest {
     /// Only keys before this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<Bytes>,
-    /// Entries at the most; zero means the default, and no page exceeds the limits of this crate.
+    /// The maximum number of entries; zero means the default. No page exceeds the limits of this crate.
     #[serde(default)]
     pub limit: u32,
     /// Where an earlier page ended. It carries the snapshot and the direction: see [`Self::reversed`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<Bytes>,
-    /// Read as of then; none reads the latest, linearizably.
+    /// The timestamp to read at; none reads the latest values, linearizably.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
     /// Leave the values out.
@@ -189,7 +188,7 @@ pub struct ScanRequest {
     /// None is `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keyspace: Option<String>,
-    /// Only keys of this partition, for those within a node who ask all of them side by side.
+    /// Only keys of this partition, for callers within a node that scan all partitions in parallel.
     #[serde(skip)]
     pub partition: Option<PartitionId>,
 }
@@ -199,22 +198,22 @@ pub struct ScanRequest {
 pub enum ServerFrame {
     /// Answers the [`Hello`].
     Welcome(Welcome),
-    /// The connection is over, and why. Sent in place of a Welcome, or at any time before closing: then after the
-    /// answers to all requests that were begun, so that those without one are surely not done.
+    /// The connection is closing for this reason. Sent instead of a Welcome, or later after the responses to
+    /// all started requests, so a request without a response was certainly not executed.
     Refused(Error),
     /// Answers a request.
     Response {
         /// The request's id.
         id: u64,
-        /// The request was led to another node: a [`Request::Topology`] would spare the detour.
+        /// The request was forwarded to another node; a [`Request::Topology`] would let the client avoid that hop.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         forwarded: bool,
-        /// What came of it.
+        /// The request's result.
         result: Result<Response, Error>,
     },
 }
 
-/// What a node tells a client that it lets in.
+/// A node's greeting to an accepted client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The node's [`PROTOCOL`].
@@ -223,7 +222,7 @@ pub struct Welcome {
     pub node: NodeId,
     /// Its cluster; none while it is still forming.
     pub cluster: Option<ClusterId>,
-    /// Its version, for people.
+    /// Its release version, for display.
     pub version: String,
     /// Requests that may be in flight on one connection; beyond it the node stops reading.
     pub in_flight_max: u32,
@@ -232,49 +231,49 @@ pub struct Welcome {
 /// A request's result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Response {
-    /// Of a get.
+    /// The result of a get.
     Value(Option<Versioned>),
-    /// Of an exists: the live value's version.
+    /// The result of an existence check: the live value's version.
     Exists(Option<Timestamp>),
-    /// Of a put or delete. A failed condition arrives as the error `condition_failed`.
+    /// The result of a put or delete. A failed condition arrives as the error `condition_failed`.
     Written {
         /// The new version.
         version: Timestamp,
         /// The version it replaced; none if the key had no live value.
         previous: Option<Timestamp>,
     },
-    /// Of a scan.
+    /// The result of a scan.
     Page(Page),
-    /// Of a topology request.
+    /// The result of a topology request.
     Topology(Topology),
-    /// Of a cluster status request.
+    /// The result of a cluster status request.
     Cluster(ClusterView),
-    /// Of a verify request.
+    /// The result of a verify request.
     Verified(VerifyReport),
-    /// Of a checkpoint request.
+    /// The result of a checkpoint request.
     Checkpointed(CheckpointReport),
-    /// Of a ping.
+    /// The response to a ping.
     Pong,
-    /// Of a transaction's request.
+    /// The result of a transaction's request.
     Txn(crate::txn::TxnResponse),
-    /// Of a request about invitations.
+    /// The result of a request about invitations.
     Invitations(crate::invitations::InvitationResponse),
-    /// The node is no member any more.
+    /// The node is no longer a member.
     NodeRemoved,
-    /// Of a request about keyspaces.
+    /// The result of a request about keyspaces.
     Keyspaces(crate::keyspace::KeyspaceResponse),
-    /// Of a change.
+    /// The result of a change.
     Changed {
         /// The new version.
         version: Timestamp,
         /// The version it replaced; none if the key had no live value.
         previous: Option<Timestamp>,
-        /// The number that came out, or how many bytes the value has now.
+        /// The new integer, or the value's new length in bytes.
         result: i64,
     },
-    /// Whoever asked is known.
+    /// The client is authenticated.
     SignedIn,
-    /// Of a request about users, roles or tokens.
+    /// The result of a request about users, roles or tokens.
     Access(AccessResponse),
 }
 
@@ -285,7 +284,7 @@ pub struct Versioned {
     pub value: Bytes,
     /// Its commit timestamp.
     pub version: Timestamp,
-    /// From when on it is there no more, unless somebody changes that; none: it stays.
+    /// When the value expires; none if it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends: Option<Timestamp>,
 }
@@ -312,7 +311,7 @@ pub struct Entry {
     pub version: Timestamp,
 }
 
-/// Where partitions live, for clients that go to leaders directly.
+/// The partition map and its leaders, for clients that contact leaders directly.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topology {
     /// Grows with each change of the map (not of leaders).
@@ -321,7 +320,7 @@ pub struct Topology {
     pub nodes: Vec<(NodeId, String)>,
     /// The partitions that keyspaces share, in token order: the first token, the id, the leader where one is known.
     pub partitions: Vec<(Token, PartitionId, Option<NodeId>)>,
-    /// The partitions that keyspaces have for themselves: what is in them, the id, the leader where one is known.
+    /// The dedicated partitions of keyspaces: the territory, the ID, and the leader where one is known.
     #[serde(default)]
     pub own_partitions: Vec<(Territory, PartitionId, Option<NodeId>)>,
     /// Keyspaces by name.
@@ -329,7 +328,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Which partition holds a key.
+    /// Builds the partition map.
     pub fn map(&self) -> PartitionMap {
         let shared = self.partitions.iter().map(|(start, id, _)| {
             let territory = Territory { start: *start, ..Territory::default() };
@@ -339,7 +338,7 @@ impl Topology {
         PartitionMap::new(shared.chain(own))
     }
 
-    /// The partitions that have a leader, and which node that is.
+    /// The partitions that have a known leader, with that leader.
     pub fn leaders(&self) -> impl Iterator<Item = (PartitionId, NodeId)> {
         let shared = self.partitions.iter().map(|(_, id, leader)| (*id, *leader));
         let own = self.own_partitions.iter().map(|(_, id, leader)| (*id, *leader));
@@ -355,7 +354,7 @@ impl Topology {
     }
 }
 
-/// The cluster as people and programs see it.
+/// The cluster's status as reported to clients.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClusterView {
     /// None while forming.
@@ -368,7 +367,7 @@ pub struct ClusterView {
     pub nodes: Vec<NodeView>,
     /// Every group, the system group (0) first.
     pub partitions: Vec<PartitionView>,
-    /// What the answering node can serve now.
+    /// The health of the answering node.
     #[serde(default)]
     pub health: Health,
 }
@@ -386,7 +385,7 @@ pub struct NodeView {
     pub http: String,
     /// Native address.
     pub native: String,
-    /// The group of nodes that it belongs to; empty: none.
+    /// The node group that it belongs to; empty if none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// Groups that it leads.
@@ -404,30 +403,30 @@ pub struct PartitionView {
     pub term: u64,
     /// Nodes with a replica.
     pub replicas: Vec<NodeId>,
-    /// Those that vote, as the leader last said; the others follow as yet.
+    /// The voters, as last reported by the leader. The other replicas are still learners.
     #[serde(default)]
     pub voters: Vec<NodeId>,
-    /// The last log index applied at the leader, as last heard.
+    /// The leader's last applied log index, as last reported.
     pub applied: u64,
-    /// First token, in hexadecimal; empty for the system group, and where keys are in order.
+    /// The first token in hexadecimal; empty for the system group and for ordered keyspaces.
     pub start: String,
-    /// The only keyspace that has keys in it, if there is but one.
+    /// The keyspace to which it is dedicated, if any.
     #[serde(default)]
     pub keyspace: Option<String>,
-    /// Its first key, where they are in order.
+    /// Its first key, if the keyspace is ordered.
     #[serde(default)]
     pub first_key: Option<Bytes>,
-    /// None for the system group, and as long as its leader has not said.
+    /// None for the system group, and until its leader has reported.
     #[serde(default)]
     pub load: Option<PartitionLoad>,
 }
 
-/// What a partition holds, and what its leader has done for clients: for people to see, and some seconds old.
+/// A partition's size and its leader's request counts. They are meant for display, and may be some seconds old.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionLoad {
     /// Keys that have a value.
     pub keys: u64,
-    /// Bytes of these and of their values.
+    /// The size of these keys and their values in bytes.
     pub bytes: u64,
     /// Keys read and pages scanned since the leader's node started.
     pub reads: u64,
@@ -459,7 +458,7 @@ pub struct VerifiedPartition {
     pub identical: bool,
 }
 
-/// Up to where every replica is in a durable checkpoint, after one was asked for.
+/// The log index of each replica's durable checkpoint, after a checkpoint request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointReport {
     /// Whether all replicas of all partitions have one.
@@ -475,7 +474,7 @@ pub enum KeyOp {
     Get {
         /// The key.
         key: EncodedKey,
-        /// As of then; none reads the latest.
+        /// The timestamp to read at; none reads the latest value.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<Timestamp>,
     },
@@ -511,14 +510,14 @@ impl KeyOp {
     }
 }
 
-/// What came of a [`KeyOp`].
+/// The result of a [`KeyOp`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyResult {
-    /// Of a get.
+    /// The result of a get.
     Value(Option<Versioned>),
-    /// Of an exists.
+    /// The result of an existence check.
     Exists(Option<Timestamp>),
-    /// Of a write.
+    /// The result of a write.
     Write(WriteOutcome),
 }
 
@@ -531,7 +530,7 @@ pub struct RangeScan {
     pub end: Option<EncodedKey>,
     /// The snapshot.
     pub at: Timestamp,
-    /// Entries at the most.
+    /// The maximum number of entries.
     pub limit: u32,
     /// Bytes after which it ends, though it holds one entry if there is one.
     pub bytes_max: u32,
@@ -542,7 +541,7 @@ pub struct RangeScan {
     pub is_reverse: bool,
 }
 
-/// What a [`RangeScan`] found.
+/// The result of a [`RangeScan`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangePage {
     /// In order of encoded keys, descending for a reverse scan.
@@ -562,14 +561,14 @@ pub struct PackedPage {
     pub more: bool,
 }
 
-/// What a client of SQL tells all others that listen to a channel.
+/// An SQL client's notification to all listeners of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    /// Their database; none: the one that is always there.
+    /// The database; none means the built-in one.
     pub database: Option<String>,
     /// The channel.
     pub channel: String,
-    /// What they are told.
+    /// The payload.
     pub payload: String,
     /// The number of the client's connection.
     pub connection: i32,

@@ -33,7 +33,7 @@ const SMALL_BYTES: u64 = 64 << 10;
 /// Writers slow down from the first of these numbers of runs or levels in one partition, and are slowest at the second.
 const DEBT_RUNS: (usize, usize) = (40, 80);
 
-/// A run, and what the policy needs to know of its present use.
+/// A run, with the state that the compaction policy needs.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Candidate<'a> {
     /// Its manifest entry.

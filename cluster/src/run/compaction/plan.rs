@@ -4,7 +4,7 @@ use crate::key::keyspace_of;
 use crate::run::{RunBuilder, Tier};
 use std::ops::Range;
 
-/// What a merge does with a run between its first and its last input.
+/// The role of a run that lies between a merge's first and last input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Input,
