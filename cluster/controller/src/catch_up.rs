@@ -1,34 +1,33 @@
-//! How fast a node sends snapshots to replicas that are far behind, so that its clients hardly notice.
+//! Paces the snapshots that a node sends to lagging replicas, so that its clients are hardly affected.
 //!
-//! A replica that comes back after many writes wants the state of every partition. All of it at once, as fast as it can be
-//! read, sent and taken in, takes all cores there are, and small requests wait for one. So the node's snapshots share one
-//! [`Pace`], whoever they are for: what one of them has sent puts off the next part of each.
+//! A replica that returns after many writes needs the state of every partition. Reading, sending and installing all
+//! of it at full speed would occupy every core and delay small requests. All snapshots of a node therefore share
+//! one [`Pace`], regardless of their receivers: each part that is sent delays the next part of every snapshot.
 //!
 //! ```text
-//!   part ──▶ rest ──▶ part ──▶ rest ──▶       one partition's
-//!                └─▶ part ──▶ rest ──▶        another's: its rest begins where the last one ends
+//!   part ──▶ pause ─▶ part ──▶ pause ─▶       one partition
+//!                └─▶ part ──▶ pause ─▶        another: its pause begins when the previous one ends
 //! ```
 //!
-//! The pace begins at its floor, since a transfer is long and the first second of it would be noticed, and grows while
-//! nobody is held up. It is stricter than that of large values: those are asked for by a client who waits for them.
+//! The pace starts at its floor, since a transfer is long and even its first second would be noticeable, and
+//! grows while no task is delayed. It is stricter than the pace of large values, for which a client is waiting.
 //!
-//! **A snapshot that comes too late.** While it is on its way the log goes on. Should entries after it be gone when it is there,
-//! the replica needs another one. That is seen from the outside: the same replica asks again soon after. Each time it does, its
-//! parts rest half as long, so that at last a snapshot is faster than the log, and whoever is held up pays for it.
+//! **Late snapshots.** The log advances during a transfer. If the entries after the snapshot are gone by the time it is
+//! installed, the replica needs another one, which the sender detects as a repeated request from the same replica. Each
+//! repetition halves the pauses, so that a snapshot eventually outruns the log, at the cost of delaying other work.
 //!
-//! **Moves.** Nothing waits for a replica that only moves to another node. Its parts start small and grow with the pace, so that each
-//! takes a core for a short time only, and its floor is half that of a repair.
+//! **Moves.** Nothing waits for a replica that only moves to another node. Its parts start small and grow
+//! with the pace, so that each occupies a core only briefly, and its floor is half that of a repair.
 //!
 //! # Caveats
-//! Lag is measured where a snapshot comes from. A receiver that leads other partitions is spared by the floor alone, while
-//! nobody is late at the sender.
+//! Lag is measured at the sender. While the sender has no lag, only the floor protects a receiver that leads other partitions.
 
 use std::collections::BTreeMap;
 use trandb_cluster::ids::{NodeId, PartitionId};
 use trandb_cluster::pace::{Limits, Pace};
 
-/// A million keys of 16 + 100 bytes are some 170 MB on their way: with two leaders that send them, 20 seconds at the
-/// floor. One wakeup in sixty that is a whole tick late is more than an idle machine has.
+/// The limits for snapshots. A million keys of 16 + 100 bytes take about 170 MB, or 20 seconds at the floor
+/// with two sending leaders. An idle machine has fewer than one wakeup in sixty that is a whole tick late.
 pub const SNAPSHOTS: Limits =
     Limits { late_ms: 2, late_allowed: 1, window: 64, slowest: 4 << 20, fastest: 1 << 30 };
 
@@ -45,48 +44,48 @@ const MOVE_DISCOUNT: u64 = 4;
 const MOVE_PARTS: u64 = 250;
 const MOVE_PART_BYTES_MAX: u64 = 1 << 20;
 
-/// A pace that nothing was sent at for so long says nothing about now.
+/// After this long without sending, the pace is outdated and restarts at its floor.
 const FORGET_MS: u64 = 10_000;
 
 /// A replica that needs another snapshot so soon after it got one was overtaken by the log.
-const AGAIN_MS: u64 = 60_000;
+const REPEAT_WINDOW_MS: u64 = 60_000;
 
-/// Halvings of the rests, at the most: then a snapshot goes 32 times as fast as the pace, which is faster than it can be read.
-const HASTE_MAX: u32 = 5;
+/// The maximum number of times that pauses are halved. A snapshot then runs at 32 times the pace, faster than it can be read.
+const HALVINGS_MAX: u32 = 5;
 
-/// The snapshots that a node sends. Pure; the caller brings the time in milliseconds since whatever began, and keeps the rests.
+/// Paces a node's outgoing snapshots. It is pure: the caller supplies monotonic milliseconds and performs the pauses.
 #[derive(Debug, Clone)]
 pub struct CatchUp {
     pace: Pace,
-    /// When the next part may be sent, of whichever snapshot.
+    /// When the next part of any snapshot may be sent.
     free_at_ms: u64,
     /// When something was last sent.
     sent_at_ms: u64,
-    /// Replicas that got one lately.
-    lately: BTreeMap<(PartitionId, NodeId), Lately>,
+    /// The replicas that recently installed a snapshot.
+    recent: BTreeMap<(PartitionId, NodeId), RecentInstall>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Lately {
+struct RecentInstall {
     installed_at_ms: u64,
-    haste: u32,
+    halvings: u32,
 }
 
-/// A snapshot on its way.
+/// A snapshot transfer in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sending {
     group: PartitionId,
     to: NodeId,
-    /// How often its rests are halved.
-    haste: u32,
+    /// The number of times that its pauses are halved.
+    halvings: u32,
     is_move: bool,
 }
 
 impl Sending {
-    /// The same for a replica whose group has all of its voters without it, unless the log has overtaken its last snapshot.
+    /// Marks the transfer as a move, whose group has all its voters without the receiver, unless the log overtook the last snapshot.
     #[must_use]
     pub fn for_move(self) -> Self {
-        Self { is_move: self.haste == 0, ..self }
+        Self { is_move: self.halvings == 0, ..self }
     }
 
     /// The bytes of versions that count as much as these bytes of blocks.
@@ -97,19 +96,20 @@ impl Sending {
 
 impl Default for CatchUp {
     fn default() -> Self {
-        Self { pace: Pace::slowest(SNAPSHOTS), free_at_ms: 0, sent_at_ms: 0, lately: BTreeMap::new() }
+        Self { pace: Pace::slowest(SNAPSHOTS), free_at_ms: 0, sent_at_ms: 0, recent: BTreeMap::new() }
     }
 }
 
 impl CatchUp {
-    /// A snapshot of `group` goes to `to` from now on.
+    /// Starts sending a snapshot of `group` to `to`.
     pub fn begin(&mut self, now_ms: u64, group: PartitionId, to: NodeId) -> Sending {
         if now_ms.saturating_sub(self.sent_at_ms) >= FORGET_MS {
             self.pace = Pace::slowest(SNAPSHOTS);
         }
-        self.lately.retain(|_, lately| now_ms.saturating_sub(lately.installed_at_ms) < AGAIN_MS);
-        let haste = self.lately.get(&(group, to)).map_or(0, |lately| (lately.haste + 1).min(HASTE_MAX));
-        Sending { group, to, haste, is_move: false }
+        self.recent.retain(|_, recent| now_ms.saturating_sub(recent.installed_at_ms) < REPEAT_WINDOW_MS);
+        let halvings =
+            self.recent.get(&(group, to)).map_or(0, |recent| (recent.halvings + 1).min(HALVINGS_MAX));
+        Sending { group, to, halvings, is_move: false }
     }
 
     /// The bytes of blocks in its next part.
@@ -120,25 +120,25 @@ impl CatchUp {
         }
     }
 
-    /// So many bytes of it were sent and taken. Milliseconds to wait before its next part.
+    /// Records that `bytes` were sent and received. Returns the milliseconds to wait before the next part.
     pub fn sent(&mut self, now_ms: u64, sending: Sending, bytes: u64) -> u64 {
         self.sent_at_ms = now_ms;
-        self.free_at_ms = self.free_at_ms.max(now_ms) + (self.pace.rest_ms(bytes) >> sending.haste);
+        self.free_at_ms = self.free_at_ms.max(now_ms) + (self.pace.rest_ms(bytes) >> sending.halvings);
         self.free_at_ms - now_ms
     }
 
-    /// The replica has the whole of it.
+    /// Records that the replica has installed the whole snapshot.
     pub fn installed(&mut self, now_ms: u64, sending: Sending) {
-        let lately = Lately { installed_at_ms: now_ms, haste: sending.haste };
-        self.lately.insert((sending.group, sending.to), lately);
+        let recent = RecentInstall { installed_at_ms: now_ms, halvings: sending.halvings };
+        self.recent.insert((sending.group, sending.to), recent);
     }
 
-    /// While something is sent: a task of this node was woken this many milliseconds after the time that it asked for.
+    /// Records that, during a transfer, a task of this node woke `lag_ms` milliseconds after its deadline.
     pub fn sample(&mut self, lag_ms: u64) {
         self.pace.sample(lag_ms);
     }
 
-    /// Bytes per second, of all snapshots together, that are not in haste.
+    /// The combined rate of all snapshots in bytes per second, before any pauses are halved.
     pub fn per_second(&self) -> u64 {
         self.pace.per_second()
     }
@@ -152,7 +152,7 @@ mod tests {
     const GROUP: PartitionId = PartitionId(3);
     const TO: NodeId = NodeId(2);
 
-    /// How long a snapshot of so many bytes takes whose parts take no time themselves, and what is then.
+    /// Sends a snapshot of `bytes` whose parts take no time themselves. Returns the transfer and the time at which it ends.
     fn send(catch_up: &mut CatchUp, mut now_ms: u64, bytes: u64, lag_ms: u64) -> (Sending, u64) {
         let sending = catch_up.begin(now_ms, GROUP, TO);
         for _ in 0..bytes / PART {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_million_keys_take_no_minute_however_busy_the_node_is() {
+    fn million_keys_take_under_a_minute_on_a_busy_node() {
         let mut catch_up = CatchUp::default();
         let (_, took_ms) = send(&mut catch_up, 0, 170_000_000, u64::MAX);
         assert!((35_000..45_000).contains(&took_ms), "{took_ms} ms from one leader");
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn it_begins_at_the_floor_and_is_faster_where_nobody_is_held_up() {
+    fn pace_starts_at_the_floor_and_grows_without_lag() {
         let mut catch_up = CatchUp::default();
         let sending = catch_up.begin(0, GROUP, TO);
         assert_eq!(catch_up.sent(0, sending, PART), PART * 1000 / SNAPSHOTS.slowest);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_of_a_move_grow_only_while_nobody_is_held_up() {
+    fn parts_of_a_move_grow_only_without_lag() {
         let mut catch_up = CatchUp::default();
         let repair = catch_up.begin(0, GROUP, TO);
         let (moving, first) = (repair.for_move(), catch_up.part_bytes(repair.for_move()));
@@ -200,36 +200,36 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_share_one_pace_whoever_they_are_for() {
+    fn all_snapshots_share_one_pace() {
         let mut catch_up = CatchUp::default();
         let (one, other) = (catch_up.begin(0, GROUP, TO), catch_up.begin(0, PartitionId(4), NodeId(9)));
         let alone_ms = catch_up.sent(0, one, PART);
         assert_eq!(catch_up.sent(0, other, PART), 2 * alone_ms);
         assert_eq!(catch_up.sent(0, one, PART), 3 * alone_ms);
-        assert_eq!(catch_up.sent(60_000, one, PART), alone_ms, "what was not used is not owed");
+        assert_eq!(catch_up.sent(60_000, one, PART), alone_ms, "unused allowance does not accumulate");
     }
 
     #[test]
-    fn a_replica_that_needs_one_snapshot_after_the_other_gets_them_ever_faster() {
+    fn repeated_snapshots_are_sent_faster() {
         let mut catch_up = CatchUp::default();
         let mut now_ms = 0;
         let mut took_ms = Vec::new();
         for run in 0..8 {
             let (sending, ended_ms) = send(&mut catch_up, now_ms, 64 << 20, 100);
-            assert_eq!(sending.haste, run.min(HASTE_MAX));
+            assert_eq!(sending.halvings, run.min(HALVINGS_MAX));
             took_ms.push(ended_ms - now_ms);
             now_ms = ended_ms;
         }
         assert!(took_ms.windows(2).take(4).all(|runs| runs[1] < runs[0]), "{took_ms:?}");
-        assert!(took_ms[HASTE_MAX as usize] * 20 < took_ms[0], "{took_ms:?}");
-        // Others are not in haste for it, and neither is the same one once it has kept up for a while.
-        assert_eq!(catch_up.begin(now_ms, PartitionId(4), TO).haste, 0);
-        assert_eq!(catch_up.begin(now_ms + AGAIN_MS, GROUP, TO).haste, 0);
-        assert!(catch_up.lately.is_empty(), "nothing is remembered for ever");
+        assert!(took_ms[HALVINGS_MAX as usize] * 20 < took_ms[0], "{took_ms:?}");
+        // Other transfers are not accelerated, nor is this replica's once it has kept up for a while.
+        assert_eq!(catch_up.begin(now_ms, PartitionId(4), TO).halvings, 0);
+        assert_eq!(catch_up.begin(now_ms + REPEAT_WINDOW_MS, GROUP, TO).halvings, 0);
+        assert!(catch_up.recent.is_empty(), "old entries are discarded");
     }
 
     #[test]
-    fn a_pace_of_long_ago_does_not_count() {
+    fn pace_resets_after_an_idle_period() {
         let mut catch_up = CatchUp::default();
         let (_, ended_ms) = send(&mut catch_up, 0, 64 << 20, 0);
         let grown = catch_up.per_second();

@@ -1,4 +1,4 @@
-//! A node's verdict on its own fitness, and what follows from the verdicts of a group's voters.
+//! A node's verdict on its own fitness, and decisions based on the verdicts of a group's voters.
 //!
 //! A node whose disk or memory has failed it stays unfit for a while after it has recovered, and twice as long after each relapse. So
 //! leaders do not follow a disk that alternates between slow and fast.
@@ -35,9 +35,9 @@ pub struct Sample {
     pub slow_ms: u64,
     /// For how long the running sync has been pending, beyond what its size explains.
     pub pending_ms: u64,
-    /// Why the disk takes no puts: it is full or read-only.
+    /// Why the disk rejects puts: it is full or read-only.
     pub disk: Option<Unfit>,
-    /// Memory takes no puts.
+    /// Memory is too full to accept puts.
     pub is_memory_full: bool,
 }
 

@@ -1,19 +1,19 @@
-//! Giving leadership away: which group goes to whom, and when it is tried again.
+//! Schedules leadership transfers away from a node: chooses each group's target, and retries failed transfers.
 //!
-//! A node gives all that it leads, a few groups at a time, evenly to the nodes that are fit to lead. Nobody is sure to take
-//! over: the one that is asked may lag, or be about to go itself. So a group that is still led here is offered again after a
-//! pause, to those first that refused it least often.
+//! A node transfers all groups that it leads, a few at a time, evenly among the nodes that are fit to lead. A
+//! transfer can fail because the target lags or is about to stop itself. A group that is still led here is
+//! therefore offered again after a pause, preferring the targets that have refused it least often.
 
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_cluster::ids::{NodeId, PartitionId};
 
-/// Transfers under way at once: each holds a group's writes up for a moment, and the nodes that take over have other work.
+/// Concurrent transfers. Each briefly delays a group's writes, and the targets have other work.
 pub const TRANSFERS_MAX: usize = 8;
 
-/// Milliseconds before a group that was not taken is offered again.
+/// Milliseconds before a failed transfer is retried.
 pub const AGAIN_MS: u64 = 1000;
 
-/// What one node gives away. The caller says what it leads and who is fit, and when it is asked.
+/// The state of one node's leadership transfers. The caller supplies the led groups, the fit nodes and the time.
 #[derive(Debug, Default)]
 pub struct Handover {
     under_way: BTreeSet<PartitionId>,
@@ -22,19 +22,19 @@ pub struct Handover {
     /// How often a node was offered a group.
     offers: BTreeMap<(PartitionId, NodeId), u32>,
     /// How many groups a node was offered.
-    given: BTreeMap<NodeId, u32>,
+    offers_by_node: BTreeMap<NodeId, u32>,
 }
 
 impl Handover {
-    /// What to offer to whom now. `led` are the groups that this node leads, with their voters; `fit` are other nodes that are
-    /// up and may lead. Each offer must be followed by [`Self::ended`].
+    /// The transfers to start now, with their targets. `led` are the groups that this node leads, with their
+    /// voters; `fit` are other nodes that are up and may lead. Each offer must be followed by [`Self::ended`].
     pub fn next(
         &mut self,
         now_ms: u64,
         led: &BTreeMap<PartitionId, Vec<NodeId>>,
         fit: &BTreeSet<NodeId>,
     ) -> Vec<(PartitionId, NodeId)> {
-        // What has gone and comes back begins anew.
+        // A group that was transferred and later returns starts with no history.
         self.ended.retain(|group, _| led.contains_key(group));
         self.offers.retain(|(group, _), _| led.contains_key(group));
         let mut offered = Vec::new();
@@ -42,31 +42,32 @@ impl Handover {
             if self.under_way.len() >= TRANSFERS_MAX {
                 break;
             }
-            let rests = self.ended.get(&group).is_some_and(|&ended| now_ms < ended.saturating_add(AGAIN_MS));
-            if rests || self.under_way.contains(&group) {
+            let is_paused =
+                self.ended.get(&group).is_some_and(|&ended| now_ms < ended.saturating_add(AGAIN_MS));
+            if is_paused || self.under_way.contains(&group) {
                 continue;
             }
-            let count = |heir: NodeId| {
-                let refused = self.offers.get(&(group, heir)).copied().unwrap_or(0);
-                (refused, self.given.get(&heir).copied().unwrap_or(0), heir)
+            let count = |target: NodeId| {
+                let refused = self.offers.get(&(group, target)).copied().unwrap_or(0);
+                (refused, self.offers_by_node.get(&target).copied().unwrap_or(0), target)
             };
-            let heirs = voters.iter().copied().filter(|voter| fit.contains(voter));
-            let Some(heir) = heirs.min_by_key(|&heir| count(heir)) else { continue };
-            *self.offers.entry((group, heir)).or_default() += 1;
-            *self.given.entry(heir).or_default() += 1;
+            let targets = voters.iter().copied().filter(|voter| fit.contains(voter));
+            let Some(target) = targets.min_by_key(|&target| count(target)) else { continue };
+            *self.offers.entry((group, target)).or_default() += 1;
+            *self.offers_by_node.entry(target).or_default() += 1;
             self.under_way.insert(group);
-            offered.push((group, heir));
+            offered.push((group, target));
         }
         offered
     }
 
-    /// An offer has ended, however that was: who leads the group now is seen by what [`Self::next`] is told.
+    /// Records the end of an offer, successful or not. The next call of [`Self::next`] shows whether the group is still led here.
     pub fn ended(&mut self, now_ms: u64, group: PartitionId) {
         self.under_way.remove(&group);
         self.ended.insert(group, now_ms);
     }
 
-    /// Whether anything is under way, or could be offered at some time.
+    /// Whether a transfer is in progress, or could still be offered.
     pub fn goes_on(&self, led: &BTreeMap<PartitionId, Vec<NodeId>>, fit: &BTreeSet<NodeId>) -> bool {
         !self.under_way.is_empty() || led.values().flatten().any(|voter| fit.contains(voter))
     }
@@ -82,13 +83,13 @@ mod tests {
         ids.iter().copied().map(NodeId).collect()
     }
 
-    /// So many groups that this node leads, with two other voters each.
+    /// `groups` groups that this node leads, with two other voters each.
     fn led(groups: u32) -> BTreeMap<PartitionId, Vec<NodeId>> {
         (0..groups).map(|id| (PartitionId(id), vec![ME, NodeId(2), NodeId(3)])).collect()
     }
 
     #[test]
-    fn groups_go_evenly_and_a_few_at_a_time() {
+    fn transfers_are_even_and_limited() {
         let mut handover = Handover::default();
         let mut led = led(20);
         let mut got: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -99,8 +100,8 @@ mod tests {
             if offered.len() == TRANSFERS_MAX {
                 assert_eq!(handover.next(0, &led, &nodes(&[2, 3])), [], "the others wait for these");
             }
-            for (group, heir) in offered {
-                *got.entry(heir).or_default() += 1;
+            for (group, target) in offered {
+                *got.entry(target).or_default() += 1;
                 led.remove(&group);
                 handover.ended(0, group);
             }
@@ -112,21 +113,21 @@ mod tests {
     }
 
     #[test]
-    fn only_a_voter_that_is_fit_gets_any() {
+    fn only_fit_voters_are_targets() {
         let mut handover = Handover::default();
         let led = led(4);
         assert_eq!(handover.next(0, &led, &nodes(&[])), []);
-        // It is up, and has no replica.
+        // Node 4 is up, but has no replica.
         assert_eq!(handover.next(0, &led, &nodes(&[4])), []);
         assert!(!handover.goes_on(&led, &nodes(&[4])));
         let offered = handover.next(0, &led, &nodes(&[3, 4]));
         assert_eq!(offered.len(), 4);
-        assert!(offered.iter().all(|(_, heir)| *heir == NodeId(3)), "{offered:?}");
+        assert!(offered.iter().all(|(_, target)| *target == NodeId(3)), "{offered:?}");
         assert!(handover.goes_on(&led, &nodes(&[])), "some are under way");
     }
 
     #[test]
-    fn what_was_not_taken_is_offered_to_another_after_a_pause() {
+    fn failed_transfer_tries_another_target_after_a_pause() {
         let mut handover = Handover::default();
         let led = led(1);
         let fit = nodes(&[2, 3]);
@@ -137,17 +138,17 @@ mod tests {
             let offered = handover.next(now_ms, &led, &fit);
             assert_eq!(handover.next(now_ms + 10, &led, &fit), [], "it is under way");
             handover.ended(now_ms, group);
-            assert_eq!(handover.next(now_ms + AGAIN_MS - 1, &led, &fit), [], "it rests");
+            assert_eq!(handover.next(now_ms + AGAIN_MS - 1, &led, &fit), [], "the pause is not over");
             asked.extend(offered);
         }
-        let heirs: Vec<u64> = asked.iter().map(|(_, heir)| heir.0).collect();
-        assert_eq!(heirs, [2, 3, 2, 3]);
-        // The same one again where there is no other.
+        let targets: Vec<u64> = asked.iter().map(|(_, target)| target.0).collect();
+        assert_eq!(targets, [2, 3, 2, 3]);
+        // The same target is tried again if there is no other.
         assert_eq!(handover.next(4 * AGAIN_MS, &led, &nodes(&[2])), [(group, NodeId(2))]);
     }
 
     #[test]
-    fn what_comes_back_is_offered_at_once() {
+    fn regained_group_is_offered_at_once() {
         let mut handover = Handover::default();
         let fit = nodes(&[2, 3]);
         assert_eq!(handover.next(0, &led(1), &fit).len(), 1);

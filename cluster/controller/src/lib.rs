@@ -1,6 +1,10 @@
 //! The controller's decisions: which replicas and leaders move, which partitions split or merge, and which keyspaces change their partitions.
 //!
 //! All of it is pure. Unlike the state machines of `trandb-cluster`, it need not be the same on all nodes: its results enter the system group's log.
+//!
+//! Read `planner.rs` first: [`Planner`] chooses replica moves. [`ResizePolicy`] chooses splits and merges,
+//! [`policy_steps`] enforces placement policies, and [`removal`] decides whether a member can be removed.
+//! [`Fitness`] and [`Handover`] move leadership off a node, and [`catch_up`] paces snapshot transfers.
 
 pub mod catch_up;
 mod fitness;

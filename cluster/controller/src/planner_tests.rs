@@ -82,7 +82,7 @@ impl Model {
 }
 
 #[test]
-fn a_hundred_nodes_balance_take_in_a_node_cheaply_and_survive_the_loss_of_a_zone() {
+fn a_hundred_nodes_balance_add_a_node_cheaply_and_survive_the_loss_of_a_zone() {
     let sizes: Vec<u64> = (0..2000).map(|nth| (128 + nth * 7919 % 384) * MIB).collect();
     let mut model = Model::new(100, 4, &sizes);
     model.settle();

@@ -9,11 +9,11 @@ use trandb_cluster::system::SystemState;
 /// Keyspaces that want the same policy: a key-value keyspace, an SQL table, or the rest of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scope {
-    /// Its kind and name, for people.
+    /// Its kind and name, for display.
     pub name: String,
     /// Its database, or [`NO_DATABASE`].
     pub database: u32,
-    /// Without what it inherits from the cluster.
+    /// Its own policy, without the fields inherited from the cluster.
     pub policy: Policy,
     /// Its keyspaces.
     pub keyspaces: Vec<KeyspaceId>,

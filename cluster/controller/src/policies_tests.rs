@@ -87,7 +87,7 @@ impl Cluster {
         relocations
     }
 
-    /// The nodes that may hold a keyspace; none if all may.
+    /// The nodes that may hold a keyspace; empty if all may.
     fn allowed(&self, keyspace: KeyspaceId) -> Vec<u64> {
         let partition = self.0.partition_map().partitions_of(keyspace).next().unwrap();
         let position = self.0.ring_positions().into_iter().find(|position| position.id == partition).unwrap();

@@ -1,7 +1,7 @@
-//! Whether a member may be removed: nothing that was acknowledged may be lost by it.
+//! Decides whether a member can be removed without losing acknowledged writes.
 //!
-//! A removed node is never let in again under its number, so what only it has is gone. That is ruled out for a partition
-//! whose leader hears from a majority of the replicas without it: they have everything that was acknowledged.
+//! A removed node can never rejoin under its ID, so any data that only it holds is lost. A partition is safe if its leader
+//! is in contact with a majority of the replicas without that node, because that majority has all acknowledged writes.
 
 use std::collections::BTreeSet;
 use trandb_cluster::error::Error;
@@ -9,21 +9,21 @@ use trandb_cluster::health::Leader;
 use trandb_cluster::ids::{NodeId, PartitionId};
 use trandb_cluster::system::SystemState;
 
-/// What the system group's leader knows of a partition's group.
+/// The system leader's view of a partition's group.
 #[derive(Debug, Clone, Default)]
 pub struct Group {
-    /// Its members, as its leader last said: voters and learners.
+    /// Its voters and learners, as last reported by its leader.
     pub members: BTreeSet<NodeId>,
-    /// Its leader, if that can be reached.
+    /// Its leader, if reachable.
     pub leader: Option<Leader>,
 }
 
-/// Checks that `node` may be removed. `is_up` says whether it can be reached; `group` what is known of a partition. One that is
-/// removed already passes.
+/// Checks that `node` may be removed. `is_up` is whether it is reachable, and `group` returns a partition's
+/// known state. A node that is already removed passes.
 ///
 /// # Errors
-/// `not_found` for a node that never was a member; `condition_failed` for one that is up, the last one, or one that may have what no
-/// other node has. Each names what can be done.
+/// `not_found` for a node that was never a member; `condition_failed` for one that is up, is the last member,
+/// or may hold the only copy of some data. Each message suggests a remedy.
 pub fn check(
     state: &SystemState,
     node: NodeId,
@@ -45,7 +45,7 @@ pub fn check(
     }
     let needs_it = |id: PartitionId, replicas: &[NodeId]| {
         let Group { members, leader } = group(id);
-        // A group that was never heard of has the members that the map wants.
+        // A group that has never reported is assumed to have the members in the map.
         let is_member = if members.is_empty() { replicas.contains(&node) } else { members.contains(&node) };
         is_member && !leader.is_some_and(|leader| leader.has_majority)
     };
@@ -101,12 +101,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_down_goes_where_the_others_have_everything() {
+    fn down_node_can_be_removed_if_majorities_remain() {
         assert_eq!(check(&state(&[1, 2, 3]), NodeId(2), false, led), Ok(()));
     }
 
     #[test]
-    fn nobody_else_goes() {
+    fn unknown_running_and_last_nodes_are_refused() {
         let three = state(&[1, 2, 3]);
         assert_eq!(refused(&three, 9, false, led), "not_found: n9 is not a member of this cluster");
         let mut gone = three.clone();
@@ -118,9 +118,9 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_others_need_stays() {
+    fn node_needed_for_a_majority_is_refused() {
         let three = state(&[1, 2, 3]);
-        // Nobody leads the partition whose only replica is on the third node.
+        // The partition whose only replica is on the third node has no leader.
         let second = |id: PartitionId| if id.0 == 1 { led(id) } else { Group::default() };
         let why = refused(&three, 3, false, second);
         assert!(why.contains("n3 may hold the only copy of data in p2,"), "{why}");
