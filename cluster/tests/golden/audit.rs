@@ -1,4 +1,4 @@
-//! What replicas say of themselves, and who is wrong.
+//! Audit verdicts on the reports of replicas.
 
 use crate::args::{named, next, numbers, optional};
 use goldenscript::{Command, Context};
@@ -51,7 +51,7 @@ impl goldenscript::Runner for Runner {
                 });
                 String::new()
             }
-            // judge voters=NODE/NODE/...: by all reports since the last judgement, at index 9.
+            // judge voters=NODE/NODE/...: evaluates all reports since the last verdict, at index 9.
             "judge" => {
                 let voters: Vec<_> =
                     numbers(&named::<String>(&mut args, "voters")?)?.into_iter().map(NodeId).collect();

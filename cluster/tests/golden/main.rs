@@ -1,5 +1,5 @@
-//! Golden scripts: readable inputs and what the pure cores answer to them. `UPDATE_GOLDENFILES=1 cargo test` writes
-//! the answers anew; read the difference before committing it.
+//! Golden scripts: readable inputs with the expected outputs of the pure cores. `UPDATE_GOLDENFILES=1 cargo
+//! test` regenerates the outputs; review the diff before committing it.
 
 mod args;
 mod audit;

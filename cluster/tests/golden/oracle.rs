@@ -1,4 +1,4 @@
-//! The oracle, with the system group's state as the log sees it.
+//! The oracle, together with the system group's replicated state.
 
 use crate::args::{named, next, optional};
 use goldenscript::{Command, Context};
@@ -14,7 +14,7 @@ fn oracle() {
 
 struct Runner {
     oracle: Oracle,
-    /// What is replicated: it outlives leaders.
+    /// The replicated state, which outlives leaders.
     state: SystemState,
     index: u64,
     time: Time,
@@ -43,7 +43,7 @@ fn show(timestamp: Timestamp) -> String {
 }
 
 impl Runner {
-    /// Sets the clock. Unless told otherwise, as much time has passed as the clock has advanced.
+    /// Sets the clock. Without `passed_ms`, the uptime advances by as much as the clock.
     fn set_clock(&mut self, clock_ms: u64, passed_ms: Option<u64>) {
         self.time.uptime_ms += passed_ms.unwrap_or(clock_ms.saturating_sub(self.time.clock_ms));
         self.time.clock_ms = clock_ms;
@@ -113,13 +113,13 @@ impl goldenscript::Runner for Runner {
                     Grant::NotLeader => "not the leader".to_owned(),
                 }
             }
-            // reserve UNTIL_MS: the leader's proposal is applied, and it hears of it.
+            // reserve UNTIL_MS: the leader's proposal is applied, and its oracle receives the result.
             "reserve" => {
                 let (from, until) = self.reserve(Timestamp::from_millis(next(&mut args)?))?;
                 self.oracle.reserved(from, until, self.time);
                 format!("{} to {}", show(from), show(until))
             }
-            // apply UNTIL_MS: somebody's proposal is applied; this node's oracle does not hear of it.
+            // apply UNTIL_MS: another proposal is applied, and this node's oracle does not receive the result.
             "apply" => {
                 let (from, until) = self.reserve(Timestamp::from_millis(next(&mut args)?))?;
                 format!("{} to {}", show(from), show(until))

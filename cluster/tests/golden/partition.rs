@@ -1,4 +1,4 @@
-//! A partition's state machine, with a storage engine that forgets like a real one.
+//! A partition's state machine, with a storage engine that loses unsynced changes like a real one.
 
 use crate::args::{named, next, optional};
 use bytes::Bytes;
@@ -35,7 +35,7 @@ struct Runner {
     /// The header of the checkpoint that is running.
     running: Option<PartitionHeader>,
     committed: Option<PartitionHeader>,
-    /// A snapshot stream: its header, where it stands, and what the receiver has.
+    /// A snapshot stream: its header, its cursor, and the receiver's state.
     pinned: Option<PartitionHeader>,
     cursor: Option<SnapshotCursor>,
     received: Option<PartitionRestore>,
@@ -242,7 +242,7 @@ impl Runner {
                     self.remove(removes)?;
                 }
             }
-            // checkpoint: all of it.
+            // checkpoint: all steps at once.
             _ => {
                 self.checkpoint("begin", args)?;
                 out += &self.checkpoint("puts", args)?;
@@ -262,8 +262,8 @@ impl Runner {
         Ok(())
     }
 
-    /// crash [unremove=KEY]: back to the committed checkpoint. Puts after it stay in the engine; removals since
-    /// then stay done, but those of `unremove`.
+    /// crash [unremove=KEY]: returns to the committed checkpoint. Later puts stay in the engine, and later
+    /// removals stay in effect except for the key `unremove`.
     fn crash(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String, Box<dyn Error>> {
         if let Some(back) = args.take_key("unremove") {
             self.engine

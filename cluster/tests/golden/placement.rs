@@ -46,7 +46,7 @@ impl goldenscript::Runner for Runner {
                     writeln!(out, "{partition} on {}", join(replicas))?;
                 }
             }
-            // change NODES partitions=N replication=N: prints whose replicas come and go.
+            // change NODES partitions=N replication=N: prints the partitions whose replicas change.
             "change" => {
                 let placement = place_args(&mut args)?;
                 for (partition, replicas) in &placement {

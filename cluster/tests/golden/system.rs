@@ -256,7 +256,7 @@ impl goldenscript::Runner for Runner {
                 assert_eq!(
                     changed,
                     before.epoch != self.state.epoch,
-                    "the epoch tells of a change of the map"
+                    "the epoch changes exactly when the map does"
                 );
                 assert!(!changed || self.state.epoch == Epoch(self.index));
                 format!("{applied:?}")

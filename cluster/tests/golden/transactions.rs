@@ -18,13 +18,13 @@ fn transactions() {
     crate::run_all::<Runner>("transactions");
 }
 
-/// A coordinator, and the steps of its commit that are still to come.
+/// A coordinator, and the remaining steps of its commit.
 struct Txn {
     core: Coordinator,
     anchor: Option<PartitionId>,
     others: Vec<PartitionId>,
     prepares: VecDeque<(PartitionId, TxnStep)>,
-    /// Decides, when all that is above has prepared.
+    /// The deciding step, sent after all prepares.
     commit: Option<TxnStep>,
     committed: Option<Timestamp>,
 }
@@ -40,7 +40,7 @@ struct Runner {
     shown: Vec<Timestamp>,
 }
 
-/// A value of which an entry of the log holds one.
+/// A value size of which only one fits in a log entry.
 const LARGE_BYTES: usize = 700 << 10;
 
 fn text(value: &Bytes) -> String {
@@ -56,7 +56,7 @@ fn level(name: &str) -> Result<Isolation, Box<dyn Error>> {
 }
 
 impl Runner {
-    /// `t1`, `t2`, … in the order in which scripts meet them.
+    /// Names timestamps `t1`, `t2`, … in the order in which the script first shows them.
     fn show(&mut self, timestamp: Timestamp) -> String {
         let at = self.shown.iter().position(|known| *known == timestamp).unwrap_or_else(|| {
             self.shown.push(timestamp);
@@ -76,7 +76,7 @@ impl Runner {
         }
     }
 
-    /// Transactions by their names in the script, and timestamps that were shown as they were.
+    /// Replaces transaction IDs with their script names, and already shown timestamps with their labels.
     fn without_ids(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (at, timestamp) in self.shown.iter().enumerate() {
@@ -93,7 +93,7 @@ impl Runner {
         Ok((name, txn))
     }
 
-    /// A blind one reads nothing, so that it has a name but no snapshot.
+    /// Begins a transaction. A blind one reads nothing, so it has an ID but no snapshot.
     fn begin(&mut self, name: String, isolation: Isolation, blind: bool) {
         let begin = self.partitions.timestamp();
         let id = TxnId { begin, node: NodeId(1) };
@@ -159,7 +159,7 @@ impl Runner {
         Ok(core.plan(|key| Some(home(key)), |_, _| everywhere.clone()).expect("all keys have a home"))
     }
 
-    /// Plans a commit whose steps the script sends one by one, unless that is done.
+    /// Plans a commit whose steps the script sends one by one, unless it is already planned.
     fn plan_steps(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
         let plan = self.plan(name)?;
         let txn = self.txns.get_mut(name).expect("just seen");
@@ -185,7 +185,7 @@ impl Runner {
         Ok(format!("in {partition}: {}\n", self.answer(answer)))
     }
 
-    /// Has the anchor decide.
+    /// Sends the deciding step to the anchor.
     fn decide(&mut self, name: &str) -> Result<String, Box<dyn Error>> {
         let txn = self.txns.get(name).ok_or("it has not begun")?;
         let anchor = txn.anchor.ok_or("it has no anchor")?;
@@ -205,7 +205,7 @@ impl Runner {
         Ok(format!("in {anchor}: {}\n", self.answer(answer)))
     }
 
-    /// The coordinator is alive.
+    /// Extends the transaction's lease, as a live coordinator does.
     fn extend(&mut self, name: &str) -> Result<String, Box<dyn Error>> {
         let txn = self.txns.get(name).ok_or("it has not begun")?;
         let anchor = txn.anchor.ok_or("it has no anchor")?;
@@ -231,15 +231,15 @@ impl Runner {
         Ok(format!("in {anchor}: {}\n", self.answer(answer)))
     }
 
-    /// A whole commit, as coordinators do it. Shown is what refused it, or else the decision.
+    /// Runs a whole commit as a coordinator does. Returns the refusal, or else the decision.
     fn commit(&mut self, name: &str) -> Result<String, Box<dyn Error>> {
-        /// Nothing that is blocked is tried again that late.
+        /// Late enough that blocked steps are not retried.
         const LATE: Duration = Duration::from_millis(100);
         let plan = self.plan(name)?;
         let Some(mut commit) = Commit::new(self.txns[name].core.txn(), plan, false) else {
             return Ok("committed, having written nothing".to_owned());
         };
-        let mut said = String::new();
+        let mut output_text = String::new();
         let mut effects = VecDeque::from(commit.begin());
         while let Some(effect) = effects.pop_front() {
             let Effect::Send(call) = effect else { continue };
@@ -249,11 +249,11 @@ impl Runner {
                 step => matches!(step, TxnStep::Commit { .. }),
             };
             if shows {
-                said = format!("in {}: {}\n", call.partition, self.answer(answer.clone()));
+                output_text = format!("in {}: {}\n", call.partition, self.answer(answer.clone()));
             }
             effects.extend(commit.answered(LATE, call.id, Ok(answer)));
         }
-        Ok(said)
+        Ok(output_text)
     }
 
     fn plain(&mut self, assignment: &str) -> Result<String, Box<dyn Error>> {
@@ -290,7 +290,7 @@ impl goldenscript::Runner for Runner {
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
         let mut args = command.consume_args();
         let output = match command.name.as_str() {
-            // A fresh cluster, and the level of those that begin in it. cluster LEVEL
+            // cluster LEVEL: starts a fresh cluster whose transactions have this isolation level.
             "cluster" => {
                 *self = Self { isolation: level(&next::<String>(&mut args)?)?, ..Self::default() };
                 String::new()
@@ -305,7 +305,7 @@ impl goldenscript::Runner for Runner {
                 let (name, _) = self.txn(&mut args)?;
                 self.get(&name, &key(&next::<String>(&mut args)?))?
             }
-            // All keys there are. scan TXN
+            // scan TXN: reads all keys.
             "scan" => {
                 let (name, _) = self.txn(&mut args)?;
                 self.scan(&name)?
@@ -326,7 +326,7 @@ impl goldenscript::Runner for Runner {
                 self.write(&name, &next::<String>(&mut args)?, ttl_ms)?;
                 String::new()
             }
-            // Writes a value of which an entry holds one. large TXN KEY
+            // large TXN KEY: writes a value of which only one fits in a log entry.
             "large" => {
                 let (_, txn) = self.txn(&mut args)?;
                 let of = key(&next::<String>(&mut args)?);
@@ -369,7 +369,7 @@ impl goldenscript::Runner for Runner {
                 let (name, _) = self.txn(&mut args)?;
                 self.finish(&name)?
             }
-            // What a stranger is told who asks everywhere. inquire TXN
+            // inquire TXN: asks every partition for the outcome, as a node other than the coordinator does.
             "inquire" => {
                 let (_, txn) = self.txn(&mut args)?;
                 let id = txn.core.txn();
@@ -382,32 +382,32 @@ impl goldenscript::Runner for Runner {
                 };
                 all().map(ask).collect()
             }
-            // The last step comes once more.
+            // Delivers the last step again.
             "again" => {
                 let (partition, step) = self.partitions.sent.last().cloned().ok_or("nothing was sent")?;
                 let answer = self.partitions.send(partition, step);
                 format!("in {partition}: {}", self.answer(answer))
             }
-            // A single read, or write, of the newest. read KEY, write "KEY=VALUE"
+            // read KEY, write "KEY=VALUE": a read of the latest value, or a write, outside a transaction.
             "read" => {
                 let now = self.partitions.timestamp();
                 let found = self.partitions.get(&key(&next::<String>(&mut args)?), now);
                 found.map_or("none".to_owned(), |found| text(&found.value))
             }
             "write" => self.plain(&next::<String>(&mut args)?)?,
-            // Time passes for all leases.
+            // Lets all leases expire.
             "expire" => {
                 self.partitions.pass_lease();
                 String::new()
             }
-            // History up to now may be forgotten from the next entry on.
+            // Raises the GC floor to the present, from the next entry on.
             "forget" => {
                 self.partitions.gc_floor = self.partitions.timestamp();
                 String::new()
             }
-            // What may be forgotten is.
+            // Runs garbage collection.
             "collect" => format!("{} versions gone", self.partitions.collect()),
-            // Leaders look after what is left.
+            // Leaders resolve the abandoned transactions.
             "tend" => {
                 self.partitions.tend();
                 String::new()

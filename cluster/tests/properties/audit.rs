@@ -9,24 +9,24 @@ const INDEX: u64 = 5;
 
 /// Up to seven voters, some of which report one of three digests, sound or not.
 fn reports() -> impl Strategy<Value = (Vec<NodeId>, Vec<Report>)> {
-    let said = (0..3_u128, prop::bool::weighted(0.8));
-    proptest::collection::vec(proptest::option::weighted(0.9, said), 1..8).prop_map(|said| {
-        let voters = (1..=said.len() as u64).map(NodeId).collect();
-        let report = |(at, said): (usize, &Option<(u128, bool)>)| {
-            said.map(|(digest, sound)| Report {
+    let reported = (0..3_u128, prop::bool::weighted(0.8));
+    proptest::collection::vec(proptest::option::weighted(0.9, reported), 1..8).prop_map(|reported| {
+        let voters = (1..=reported.len() as u64).map(NodeId).collect();
+        let report = |(at, reported): (usize, &Option<(u128, bool)>)| {
+            reported.map(|(digest, sound)| Report {
                 node: NodeId(at as u64 + 1),
                 index: INDEX,
                 digest: Digest(digest),
                 sound,
             })
         };
-        (voters, said.iter().enumerate().filter_map(report).collect())
+        (voters, reported.iter().enumerate().filter_map(report).collect())
     })
 }
 
 proptest! {
     #[test]
-    fn nobody_right_is_rebuilt_and_nobody_wrong_lends((voters, reports) in reports()) {
+    fn only_faulty_replicas_are_rebuilt_and_only_from_correct_ones((voters, reports) in reports()) {
         let of = |node: NodeId| *reports.iter().find(|report| report.node == node).expect("it reported");
         let agree = reports.iter().all(|one| one.sound && one.digest == reports[0].digest);
         match judge(&voters, INDEX, &reports) {
@@ -40,7 +40,7 @@ proptest! {
                     prop_assert!(!of(node).sound || of(node).digest != right);
                 }
                 prop_assert_eq!(replicas.len() + lenders.len(), reports.len(), "all are judged");
-                // No majority has another digest, and without one nobody who is sound is told that it is wrong.
+                // No majority has another digest, and without a majority no sound replica is found faulty.
                 let votes = |digest| reports.iter().filter(|one| one.digest == digest).count() * 2;
                 prop_assert!((0..3).all(|digest| Digest(digest) == right || votes(Digest(digest)) <= voters.len()));
                 prop_assert!(
@@ -63,7 +63,7 @@ proptest! {
 
     #[test]
     fn a_majority_that_is_sound_is_always_found((voters, mut reports) in reports()) {
-        // All that reported and are more than half now say the same.
+        // Make a majority of the voters report the same digest.
         let half = voters.len() / 2 + 1;
         prop_assume!(reports.len() >= half);
         for report in &mut reports[..half] {

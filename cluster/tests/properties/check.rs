@@ -1,4 +1,4 @@
-//! The walk over a partition's memory finds a byte that changed by itself, and nothing else.
+//! The check of a partition's memory detects a corrupted byte, and has no false positives.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -18,7 +18,7 @@ fn write(state: &mut PartitionState, number: usize, value: Option<u8>) {
     state.apply(index, Command::Write(batch));
 }
 
-/// Walks on to the last key.
+/// Continues the check to the last key.
 fn walk(state: &mut PartitionState, keys: usize, bytes: usize) -> Checked {
     (0..10_000).find_map(|_| state.check_step(keys, bytes)).expect("it ends")
 }
@@ -40,7 +40,7 @@ fn op() -> impl Strategy<Value = Op> {
 
 proptest! {
     #[test]
-    fn nothing_is_found_where_nothing_is_wrong(ops in proptest::collection::vec(op(), 1..120)) {
+    fn intact_state_is_always_sound(ops in proptest::collection::vec(op(), 1..120)) {
         let mut state = PartitionState::new();
         let mut ended = 0;
         for op in ops {
@@ -56,8 +56,7 @@ proptest! {
         prop_assert_eq!(walk(&mut state, 3, 12), Checked::Sound, "after {} others", ended);
     }
 
-    /// Wherever the walk is when a byte changes, and whether the key is written again or not: the walk that begins after
-    /// that finds it.
+    /// The next full pass detects a flipped byte, wherever the current pass is and whether or not the key is rewritten.
     #[cfg(debug_assertions)]
     #[test]
     fn a_flipped_byte_is_found(
@@ -89,7 +88,7 @@ proptest! {
 
 #[cfg(debug_assertions)]
 #[test]
-fn there_is_nothing_to_flip_where_there_is_no_byte() {
+fn missing_and_deleted_keys_cannot_be_flipped() {
     let mut state = PartitionState::new();
     assert!(!state.flip_byte(&key(1), false), "no such key");
     write(&mut state, 1, Some(1));
@@ -99,7 +98,7 @@ fn there_is_nothing_to_flip_where_there_is_no_byte() {
 
 #[cfg(debug_assertions)]
 #[test]
-fn what_the_digest_knows_of_is_not_damage() {
+fn change_reflected_in_the_digest_is_not_damage() {
     let mut state = PartitionState::new();
     write(&mut state, 1, Some(1));
     let before = state.digest();
@@ -115,10 +114,10 @@ fn a_step_is_bounded_and_an_empty_state_is_sound() {
     for number in 0..10 {
         write(&mut state, number, Some(1));
     }
-    // Four keys each: two steps that go on, and one to the last key.
+    // Four keys per step: two incomplete steps, and one that reaches the last key.
     let steps: Vec<_> = (0..3).map(|_| state.check_step(4, usize::MAX)).collect();
     assert_eq!(steps, [None, None, Some(Checked::Sound)]);
-    // By their bytes, two of five bytes each reach ten.
+    // With a limit of ten bytes, each step covers two values of five bytes.
     assert_eq!((0..10).take_while(|_| state.check_step(usize::MAX, 10).is_none()).count(), 4);
 }
 

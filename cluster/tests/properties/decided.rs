@@ -1,4 +1,4 @@
-//! What is read of a transaction that is known to be committed, before its resolution and after.
+//! Reads of the writes of a transaction that is known to be committed, before and after its resolution.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -12,7 +12,7 @@ use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, Txn
 
 const KEYS: u8 = 4;
 
-/// A key, its new value, of which none deletes, and when that ends.
+/// A key, its new value (none deletes), and the value's expiry.
 type Put = (u8, Option<u8>, Option<u64>);
 
 fn key(number: u8) -> EncodedKey {
@@ -103,8 +103,8 @@ fn prepare(part: u32, puts: &[Put]) -> TxnStep {
 }
 
 proptest! {
-    /// Whatever was written before, in how many parts it was prepared, and also where it was resolved before, others have
-    /// written since, and a late message prepares it once more.
+    /// Holds for any earlier writes and any split into prepared parts, and also if the transaction was
+    /// already resolved, others have written since, and a late message prepares it again.
     #[test]
     fn a_decided_get_is_the_get_after_the_resolution(
         before in proptest::collection::vec(put(), 0..6),
@@ -141,7 +141,7 @@ proptest! {
             prop_assert_eq!(decided.intent(&key).is_some(), decided.is_intended_known(&key));
             for at in (990..log.now().0 + 10).map(Timestamp).chain([Timestamp::MAX]) {
                 let mut found = decided.get_decided(&key, at, committed).expect("all is in memory");
-                // The resolution is an entry, and so may end what was the latest.
+                // The resolution is an entry that advances the timestamp, so the latest value may expire with it.
                 found.take_if(|found| at == Timestamp::MAX && found.ends.is_some_and(|end| end <= resolved.last_timestamp()));
                 prop_assert_eq!(Ok(found), resolved.get(&key, at), "{} at {:?}", number, at);
             }
@@ -150,7 +150,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_one_of_very_many_is_not_looked_for() {
+fn intents_of_large_prepares_are_not_looked_up() {
     let many = |count: u16| {
         let put = |number: u16| TxnPut {
             key: EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes()),
@@ -175,7 +175,7 @@ fn what_is_one_of_very_many_is_not_looked_for() {
     assert!(!many(257));
 }
 
-/// A key that another one refers to: its transaction is committed, and this partition has not been told yet.
+/// The referenced key's transaction is committed, but this partition has not been notified yet.
 #[test]
 fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
     let mut log = Log::default();

@@ -1,5 +1,4 @@
-//! A storage engine as far as a partition can tell, which forgets as much as power loss may make a real one
-//! forget, and remembers what it should have removed.
+//! A model storage engine. Like a real one after a power loss, it may lose unsynced puts and undo unsynced removals.
 
 use std::collections::BTreeMap;
 use trandb_cluster::mvcc::{StoredVersion, Version};
@@ -20,7 +19,7 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// Whether the record was there already, which is a waste.
+    /// Stores a record. Returns whether it already existed, which makes the put redundant.
     pub(crate) fn put(&mut self, stored: StoredVersion) -> bool {
         let record = (stored.key, stored.version.timestamp);
         self.unsynced_puts.push(record.clone());
@@ -42,20 +41,20 @@ impl Engine {
         }
     }
 
-    /// Power fails: of what was not synced, the bits of `luck` say what is as if it never happened. Answers the
-    /// state to go on from, empty if nothing was committed.
-    pub(crate) fn crash(&mut self, mut luck: u64) -> PartitionState {
-        let mut lucky = || {
-            luck = luck.rotate_left(1);
-            luck & 1 == 1
+    /// Simulates a power loss; the bits of `random_bits` select the unsynced changes that are undone. Returns
+    /// the recovered state, which is empty if nothing was committed.
+    pub(crate) fn crash(&mut self, mut random_bits: u64) -> PartitionState {
+        let mut next_bit = || {
+            random_bits = random_bits.rotate_left(1);
+            random_bits & 1 == 1
         };
         for record in std::mem::take(&mut self.unsynced_puts) {
-            if lucky() {
+            if next_bit() {
                 self.records.remove(&record);
             }
         }
         for (record, version) in std::mem::take(&mut self.unsynced_removes) {
-            if lucky() {
+            if next_bit() {
                 self.records.insert(record, version);
             }
         }
@@ -66,7 +65,7 @@ impl Engine {
         let restore = PartitionState::restore_from_checkpoint(header);
         let stored: Vec<_> =
             self.records.iter().map(|((key, _), version)| (key.clone(), version.clone())).collect();
-        if lucky() { add(restore, stored.into_iter()) } else { add(restore, stored.into_iter().rev()) }
+        if next_bit() { add(restore, stored.into_iter()) } else { add(restore, stored.into_iter().rev()) }
     }
 }
 

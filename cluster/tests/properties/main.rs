@@ -1,4 +1,4 @@
-//! The clever parts against dumb twins, on random inputs.
+//! Property tests that compare the optimized code with simple reference models on random inputs.
 
 mod amplification;
 mod audit;

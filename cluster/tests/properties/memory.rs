@@ -1,4 +1,4 @@
-//! What keys take in memory, beside what a partition says of it.
+//! The actual memory use of keys, compared with a partition's estimate.
 
 use bytes::Bytes;
 use trandb_cluster::command::{Command, Condition, Write, WriteBatch};
@@ -16,7 +16,7 @@ fn resident() -> u64 {
     pages.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok()).expect("a number") * 4096
 }
 
-/// Writes every key once more, of 16 bytes with a value of 100, in an order that is not theirs.
+/// Writes a new version of every key in scattered order, with 16-byte keys and 100-byte values.
 fn write_all(state: &mut PartitionState) {
     for first in (0..KEYS).step_by(BATCH as usize) {
         let writes = (first..first + BATCH).map(|number| {

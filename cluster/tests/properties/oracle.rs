@@ -1,4 +1,4 @@
-//! Timestamps over any history of leaders, clocks, and answers that come late or never.
+//! Timestamps under any sequence of leaders, clock changes, and late or lost responses.
 
 use proptest::prelude::*;
 use trandb_cluster::Timestamp;
@@ -7,13 +7,13 @@ use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 
 #[derive(Debug, Clone)]
 enum Op {
-    /// Node, how its clock moves, how many.
+    /// The node, the change of its clock, and the number of timestamps.
     Grant(usize, i64, u64),
-    /// Node: it proposes what it last wanted.
+    /// The node proposes its last requested reservation.
     Propose(usize),
-    /// Node: it hears the answer to its oldest proposal.
+    /// The node receives the response to its oldest proposal.
     Hear(usize),
-    /// Node: it becomes the leader. The one before only notices if the second says so.
+    /// The node becomes the leader. The flag is whether the previous leader notices.
     Lead(usize, bool),
     Crash(usize),
 }
@@ -89,7 +89,7 @@ proptest! {
                     }
                     one.wanted = one.wanted.or(one.oracle.wants_more(time));
                 }
-                // What a deposed leader proposes is never applied.
+                // A deposed leader's proposals are never applied.
                 Op::Propose(node) if leader == Some(node) => {
                     if let Some(until) = nodes[node].wanted.take() {
                         index += 1;
@@ -125,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn a_leader_that_reserves_when_told_gets_its_timestamps(
+    fn grant_succeeds_after_the_requested_reservation(
         grants in proptest::collection::vec((0..10_000_u64, 1..1_000_000_u64), 1..50),
     ) {
         let mut oracle = Oracle::new(WINDOW_MS);
@@ -150,7 +150,7 @@ proptest! {
 
     /// A TTL is a difference of timestamps. The clock is right, or was once far ahead and has dragged the timestamps along.
     #[test]
-    fn timestamps_never_advance_faster_than_real_time_whoever_leads(
+    fn timestamps_never_outpace_real_time_across_leaders(
         steps in proptest::collection::vec((0..30_u64, any::<bool>(), 0..40_u64), 1..100),
         was_ahead_ms in prop_oneof![Just(0), Just(86_400_000)],
     ) {

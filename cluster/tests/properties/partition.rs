@@ -1,5 +1,4 @@
-//! A partition through writes, garbage collection, checkpoints, crashes and snapshots in any order, against
-//! the log alone.
+//! Compares a partition with a model of its log, under any order of writes, garbage collection, checkpoints, crashes and snapshots.
 
 use crate::engine::Engine;
 use crate::twin::Twin;
@@ -13,12 +12,12 @@ use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::RangeScan;
 use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp};
 
-/// A key's place, its new value, a number that says the condition, and for how long the value stays, if not for ever.
+/// A key's index, its new value, a number that selects the condition, and the value's TTL, if any.
 type Wanted = (usize, Option<u8>, u8, Option<u64>);
 
 #[derive(Debug, Clone)]
 enum Op {
-    /// The first timestamp's distance from the last one used (zero is stale), how far behind it the floor is.
+    /// `ahead` is the first timestamp's distance from the last one used (zero is stale); `floor_behind` is the GC floor's lag.
     Write {
         ahead: u64,
         floor_behind: u64,
@@ -34,11 +33,11 @@ enum Op {
         removes_first: bool,
         removes: bool,
     },
-    /// A whole checkpoint in one go, and whether what it may remove is asked for.
+    /// A whole checkpoint at once, and whether its removals are requested.
     Checkpoint {
         removes: bool,
     },
-    /// Power fails, with what luck.
+    /// A power loss, with the random bits that select the lost changes.
     Crash(u64),
     Pin,
     Chunk(usize),
@@ -46,8 +45,8 @@ enum Op {
 }
 
 fn op() -> impl Strategy<Value = Op> {
-    let stays = proptest::option::weighted(0.3, 0..15_u64);
-    let write = (0..KEYS.len(), proptest::option::of(any::<u8>()), any::<u8>(), stays);
+    let ttl = proptest::option::weighted(0.3, 0..15_u64);
+    let write = (0..KEYS.len(), proptest::option::of(any::<u8>()), any::<u8>(), ttl);
     prop_oneof![
         8 => (0..6_u64, 0..20_u64, proptest::collection::vec(write, 0..4))
             .prop_map(|(ahead, floor_behind, writes)| Op::Write { ahead, floor_behind, writes }),
@@ -92,7 +91,7 @@ struct Bench {
     engine: Engine,
     /// The running checkpoint, and whether all of it was put.
     running: Option<(PartitionHeader, bool)>,
-    /// A checkpoint failed, so that the next ones may put again what is there.
+    /// A checkpoint failed, so later ones may put existing records again.
     again: bool,
     stream: Option<Stream>,
 }
@@ -122,8 +121,8 @@ impl Bench {
                 self.puts(usize::MAX);
                 self.end(true, false, removes);
             }
-            Op::Crash(luck) => {
-                self.state = self.engine.crash(luck);
+            Op::Crash(random_bits) => {
+                self.state = self.engine.crash(random_bits);
                 self.compare_past(&self.state);
                 self.twin.replay(&mut self.state);
                 (self.running, self.stream, self.again) = (None, None, true);
@@ -143,7 +142,7 @@ impl Bench {
         }
     }
 
-    /// One step, which forgets no more than it may and, unless something holds it up, something if there is anything.
+    /// Runs one GC step, and checks that it removes no more than allowed and that the remaining garbage is tracked.
     fn collect(&mut self, steps: usize) {
         let before = self.state.versions();
         let gone = self.state.gc_step(steps);
@@ -153,23 +152,23 @@ impl Bench {
         let oldest = self.state.garbage_since();
         assert_eq!(self.state.has_garbage(), oldest.is_some_and(|since| since <= floor));
         let stored = dump(&self.state);
-        // No key with a past is overlooked: the oldest that is known is not younger than any there is.
+        // No key with old versions is overlooked: the oldest tracked garbage is no younger than any that exists.
         let now = self.twin.last_timestamp;
         let since = |versions: &[StoredVersion]| match versions {
             [only] if only.version.value.is_some() => only.version.ends.filter(|end| *end <= now),
             [only] => Some(only.version.timestamp),
             versions => Some(versions[1].version.timestamp),
         };
-        let there_is = stored.chunk_by(|one, next| one.key == next.key).filter_map(since).min();
-        assert!(oldest <= there_is || there_is.is_none(), "{oldest:?} known, {there_is:?} there");
-        assert!(there_is.is_none() || oldest.is_some(), "{there_is:?} is not known");
+        let actual = stored.chunk_by(|one, next| one.key == next.key).filter_map(since).min();
+        assert!(oldest <= actual || actual.is_none(), "{oldest:?} known, {actual:?} there");
+        assert!(actual.is_none() || oldest.is_some(), "{actual:?} is not known");
     }
 
     fn write(&mut self, ahead: u64, floor_behind: u64, writes: &[Wanted]) {
         let timestamp = self.twin.last_timestamp.plus(ahead);
         let writes = writes
             .iter()
-            .map(|&(place, value, condition, stays)| {
+            .map(|&(place, value, condition, ttl)| {
                 let key = key(KEYS[place]);
                 let condition = match condition {
                     0..150 => Condition::Any,
@@ -183,7 +182,7 @@ impl Bench {
                     ),
                     240.. => Condition::Version(Timestamp(3)),
                 };
-                let lifetime = stays.map(|stays| Lifetime::Until(timestamp.plus(stays)));
+                let lifetime = ttl.map(|ttl| Lifetime::Until(timestamp.plus(ttl)));
                 let write = match value {
                     Some(value) if value % 4 == 0 => {
                         let change = Change::Append(Append { bytes: vec![value].into() });
@@ -229,7 +228,7 @@ impl Bench {
         }
     }
 
-    /// All that may be removed, a few at a time.
+    /// All removable records, fetched a few at a time.
     fn removes(&mut self) -> Vec<(EncodedKey, Timestamp)> {
         let mut all = Vec::new();
         loop {
@@ -354,7 +353,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 300, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_happens_the_state_is_what_the_log_says(ops in proptest::collection::vec(op(), 1..250)) {
+    fn state_always_matches_the_log(ops in proptest::collection::vec(op(), 1..250)) {
         let mut bench = Bench::default();
         for op in ops {
             bench.step(op);
@@ -365,11 +364,11 @@ proptest! {
                 assert_eq!(known, bench.twin.digest_at(index), "at {index}");
             }
         }
-        // Brought to rest, it forgets all that the floor allows, and so does its engine.
+        // Once idle, the partition and its engine discard everything that the floor allows.
         for _ in 0..4 {
             bench.step(Op::Unpin);
             bench.step(Op::Checkpoint { removes: true });
-            // In steps of any size: each does something as long as there is anything to do.
+            // Steps of any size make progress while there is garbage.
             while bench.state.gc_step(3) > 0 {}
             bench.step(Op::Gc(100));
         }
@@ -402,7 +401,7 @@ fn only_the_last_digests_are_remembered() {
 }
 
 #[test]
-fn a_gap_in_the_log_answers_as_what_was_before_it() {
+fn gap_in_the_log_keeps_the_previous_digest() {
     let mut state = PartitionState::new();
     state.skip(3);
     state.skip(9);

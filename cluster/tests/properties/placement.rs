@@ -1,4 +1,4 @@
-//! Placement and rebalancing against what is tried out by brute force.
+//! Compares placement and rebalancing with brute-force results.
 
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,11 +66,11 @@ proptest! {
 }
 
 proptest! {
-    // Many, since few of them need a leader that has moved to move once more.
+    // Many cases, since few of them need a leader to move twice.
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 4000, ..ProptestConfig::default() })]
 
     #[test]
-    fn transfers_are_as_few_and_leaders_as_even_as_can_be(
+    fn rebalancing_is_optimal(
         groups in proptest::collection::vec(
             proptest::sample::subsequence(vec![1_u64, 2, 3, 4, 5], 1..=3).prop_shuffle(), 1..10),
         up in proptest::sample::subsequence(vec![1_u64, 2, 3, 4, 5], 3..=5),
@@ -82,7 +82,7 @@ proptest! {
             .zip(groups.into_iter().map(|group| group.into_iter().map(NodeId).collect()))
             .collect();
         let mut leaders: BTreeMap<_, _> = replicas.iter().map(|(&id, replicas)| (id, replicas[0])).collect();
-        // Now and then a leader that should hold no replica any more.
+        // Occasionally a leader that should no longer hold a replica.
         if let Some(leader) = leaders.values_mut().nth(stray) {
             *leader = NodeId(4);
         }
@@ -97,13 +97,13 @@ proptest! {
     }
 }
 
-/// The sum of squares of what the nodes that are up lead.
+/// The sum of the squared leader counts of the nodes that are up.
 fn uneven(leaders: &BTreeMap<PartitionId, NodeId>, up: &BTreeSet<NodeId>) -> u32 {
     let leads = counts(leaders.values().copied().filter(|leader| up.contains(leader)));
     leads.values().map(|leads| leads * leads).sum()
 }
 
-/// The least unevenness, and the fewest transfers to it, among all ways to lead.
+/// The least unevenness among all leader assignments, and the fewest transfers that reach it.
 fn best(
     leaders: &BTreeMap<PartitionId, NodeId>,
     replicas: &Placement,
@@ -140,7 +140,7 @@ fn a_joining_node_takes_about_its_share() {
 }
 
 #[test]
-fn a_large_cluster_is_planned_in_a_blink_and_is_even() {
+fn large_cluster_is_placed_evenly() {
     let nodes: Vec<_> = (1..=64).map(NodeId).collect();
     let placement = place(&nodes, &equal_positions(1024, 3));
     let leads = counts(first(&placement));

@@ -22,29 +22,29 @@ fn spare_voters(voters: &BTreeSet<NodeId>, alive: &[NodeId]) -> isize {
     voters.iter().filter(|voter| alive.contains(voter)).count() as isize - majority(voters) as isize
 }
 
-/// These have stayed, and the `new` ones have just come.
+/// The `stayed` nodes have been up long enough to vote, and the `new` ones have just started.
 fn up(stayed: &[u64], new: &[u64]) -> Presence {
     let stayed: BTreeSet<NodeId> = nodes(stayed).into_iter().collect();
     Presence { up: stayed.iter().copied().chain(nodes(new)).collect(), stayed }
 }
 
-fn system(are: &Members, of: &[u64], presence: &Presence) -> Option<Members> {
-    shape_system(are, &nodes(of), presence)
+fn system(current: &Members, of: &[u64], presence: &Presence) -> Option<Members> {
+    shape_system(current, &nodes(of), presence)
 }
 
-/// Of a partition that should be on those, in a cluster where the system group has told all.
-fn partition(are: &Members, on: &[u64], of: &[u64], presence: &Presence) -> Option<Members> {
-    shape_partition(are, &nodes(on), &nodes(of), &members(of, &[]), presence)
+/// The next membership of a partition with the target replicas `on`, when all nodes are in the system group.
+fn partition(current: &Members, on: &[u64], of: &[u64], presence: &Presence) -> Option<Members> {
+    shape_partition(current, &nodes(on), &nodes(of), &members(of, &[]), presence)
 }
 
 #[test]
 fn one_voter_becomes_three_and_never_two() {
     let alone = members(&[1], &[]);
-    assert_eq!(system(&members(&[], &[]), &[1], &up(&[1], &[])), None, "nobody knows them yet");
+    assert_eq!(system(&members(&[], &[]), &[1], &up(&[1], &[])), None, "the members are not known yet");
     let followed = members(&[1], &[2]);
     assert_eq!(system(&alone, &[1, 2], &up(&[1], &[2])), Some(followed.clone()));
     assert_eq!(system(&followed, &[1, 2], &up(&[1, 2], &[])), None, "it has stayed, and one more is needed");
-    assert_eq!(system(&followed, &[1, 2], &up(&[1], &[])), None, "it is gone, and stops nobody");
+    assert_eq!(system(&followed, &[1, 2], &up(&[1], &[])), None, "a lost learner changes nothing");
     let by_two = members(&[1], &[2, 3]);
     assert_eq!(system(&followed, &[1, 2, 3], &up(&[1, 2], &[3])), Some(by_two.clone()));
     assert_eq!(system(&by_two, &[1, 2, 3], &up(&[1, 2], &[3])), None, "the third has not stayed");
@@ -52,12 +52,12 @@ fn one_voter_becomes_three_and_never_two() {
 }
 
 #[test]
-fn newcomers_come_in_by_two_where_voters_are_odd_and_by_one_where_they_are_even() {
+fn new_voters_are_added_so_that_the_count_is_odd() {
     let three = members(&[1, 2, 3], &[]);
     assert_eq!(
         system(&three, &[1, 2, 3, 4], &up(&[1, 2, 3, 4], &[])),
         Some(members(&[1, 2, 3], &[4])),
-        "four voters outlive no more than three"
+        "four voters tolerate no more failures than three"
     );
     assert_eq!(
         system(&three, &[1, 2, 3, 4, 5], &up(&[1, 2, 3, 4, 5], &[])),
@@ -107,7 +107,7 @@ fn a_removed_voter_is_kept_until_its_successor_is_up() {
     assert_eq!(
         system(&five, &[1, 2, 3, 4, 6, 7, 8], &up(&[1], &[7])),
         Some(members(&[1, 2, 3, 4, 5], &[7])),
-        "who is down comes in later and holds up no learner"
+        "a node that is down joins later and delays no learner"
     );
     let six = members(&[1, 2, 3, 4, 5], &[6]);
     assert_eq!(system(&six, &[1, 2, 3, 4, 6], &up(&[1, 6], &[])), Some(members(&[1, 2, 3, 4, 6], &[])));
@@ -121,46 +121,48 @@ fn a_removal_without_a_successor_leaves_the_others_their_votes() {
     assert_eq!(system(&three, &[1, 2], &up(&[1, 2], &[])), Some(two.clone()));
     assert_eq!(partition(&three, &[1, 2], &[1, 2], &up(&[1, 2], &[])), Some(two.clone()));
     assert_eq!(system(&two, &[1, 2], &up(&[1], &[])), None, "also while one is down");
-    // Of four, of which one was removed, three outlive one more.
+    // After one of four voters is removed, the other three tolerate one more failure.
     let four = members(&[1, 2, 3, 4], &[]);
     assert_eq!(system(&four, &[1, 2, 3, 5], &up(&[1, 2, 3], &[])), Some(three));
 }
 
 #[test]
-fn partitions_ask_for_those_only_that_know_of_them() {
+fn partitions_add_only_members_of_the_system_group() {
     let (alone, three) = (members(&[1], &[]), [1, 2, 3]);
     let presence = up(&three, &[]);
     let shaped = |known: &Members| shape_partition(&alone, &nodes(&three), &nodes(&three), known, &presence);
     assert_eq!(shaped(&alone), None, "the others have not heard of it");
     assert_eq!(shaped(&members(&[1], &[2])), Some(members(&[1], &[2])));
     assert_eq!(shaped(&members(&[1], &[2, 3])), Some(members(&three, &[])));
-    assert_eq!(partition(&members(&[], &[]), &three, &three, &presence), None, "nobody leads it yet");
+    assert_eq!(partition(&members(&[], &[]), &three, &three, &presence), None, "it has no leader yet");
 }
 
 #[test]
-fn a_replica_that_moves_is_given_up_when_the_new_one_has_stayed() {
+fn moving_replica_is_removed_once_its_successor_is_stable() {
     let (three, of) = (members(&[1, 2, 3], &[]), [1, 2, 3, 4]);
     let followed = members(&[1, 2, 3], &[4]);
     assert_eq!(partition(&three, &[4, 1, 2], &of, &up(&[1, 2, 3], &[])), None, "the new one is down");
     assert_eq!(partition(&three, &[4, 1, 2], &of, &up(&[1, 2, 3], &[4])), Some(followed.clone()));
     assert_eq!(partition(&followed, &[4, 1, 2], &of, &up(&[1, 2, 3], &[4])), None);
     assert_eq!(partition(&followed, &[4, 1, 2], &of, &up(&of, &[])), Some(members(&[1, 2, 4], &[])));
-    // The only one, too, which need not be up itself.
+    // A sole replica moves too, and need not be up itself.
     let moving = members(&[1], &[2]);
     assert_eq!(partition(&members(&[1], &[]), &[2], &[1, 2], &up(&[1], &[2])), Some(moving.clone()));
     assert_eq!(partition(&moving, &[2], &[1, 2], &up(&[2], &[])), Some(members(&[2], &[])));
-    // A learner of an earlier wish is let go.
+    // A learner from an earlier target placement is removed.
     assert_eq!(partition(&moving, &[1], &[1, 2], &up(&[1], &[])), Some(members(&[1], &[])));
 }
 
-/// Whatever the members are, whoever has stayed, and where all others are up that have not.
+/// Covers all memberships and all sets of nodes that have stayed, with all other nodes up.
 #[test]
 fn no_newcomer_can_stop_a_group_alone() {
     const NODES: u64 = 5;
     let subsets = || 1_u32..1 << NODES;
     let of = |bits: u32| -> Vec<u64> { (1..=NODES).filter(|node| bits >> (node - 1) & 1 == 1).collect() };
-    for (are, cluster) in subsets().flat_map(|are| subsets().map(move |cluster| (of(are), of(cluster)))) {
-        let (before, there) = (members(&are, &[]), nodes(&cluster));
+    for (current, cluster) in
+        subsets().flat_map(|current| subsets().map(move |cluster| (of(current), of(cluster))))
+    {
+        let (before, there) = (members(&current, &[]), nodes(&cluster));
         for stayed in subsets().map(of) {
             let Some(after) = system(&before, &cluster, &up(&stayed, &cluster)) else { continue };
             let change = format!("{before:?} to {after:?}, of {cluster:?}, where {stayed:?} have stayed");
@@ -186,8 +188,8 @@ fn no_newcomer_can_stop_a_group_alone() {
     }
 }
 
-/// A leader once compared with the map that it knew when it took up what it was asked. If that was the later one already,
-/// it waited for a node that had gone.
+/// The map must be compared with the epoch of the request. If a leader used the map that it knew when it
+/// started the change, and that was already the newer one, it would wait for a node that is gone.
 #[test]
 fn stops_waiting_for_members_that_a_newer_map_does_not_want() {
     let new = BTreeSet::from([NodeId(3)]);
@@ -195,5 +197,5 @@ fn stops_waiting_for_members_that_a_newer_map_does_not_want() {
     assert!(is_overtaken(&new, asked, &nodes(&[1, 4]), later));
     assert!(!is_overtaken(&new, asked, &nodes(&[3, 2]), later), "it is still wanted");
     assert!(!is_overtaken(&new, asked, &nodes(&[1, 4]), asked));
-    assert!(!is_overtaken(&new, asked, &nodes(&[1, 2]), earlier), "whoever asked knows more");
+    assert!(!is_overtaken(&new, asked, &nodes(&[1, 2]), earlier), "the requester has a newer map");
 }

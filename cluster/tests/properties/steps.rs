@@ -1,17 +1,17 @@
-//! A step of a checkpoint is small whatever the partition holds: it keeps everything else waiting.
+//! Checkpoint steps stay small regardless of the partition's size, because each one blocks all other work.
 
 use bytes::Bytes;
 use trandb_cluster::command::{Command, Condition, Write, WriteBatch};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp};
 
-/// Keys that a step looks at.
+/// Keys that one step examines.
 const AT_ONCE: usize = 256;
 
 /// Keys that are written at once.
 const BATCH: usize = 1000;
 
-/// Writes every key once, with nothing of the past kept.
+/// Writes every key once, and raises the GC floor so that no history is kept.
 fn write_all(state: &mut PartitionState, keys: usize, value: &'static [u8]) {
     for first in (0..keys).step_by(BATCH) {
         let writes = (first..keys.min(first + BATCH)).map(|number| {
@@ -28,7 +28,7 @@ fn write_all(state: &mut PartitionState, keys: usize, value: &'static [u8]) {
     state.apply(index, Command::Write(batch));
 }
 
-/// Runs a checkpoint; how many versions each of its steps put, and how many each one removed.
+/// Runs a checkpoint. Returns the number of versions that each step put, and the number that each removed.
 fn checkpoint(state: &mut PartitionState, removes_max: usize) -> (Vec<usize>, Vec<usize>) {
     state.begin_checkpoint();
     let puts = std::iter::from_fn(|| state.checkpoint_puts(usize::MAX)).map(|puts| puts.len()).collect();
@@ -44,7 +44,7 @@ fn a_step_of_a_checkpoint_is_bounded() {
     write_all(&mut state, KEYS, b"old");
     assert_eq!(checkpoint(&mut state, usize::MAX), (vec![AT_ONCE, AT_ONCE, 100], vec![]));
 
-    // Each is overwritten; what it had is forgotten once that is in a checkpoint, and removed after the next one.
+    // After an overwrite is checkpointed, the old version is collected, and then removed by the next checkpoint.
     write_all(&mut state, KEYS, b"new");
     assert_eq!(checkpoint(&mut state, AT_ONCE), (vec![AT_ONCE, AT_ONCE, 100], vec![]));
     while state.gc_step(AT_ONCE) > 0 {}

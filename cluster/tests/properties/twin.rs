@@ -1,4 +1,4 @@
-//! The dumb twin of a partition's state: the log itself, searched from the start for every answer.
+//! A reference model of a partition's state: the log itself, searched in full for every query.
 
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::wire::Versioned;
 use trandb_cluster::{EncodedKey, Timestamp};
 
-/// A write that was done.
+/// An applied write.
 struct Done {
     timestamp: Timestamp,
     key: EncodedKey,

@@ -1,5 +1,5 @@
-//! Replica groups under random schedules: messages are late, lost and overtake each other, logs take long to sync, replicas crash
-//! and lose what was not synced, links break, clocks run at different speeds, members change.
+//! Replica groups under random schedules: delayed, lost and reordered messages, slow log syncs, crashes that
+//! lose unsynced records, broken links, clock drift and membership changes.
 //!
 //! `TRANDB_SCHEDULES=10000 cargo test -p trandb-cluster --features raft --test raft` runs more of them than the default.
 
@@ -31,17 +31,17 @@ fn replicas_apply_the_same_log_and_never_two_hold_a_lease() {
         seen.add(&world.seen);
     }
     println!("{seen:?}");
-    // What never happens is not tested.
+    // The schedules must have exercised every kind of event.
     assert!(seen.is_complete(), "{seen:?}");
 }
 
-/// In a process of its own, since a planted fault is in all of it.
+/// Runs in a separate process, since a planted fault affects the whole process.
 #[test]
 #[cfg(debug_assertions)]
 fn a_lease_that_outlives_a_hand_over_is_found() {
     let test = "replicas_apply_the_same_log_and_never_two_hold_a_lease";
     let mut process = std::process::Command::new(std::env::current_exe().unwrap());
-    // One schedule of forty or so shows it.
+    // About one schedule in forty reveals it.
     process.args(["--exact", test]).env("TRANDB_FIRST", "20").env("TRANDB_SCHEDULES", "400");
     let output = process.env("TRANDB_PLANT", "lease-when-given-away").output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
@@ -49,7 +49,7 @@ fn a_lease_that_outlives_a_hand_over_is_found() {
 }
 
 #[test]
-fn a_leader_that_votes_no_more_has_another_one_lead() {
+fn demoted_leader_is_replaced() {
     let mut world = World::new(7);
     world.calm();
     let before = world.leader();
@@ -58,9 +58,9 @@ fn a_leader_that_votes_no_more_has_another_one_lead() {
     assert_ne!(world.leader(), before);
 }
 
-/// The replica took itself for the leader. One storm of 1,096 found that.
+/// Regression test: the replica considered itself the leader. One random schedule in 1,096 found this.
 #[test]
-fn a_state_that_arrives_while_nobody_leads_makes_no_leader() {
+fn snapshot_without_a_leader_does_not_make_the_receiver_lead() {
     let mut node = Node::new(NodeId(1), &[1, 2, 3].map(NodeId), 0);
     node.start(Duration::ZERO);
     let mut state = node.state.clone();
@@ -68,9 +68,9 @@ fn a_state_that_arrives_while_nobody_leads_makes_no_leader() {
     assert!(node.install(state));
 }
 
-/// A leader offers its state again if it hears no answer. A follower that had it already said nothing, and got no entry any more.
+/// A leader repeats an unanswered snapshot offer. A follower that already has the state must respond, or it gets no more entries.
 #[test]
-fn a_follower_goes_on_after_its_answer_to_a_snapshot_was_lost() {
+fn follower_continues_after_a_lost_snapshot_response() {
     let mut world = World::new(11);
     world.calm();
     world.lose_answer_to_snapshot();

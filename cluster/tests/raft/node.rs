@@ -11,7 +11,7 @@ use trandb_cluster::raft::{
 
 pub(crate) const LEASE: Duration = Duration::from_millis(600);
 
-/// What a log holds durably.
+/// The durable contents of a log.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Stored {
     base: MembershipAt,
@@ -55,14 +55,14 @@ pub(crate) struct State {
     pub(crate) commands: Vec<(LogId, Vec<u8>)>,
 }
 
-/// Messages that leave when their records are on the disk.
+/// Messages that are sent once their records are synced.
 pub(crate) type Promises = Vec<(NodeId, GroupMessage)>;
 
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) group: Option<Group>,
     disk: Disk,
-    /// Records on their way to the disk, and when they are there.
+    /// Unsynced records, with the time at which their sync completes.
     pub(crate) syncing: VecDeque<(Duration, u64, Vec<Record>, Promises)>,
     pub(crate) state: State,
     pub(crate) checkpoint: State,
@@ -95,7 +95,7 @@ impl Node {
         let mut stored = self.disk.0.lock().unwrap().clone();
         self.state = self.checkpoint.clone();
         let applied = self.state.at.clone();
-        // A crash came between a received state and the log behind it.
+        // The node crashed after receiving a snapshot, but before resetting its log.
         let term_at = |index: u64| match index == stored.base.id.index {
             true => Some(stored.base.id.term),
             false => stored.entries.get(&index).map(|(term, _)| *term),
@@ -121,7 +121,7 @@ impl Node {
         self.group = Some(Group::new(options, start, now).unwrap());
     }
 
-    /// The machine stops; what was not synced is lost.
+    /// Stops the machine, losing all unsynced records.
     pub(crate) fn crash(&mut self) {
         self.group = None;
         self.syncing.clear();
@@ -149,7 +149,7 @@ impl Node {
         }
     }
 
-    /// Makes the state durable, and lets the log go up to the checkpoint before, some entries kept.
+    /// Makes the state durable, and truncates the log up to a few entries before the previous checkpoint.
     pub(crate) fn write_checkpoint(&mut self) {
         let Some(group) = &mut self.group else { return };
         let upto = self.checkpoint.at.id.index.saturating_sub(5);
@@ -163,7 +163,7 @@ impl Node {
         }
     }
 
-    /// Takes another replica's state in place of its own.
+    /// Replaces its state with another replica's.
     pub(crate) fn install(&mut self, state: State) -> bool {
         let Some(group) = self.group.as_mut().filter(|group| group.needs(&state.at)) else { return false };
         self.checkpoint = state.clone();

@@ -8,13 +8,13 @@ use trandb_cluster::limits::ENTRY_BYTES_MAX;
 use trandb_cluster::placement::Members;
 use trandb_cluster::raft::{Group, GroupMessage, RaftError, Record};
 
-type Letter = (u64, u64, GroupMessage);
+type Envelope = (u64, u64, GroupMessage);
 
 /// Four replicas, of which the first three are founders. The first one leads.
 struct Script {
     nodes: Vec<Node>,
     time: Duration,
-    letters: VecDeque<Letter>,
+    envelopes: VecDeque<Envelope>,
     /// These nodes are cut off from the others.
     isolated: Vec<u64>,
     /// Disks drop the records of the commit index, as earlier releases often did.
@@ -29,7 +29,7 @@ impl Script {
         let mut script = Self {
             nodes: (1..=4).map(node).collect(),
             time: Duration::from_secs(3600),
-            letters: VecDeque::new(),
+            envelopes: VecDeque::new(),
             isolated: Vec::new(),
             loses_commit_index: false,
         };
@@ -59,14 +59,14 @@ impl Script {
             output.committed.into_iter().for_each(|entry| node.apply(entry.id, entry.body));
             node.syncing.extend(output.number.map(|number| (time, number, output.records, output.promises)));
             let messages = output.messages.into_iter().chain(node.sync_due(time));
-            self.letters.extend(messages.map(|(to, message)| (id, to.0, message)));
+            self.envelopes.extend(messages.map(|(to, message)| (id, to.0, message)));
             if output.number.is_none() {
                 return;
             }
         }
     }
 
-    fn deliver(&mut self, (from, to, message): Letter) {
+    fn deliver(&mut self, (from, to, message): Envelope) {
         if self.isolated.contains(&from) == self.isolated.contains(&to) {
             let now = self.now(to);
             self.group(to).hear(now, NodeId(from), message);
@@ -87,8 +87,8 @@ impl Script {
             }
             // A replica that lacks the founding entry is offered a snapshot without end.
             for _ in 0..200 {
-                let Some(letter) = self.letters.pop_front() else { break };
-                self.deliver(letter);
+                let Some(envelope) = self.envelopes.pop_front() else { break };
+                self.deliver(envelope);
             }
         }
     }
@@ -133,18 +133,18 @@ fn a_response_to_a_message_of_an_old_term_grants_no_lease() {
     let mut script = Script::new(1030);
     script.group(1).ask_majority();
     script.turn(1);
-    let mut late = script.letters.drain(..).find(|letter| letter.1 == 2);
+    let mut late = script.envelopes.drain(..).find(|envelope| envelope.1 == 2);
     script.group(1).hand_over(NodeId(3));
     script.run(20, &[1, 2, 3]);
     let term = script.group(3).term() + 1;
     script.group(3).hand_over(NodeId(1));
     script.turn(3);
-    while let Some(letter) = script.letters.pop_front() {
-        script.deliver(letter);
+    while let Some(envelope) = script.envelopes.pop_front() {
+        script.deliver(envelope);
         if script.group(2).term() == term
-            && let Some(letter) = late.take()
+            && let Some(envelope) = late.take()
         {
-            script.deliver(letter);
+            script.deliver(envelope);
         }
     }
     assert!(late.is_none() && script.group(1).leads());

@@ -1,4 +1,4 @@
-//! The nodes, the network between them, and what must hold.
+//! The nodes, the network between them, and the invariants.
 
 use crate::node::{LEASE, Node, State};
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use trandb_cluster::raft::{Body, GroupMessage, LogId, SnapshotOffer};
 
 const STEP: Duration = Duration::from_millis(1);
 
-/// How often what the schedules are to show has happened.
+/// Counts of the events that the schedules are meant to exercise.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Seen {
     committed: u64,
@@ -43,18 +43,18 @@ pub(crate) struct World {
     random: u64,
     time: Duration,
     nodes: BTreeMap<NodeId, Node>,
-    /// By the time at which it arrives, and a number that keeps them apart.
-    on_their_way: BTreeMap<(Duration, u64), (NodeId, NodeId, GroupMessage)>,
+    /// Messages by arrival time and a unique sequence number.
+    in_flight: BTreeMap<(Duration, u64), (NodeId, NodeId, GroupMessage)>,
     fetching: Vec<(Duration, NodeId, SnapshotOffer)>,
     down_until: BTreeMap<NodeId, Duration>,
     cut: Vec<(NodeId, NodeId)>,
-    /// A node that hears nothing until then.
+    /// A node that receives nothing until this time.
     muted: Option<(NodeId, Duration)>,
     sent: u64,
     proposed: u64,
-    /// What any replica has applied at an index.
+    /// The entry that any replica has applied at each index.
     truth: BTreeMap<u64, (LogId, Body)>,
-    is_stormy: bool,
+    has_faults: bool,
     pub(crate) seen: Seen,
 }
 
@@ -66,7 +66,7 @@ impl World {
             random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
             time: Duration::from_secs(1),
             nodes: BTreeMap::new(),
-            on_their_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             fetching: Vec::new(),
             down_until: BTreeMap::new(),
             cut: Vec::new(),
@@ -74,7 +74,7 @@ impl World {
             sent: 0,
             proposed: 0,
             truth: BTreeMap::new(),
-            is_stormy: true,
+            has_faults: true,
             seen: Seen::default(),
         };
         for id in (1..=5).map(NodeId) {
@@ -98,14 +98,14 @@ impl World {
 
     pub(crate) fn storm(&mut self) {
         for _ in 0..12_000 {
-            self.strike();
+            self.inject_faults();
             self.step();
         }
     }
 
-    /// All faults end: a leader is found, and all members come to hold the same.
+    /// Ends all faults, and checks that a leader is elected and all members converge.
     pub(crate) fn calm(&mut self) {
-        self.is_stormy = false;
+        self.has_faults = false;
         self.cut.clear();
         self.down_until.clear();
         for _ in 0..12_000 {
@@ -132,7 +132,7 @@ impl World {
         leader
     }
 
-    /// Has the leader take a node's vote.
+    /// Makes the leader demote a voter to a learner.
     pub(crate) fn remove(&mut self, voter: NodeId) {
         let leader = self.leader();
         let group = self.nodes.get_mut(&leader).unwrap().group.as_mut().unwrap();
@@ -142,7 +142,7 @@ impl World {
         group.change_members(&members).unwrap();
     }
 
-    /// Has the leader leave the group while it takes writes, as one does that was elected during a joint change.
+    /// Makes the leader leave the group while it accepts writes, as does one that was elected during a joint change.
     pub(crate) fn remove_busy_leader(&mut self) {
         let leader = self.leader();
         let group = self.nodes.get_mut(&leader).unwrap().group.as_mut().unwrap();
@@ -155,7 +155,7 @@ impl World {
         }
     }
 
-    /// Only the leader and one follower are left. The follower takes the leader's state, and its answer is lost.
+    /// Leaves only the leader and one follower, which installs the leader's snapshot and whose response is lost.
     pub(crate) fn lose_answer_to_snapshot(&mut self) {
         let leader = self.leader();
         let others: Vec<NodeId> = self.nodes[&leader]
@@ -172,7 +172,7 @@ impl World {
             self.write(leader);
             self.nodes.get_mut(&leader).unwrap().write_checkpoint();
         }
-        self.is_stormy = true;
+        self.has_faults = true;
         self.down_until.insert(gone, Duration::MAX);
         self.nodes.get_mut(&gone).unwrap().crash();
         self.write(leader);
@@ -183,7 +183,7 @@ impl World {
         }
         for _ in 0..20 {
             self.step();
-            self.on_their_way.retain(|_, (from, to, _)| (*from, *to) != (follower, leader));
+            self.in_flight.retain(|_, (from, to, _)| (*from, *to) != (follower, leader));
         }
         for _ in 0..10_000 {
             self.step();
@@ -192,7 +192,7 @@ impl World {
         assert_eq!([leader, follower].map(|id| self.nodes[&id].state.at.id.index), [last; 2]);
     }
 
-    /// Proposes something at a node, and lets some time pass.
+    /// Proposes a command at a node, and lets some time pass.
     fn write(&mut self, at: NodeId) {
         if let Some(group) = &mut self.nodes.get_mut(&at).unwrap().group {
             let _ = group.propose(vec![1].into());
@@ -206,7 +206,7 @@ impl World {
         self.nodes.values().filter(|node| node.group.is_some())
     }
 
-    fn strike(&mut self) {
+    fn inject_faults(&mut self) {
         let id = self.any_node();
         match self.below(4000) {
             0..3 => {
@@ -244,7 +244,7 @@ impl World {
                 if let Some(group) = group.filter(|group| group.leads() && group.voters().contains(&to)) {
                     group.hand_over(to);
                     self.seen.transfers += 1;
-                    // Its message leaves, and then nobody hears of the old leader, nor it of a new one.
+                    // The transfer message is sent, and then the old leader receives nothing, so it does not learn of a new one.
                     if self.below(3) == 0 {
                         self.turn(id);
                         self.muted = Some((id, self.time + Duration::from_millis(300)));
@@ -265,7 +265,7 @@ impl World {
                         _ => {}
                     }
                 }
-                // Whoever asks for it has the new members catch up first, and never removes the leader.
+                // Like the real caller, let new members catch up first, and never remove the leader.
                 let up = self.alive().map(|node| node.id).collect::<Vec<_>>();
                 let group = self.nodes.get_mut(&id).unwrap().group.as_mut();
                 let Some(group) = group.filter(|group| group.leads_with_all()) else { return };
@@ -300,10 +300,10 @@ impl World {
         for id in back {
             self.nodes.get_mut(&id).unwrap().start(time);
         }
-        if !self.is_stormy {
+        if !self.has_faults {
             self.nodes.values_mut().filter(|node| node.group.is_none()).for_each(|node| node.start(time));
         }
-        while let Some(next) = self.on_their_way.first_entry().filter(|next| next.key().0 <= time) {
+        while let Some(next) = self.in_flight.first_entry().filter(|next| next.key().0 <= time) {
             let (from, to, message) = next.remove();
             let is_muted = self.muted.is_some_and(|(node, until)| node == to && time < until);
             let is_cut =
@@ -323,13 +323,13 @@ impl World {
         self.check();
     }
 
-    /// States that were offered arrive, from whoever has them.
+    /// Delivers the offered snapshots that are due, from the nodes that offered them.
     fn fetch(&mut self) {
         let time = self.time;
         for (_, to, offer) in self.fetching.extract_if(.., |(at, _, _)| *at <= time).collect::<Vec<_>>() {
-            let lender = &self.nodes[&offer.from];
-            let state: State = lender.state.clone();
-            if lender.group.is_some() && self.nodes.get_mut(&to).unwrap().install(state) {
+            let sender = &self.nodes[&offer.from];
+            let state: State = sender.state.clone();
+            if sender.group.is_some() && self.nodes.get_mut(&to).unwrap().install(state) {
                 self.seen.snapshots += 1;
             }
         }
@@ -364,7 +364,7 @@ impl World {
             }
         }
         if let Some(number) = output.number {
-            let slow = if self.is_stormy && self.below(200) == 0 { 400 } else { 4 };
+            let slow = if self.has_faults && self.below(200) == 0 { 400 } else { 4 };
             let takes = Duration::from_millis(self.below(slow));
             let node = self.nodes.get_mut(&id).unwrap();
             let after = node.syncing.back().map_or(time, |(at, ..)| *at);
@@ -380,14 +380,14 @@ impl World {
             self.fetching.push((time + takes, id, offer));
         }
         for (to, message) in promises.into_iter().chain(output.messages) {
-            if self.is_stormy && self.below(60) == 0 {
+            if self.has_faults && self.below(60) == 0 {
                 self.seen.lost += 1;
                 continue;
             }
-            let slow = if self.is_stormy && self.below(50) == 0 { 700 } else { 3 };
+            let slow = if self.has_faults && self.below(50) == 0 { 700 } else { 3 };
             let arrives = time + STEP + Duration::from_millis(self.below(slow));
             self.sent += 1;
-            self.on_their_way.insert((arrives, self.sent), (id, to, message));
+            self.in_flight.insert((arrives, self.sent), (id, to, message));
         }
     }
 

@@ -1,7 +1,7 @@
-//! A few partitions and an oracle, without network or time: what coordinators talk to in tests. A key's last character
-//! is a digit that says where it lives.
+//! A few partitions and an oracle, without network or time, as the counterpart of coordinators in tests. A
+//! key's last character is a digit that selects its partition.
 
-// Each test uses its part of it.
+// Each test uses only a part of this module.
 #![allow(dead_code)]
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,13 +17,13 @@ pub(crate) const PARTITIONS: usize = 2;
 pub(crate) struct Partitions {
     pub(crate) now: u64,
     pub(crate) states: Vec<PartitionState>,
-    /// All steps so far, so that they can come once more.
+    /// All steps so far, so that they can be delivered again.
     pub(crate) sent: Vec<(PartitionId, TxnStep)>,
-    /// How often somebody asked what became of a transaction that was in the way.
+    /// The number of pushes of blocking transactions.
     pub(crate) pushes: usize,
-    /// What entries say of the GC floor.
+    /// The GC floor that new entries carry.
     pub(crate) gc_floor: Timestamp,
-    /// A fault: nobody asks.
+    /// A planted fault: readers skip intents without pushing.
     pub(crate) pass_intents: bool,
 }
 
@@ -54,13 +54,13 @@ pub(crate) fn all() -> impl Iterator<Item = PartitionId> {
 }
 
 impl Partitions {
-    /// The oracle's next.
+    /// The oracle's next timestamp.
     pub(crate) fn timestamp(&mut self) -> Timestamp {
         self.now += 1;
         Timestamp(self.now)
     }
 
-    /// Time passes for all leases.
+    /// Lets all leases expire.
     pub(crate) fn pass_lease(&mut self) {
         self.now += (TXN_LEASE_MS + 1) << 18;
     }
@@ -69,7 +69,7 @@ impl Partitions {
         &mut self.states[partition.0 as usize]
     }
 
-    /// Has a partition take a step, and what follows from it, as its leader does.
+    /// Applies a step and its follow-up steps, as the partition's leader does.
     pub(crate) fn send(&mut self, partition: PartitionId, step: TxnStep) -> TxnApplied {
         let txn = step.txn();
         let answer = self.apply(partition, step.clone());
@@ -112,7 +112,7 @@ impl Partitions {
         self.state(partition).get(key, at).expect("all is in memory")
     }
 
-    /// All keys of a range at `at`, after a look at what may be in the way of those in `known`.
+    /// Reads a range at `at`, after pushing the transactions that have intents on the keys in `known`.
     pub(crate) fn scan(
         &mut self,
         (start, end): (EncodedKey, EncodedKey),
@@ -145,7 +145,7 @@ impl Partitions {
         }
     }
 
-    /// Finds out what became of what is in the way; whether a read at `at` may pass.
+    /// Pushes a blocking transaction, and resolves it if it is decided. Returns whether a read at `at` may skip its intent.
     pub(crate) fn ask(&mut self, partition: PartitionId, by: Blocker, at: Timestamp) -> bool {
         if self.pass_intents {
             return true;
@@ -164,7 +164,7 @@ impl Partitions {
         false
     }
 
-    /// Forgets all that may be forgotten, once a checkpoint has what is left.
+    /// Writes a checkpoint, and then collects all garbage.
     pub(crate) fn collect(&mut self) -> usize {
         let collect = |state: &mut PartitionState| {
             state.begin_checkpoint();
@@ -175,7 +175,7 @@ impl Partitions {
         self.states.iter_mut().map(collect).sum()
     }
 
-    /// What leaders do about transactions that nobody looks after.
+    /// Resolves abandoned transactions, as leaders do.
     pub(crate) fn tend(&mut self) {
         self.pass_lease();
         self.pass_intents = false;
@@ -199,7 +199,7 @@ impl Partitions {
         }
     }
 
-    /// Commits, and takes that back where something was in the way, so that it cannot pass later.
+    /// Sends a commit, and aborts the transaction if it was blocked, so that a duplicate cannot commit later.
     pub(crate) fn commit(&mut self, anchor: PartitionId, step: TxnStep) -> TxnApplied {
         let TxnStep::Commit { txn, .. } = step else { panic!("not a commit: {step:?}") };
         let answer = self.send(anchor, step);

@@ -1,4 +1,4 @@
-//! What a history must be, judged by brute force.
+//! A brute-force checker for transaction histories.
 
 use crate::model::{History, Observed, Txn};
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub(crate) fn judge(history: &History) -> Result<(), String> {
     if end != history.end {
         return Err(format!("the end is {:?}, and the commits make {end:?}", history.end));
     }
-    // Everyone, also who aborted, reads what was committed up to the timestamp read at.
+    // Every transaction, even an aborted one, reads the state committed up to its read timestamp.
     for txn in &history.txns {
         for observed in &txn.observed {
             explain(observed, &state_at(&committed, observed.at))
@@ -71,7 +71,7 @@ fn explain(observed: &Observed, state: &State) -> Result<(), String> {
 fn first_committer_wins(committed: &[&Txn]) -> Result<(), String> {
     for (at, second) in committed.iter().enumerate() {
         for first in &committed[..at] {
-            // To delete what is not there changes nothing, and nobody can tell.
+            // Deleting an absent key has no observable effect.
             let before = state_at(&committed[..at], first.began);
             let changes = |key: &usize, value: &Option<u64>| value.is_some() || before.contains_key(key);
             let changed = first.writes.iter().filter(|(key, value)| changes(key, value));

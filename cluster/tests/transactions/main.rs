@@ -1,6 +1,5 @@
-//! Transactions over a few partitions, run step by step in random orders: with coordinators that die, messages that come
-//! twice or late, and replicas that start from checkpoints and snapshots. What each transaction saw is judged by brute
-//! force.
+//! Transactions over a few partitions, run step by step in random orders, with coordinator crashes, duplicate and late
+//! messages, and replicas that restart from checkpoints and snapshots. Each transaction's reads are checked by brute force.
 
 mod judge;
 mod model;
@@ -22,7 +21,7 @@ fn schedules() -> u64 {
 }
 
 #[test]
-fn every_schedule_is_what_its_level_promises() {
+fn every_schedule_satisfies_its_isolation_level() {
     for isolation in LEVELS {
         let (mut committed, mut aborted, mut pushes, mut dead) = (0, 0, 0, 0);
         for seed in 0..schedules() {
@@ -35,7 +34,7 @@ fn every_schedule_is_what_its_level_promises() {
             pushes += history.pushes;
             dead += history.dead;
         }
-        // The schedules meet what they are meant to meet.
+        // The schedules must exercise each of these cases.
         for (what, count) in [("commits", committed), ("aborts", aborted), ("pushes", pushes), ("dead", dead)]
         {
             assert!(count > 100, "{isolation:?}: only {count} {what} in {SCHEDULES} schedules");

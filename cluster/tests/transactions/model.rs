@@ -1,5 +1,5 @@
-//! A few partitions, an oracle, and coordinators that go one step at a time. Commits run on the machine that ships
-//! ([`Commit`]); only the order in which steps arrive and are answered is the model's.
+//! A few partitions, an oracle, and coordinators that advance one step at a time. Commits use the production
+//! state machine ([`Commit`]); the model chooses only the order in which steps arrive and are answered.
 
 use crate::shared::{self, PARTITIONS, Partitions, home};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
 const KEYS: usize = 4;
 const TXNS: usize = 4;
 
-/// A fault that the judge must find.
+/// A fault that the checker must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
     SkipReadValidation,
@@ -27,11 +27,11 @@ pub(crate) enum Fault {
     ResolveLater,
 }
 
-/// What one statement saw.
+/// The reads of one statement.
 #[derive(Debug)]
 pub(crate) struct Observed {
     pub(crate) at: Timestamp,
-    /// By key, what others had committed; what the transaction itself had written is left out.
+    /// The committed values that it read, by key. The transaction's own writes are omitted.
     pub(crate) values: BTreeMap<usize, Option<u64>>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct Txn {
     pub(crate) committed: Option<Timestamp>,
     pub(crate) observed: Vec<Observed>,
     pub(crate) writes: BTreeMap<usize, Option<u64>>,
-    /// A write of one key without a transaction, which overwrites whatever is there.
+    /// A write of one key outside a transaction, which overwrites unconditionally.
     pub(crate) is_plain: bool,
 }
 
@@ -55,16 +55,16 @@ pub(crate) struct History {
     pub(crate) isolation: Isolation,
     pub(crate) txns: Vec<Txn>,
     pub(crate) end: BTreeMap<usize, u64>,
-    /// Transactions that still hold something after all was looked after.
+    /// Transactions that still hold keys after all abandoned ones were resolved.
     pub(crate) left: Vec<TxnId>,
     pub(crate) pushes: usize,
     pub(crate) dead: usize,
 }
 
 /// xorshift64*: enough to draw schedules.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -85,24 +85,24 @@ enum Op {
     Delete(usize),
 }
 
-/// Where a coordinator stands.
+/// The stage of a coordinator.
 enum Stage {
     Running(VecDeque<Op>),
     Committing(Box<Committing>),
     Over,
 }
 
-/// A commit and the steps of it that are on their way.
+/// A commit and its steps in flight.
 struct Committing {
     commit: Commit,
     since: usize,
     calls: Vec<Call>,
-    /// What a partition said it had prepared before it had: see [`Fault::CommitBeforePrepared`].
+    /// Prepares that were acknowledged but not yet applied: see [`Fault::CommitBeforePrepared`].
     later: Vec<(PartitionId, TxnStep)>,
 }
 
 impl Committing {
-    /// The time since it began. Steps take so long that a commit outlasts retries, and sometimes says that it is alive.
+    /// The time since it began. Steps are slow enough that a commit outlasts its retries, and sometimes extends its lease.
     fn now(&self, step: usize) -> Duration {
         Duration::from_millis(20 * (step - self.since) as u64)
     }
@@ -111,7 +111,7 @@ impl Committing {
 struct Runner {
     core: Coordinator,
     stage: Stage,
-    /// It was run before under the same name.
+    /// It has run before with the same transaction ID.
     again: bool,
     txn: Txn,
 }
@@ -124,7 +124,7 @@ struct Plain {
 }
 
 struct Cluster {
-    dice: Dice,
+    rng: Rng,
     partitions: Partitions,
     /// Per partition, its engine.
     engines: Vec<BTreeMap<(EncodedKey, Timestamp), Version>>,
@@ -158,7 +158,7 @@ impl Cluster {
         found
     }
 
-    /// Takes a step and answers it, as the fault has it.
+    /// Applies a step and returns its result, subject to the planted fault.
     fn take(&mut self, call: &Call, later: &mut Vec<(PartitionId, TxnStep)>) -> TxnApplied {
         let mut step = TxnStep::clone(&call.step);
         match (&mut step, self.fault) {
@@ -181,10 +181,10 @@ impl Cluster {
         }
     }
 
-    /// A replica is made anew, from a checkpoint or from another one's snapshot.
+    /// Rebuilds a replica from a checkpoint or from a snapshot.
     fn restart(&mut self, partition: usize) {
         let digest = self.partitions.states[partition].digest();
-        let restored = if self.dice.one_in(2) {
+        let restored = if self.rng.one_in(2) {
             let state = &mut self.partitions.states[partition];
             let engine = &mut self.engines[partition];
             let header = state.begin_checkpoint();
@@ -229,7 +229,7 @@ impl Cluster {
 }
 
 impl Runner {
-    /// Goes one step on. Whether it has lost track of its own commit: nobody knows what became of it.
+    /// Advances by one step. Returns whether the outcome of its commit has become unknown.
     fn step(&mut self, cluster: &mut Cluster, step: usize) -> bool {
         match &mut self.stage {
             Stage::Running(ops) => match ops.pop_front() {
@@ -244,10 +244,10 @@ impl Runner {
                     self.stage = Stage::Over;
                     return false;
                 } else {
-                    let call = run.calls.swap_remove(cluster.dice.below(run.calls.len()));
+                    let call = run.calls.swap_remove(cluster.rng.below(run.calls.len()));
                     let answer = cluster.take(&call, &mut run.later);
-                    // What was done may not be heard of.
-                    let is_lost = cluster.fault.is_none() && cluster.dice.one_in(50);
+                    // The response to an applied step may be lost.
+                    let is_lost = cluster.fault.is_none() && cluster.rng.one_in(50);
                     let answer = if is_lost { Err(Error::unavailable("lost")) } else { Ok(answer) };
                     run.commit.answered(now, call.id, answer)
                 };
@@ -268,7 +268,7 @@ impl Runner {
                     for (partition, prepare) in std::mem::take(&mut run.later) {
                         cluster.partitions.send(partition, prepare);
                     }
-                    self.note(result.ok());
+                    self.record_outcome(result.ok());
                     self.txn.ended = self.txn.ended.min(step);
                 }
             }
@@ -322,7 +322,7 @@ impl Runner {
                     effects.ranges.clear();
                 }
             }
-            if cluster.dice.one_in(3) {
+            if cluster.rng.one_in(3) {
                 // As if it did not all fit into one entry.
                 let (reads, ranges) = (std::mem::take(&mut last.reads), std::mem::take(&mut last.ranges));
                 let first = Effects { reads, ranges, writes: last.writes.split_off(1) };
@@ -343,20 +343,19 @@ impl Runner {
         self.carry_out(cluster, effects, step)
     }
 
-    /// An end that was told before does not change.
-    fn note(&mut self, committed: Option<Timestamp>) {
+    /// Records the outcome, which must not differ from one that was reported before.
+    fn record_outcome(&mut self, committed: Option<Timestamp>) {
         if self.txn.ended != usize::MAX {
             assert_eq!(self.txn.committed, committed, "{} ends twice", self.txn.name);
         }
         self.txn.committed = committed;
     }
 
-    /// It is sent again under the same name, to a coordinator that knows nothing of it. One that reads nothing writes the
-    /// same again.
+    /// Resends the transaction with the same ID to a coordinator that does not know it. A blind transaction repeats its writes.
     fn run_again(&mut self) {
         self.again = true;
         if self.txn.committed.is_none() {
-            // Its client was told that nothing was done, and asks anew: this may commit.
+            // Its client saw a failure and retries, so this attempt may commit.
             self.txn.ended = usize::MAX;
         }
         if !matches!(self.stage, Stage::Running(_)) {
@@ -369,55 +368,55 @@ impl Runner {
     }
 }
 
-/// What a transaction does; only writes, if it is blind.
-fn ops(dice: &mut Dice, blind: bool) -> VecDeque<Op> {
-    (0..1 + dice.below(4))
-        .map(|_| match if blind { 4 + dice.below(4) } else { dice.below(8) } {
+/// Random operations for a transaction; only writes if it is blind.
+fn ops(rng: &mut Rng, blind: bool) -> VecDeque<Op> {
+    (0..1 + rng.below(4))
+        .map(|_| match if blind { 4 + rng.below(4) } else { rng.below(8) } {
             0 => Op::Scan,
-            1..4 => Op::Get(dice.below(KEYS)),
-            4 => Op::Delete(dice.below(KEYS)),
-            _ => Op::Put(dice.below(KEYS)),
+            1..4 => Op::Get(rng.below(KEYS)),
+            4 => Op::Delete(rng.below(KEYS)),
+            _ => Op::Put(rng.below(KEYS)),
         })
         .collect()
 }
 
 /// Runs one schedule.
 pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> History {
-    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut rng = Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     for _ in 0..8 {
-        dice.below(2);
+        rng.below(2);
     }
     let mut cluster = Cluster {
-        dice,
+        rng,
         partitions: Partitions { pass_intents: fault == Some(Fault::PassIntents), ..Partitions::default() },
         engines: vec![BTreeMap::new(); PARTITIONS],
         fault,
     };
-    // Blind ones are named long before they begin.
+    // Blind transactions get their IDs long before they begin.
     let mut waiting: Vec<(VecDeque<Op>, Option<Timestamp>)> = (0..TXNS)
         .map(|_| {
             let name = cluster.partitions.timestamp();
-            let blind = cluster.dice.one_in(5).then_some(name);
-            (ops(&mut cluster.dice, blind.is_some()), blind)
+            let blind = cluster.rng.one_in(5).then_some(name);
+            (ops(&mut cluster.rng, blind.is_some()), blind)
         })
         .collect();
     let mut runners: Vec<Runner> = Vec::new();
     let mut plain: Option<Plain> = None;
-    let (mut over, mut left_alone): (Vec<Txn>, Vec<Runner>) = (Vec::new(), Vec::new());
+    let (mut over, mut abandoned): (Vec<Txn>, Vec<Runner>) = (Vec::new(), Vec::new());
     let (mut step, mut dead) = (0, 0);
     while !(waiting.is_empty() && runners.is_empty()) {
         step += 1;
-        let choice = cluster.dice.below(20);
+        let choice = cluster.rng.below(20);
         if choice == 0 {
-            let partition = cluster.dice.below(PARTITIONS);
+            let partition = cluster.rng.below(PARTITIONS);
             cluster.restart(partition);
         } else if choice == 1 && !cluster.partitions.sent.is_empty() {
-            // A message comes once more, perhaps long after.
-            let which = cluster.dice.below(cluster.partitions.sent.len());
+            // A message is delivered again, possibly much later.
+            let which = cluster.rng.below(cluster.partitions.sent.len());
             let (partition, again) = cluster.partitions.sent[which].clone();
             cluster.partitions.send(partition, again);
         } else if choice == 2 && plain.is_none() {
-            let (key, value) = (cluster.dice.below(KEYS), cluster.partitions.timestamp().0);
+            let (key, value) = (cluster.rng.below(KEYS), cluster.partitions.timestamp().0);
             let txn = new_txn("plain".into(), step, Timestamp::ZERO, true);
             plain = Some(Plain { key, value, txn, done: false });
         } else if choice < 5 && plain.as_ref().is_some_and(|plain| !plain.done) {
@@ -432,19 +431,19 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
             let txn = new_txn(id.to_string(), step, read_at, false);
             runners.push(Runner { core, stage: Stage::Running(ops), again: false, txn });
         } else if !runners.is_empty() {
-            let which = cluster.dice.below(runners.len());
-            if cluster.dice.one_in(40) {
+            let which = cluster.rng.below(runners.len());
+            if cluster.rng.one_in(40) {
                 // Its coordinator dies.
                 dead += 1;
-                if runners[which].txn.began == Timestamp::MAX && cluster.dice.one_in(2) {
+                if runners[which].txn.began == Timestamp::MAX && cluster.rng.one_in(2) {
                     runners[which].run_again();
                 } else {
-                    left_alone.push(runners.swap_remove(which));
+                    abandoned.push(runners.swap_remove(which));
                 }
                 continue;
             }
             if runners[which].step(&mut cluster, step) {
-                left_alone.push(runners.swap_remove(which));
+                abandoned.push(runners.swap_remove(which));
             } else if runners[which].is_over() {
                 over.push(runners.swap_remove(which).txn);
             }
@@ -454,7 +453,7 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
         cluster.partitions.states[0] = PartitionState::new();
     }
     cluster.partitions.tend();
-    for runner in left_alone {
+    for runner in abandoned {
         let mut txn = runner.txn;
         txn.ended = usize::MAX;
         if txn.committed.is_none() {
@@ -470,7 +469,7 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
     }
     cluster.partitions.tend();
     for txn in over.iter_mut().filter(|txn| txn.began == Timestamp::MAX) {
-        // What read nothing has its snapshot where it commits.
+        // A blind transaction's snapshot is taken to be just before its commit.
         txn.began = txn.committed.map_or(Timestamp::ZERO, |at| Timestamp(at.0 - 1));
     }
     let all: Vec<EncodedKey> = (0..KEYS).map(key).collect();
@@ -525,7 +524,7 @@ fn write_plain(cluster: &mut Cluster, plain: &mut Plain, step: usize) {
     }
 }
 
-/// Asks every partition, as a stranger does.
+/// Asks every partition for the outcome, as a node other than the coordinator does.
 fn inquire(cluster: &mut Cluster, txn: TxnId) -> Option<Timestamp> {
     let mut committed = None;
     for partition in shared::all() {
