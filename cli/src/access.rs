@@ -1,4 +1,4 @@
-//! `user`, `role` and `token`: who may do what.
+//! `user`, `role` and `token`: manage users, their rights and their credentials.
 
 use super::args::{Format, Global};
 use super::confirm::Confirm;
@@ -119,7 +119,7 @@ pub(crate) enum TokenCommand {
     },
 }
 
-/// Milliseconds; zero: never.
+/// Parses a validity period into milliseconds; zero means no expiry.
 fn parse_end(text: &str) -> Result<u64, String> {
     match text {
         "never" => Ok(0),
@@ -129,7 +129,7 @@ fn parse_end(text: &str) -> Result<u64, String> {
     }
 }
 
-/// A text from a file, without the line end that editors put there.
+/// Reads a secret from a file, without the trailing newline that editors add.
 pub(super) fn read_secret(path: &std::path::Path) -> Result<String, Failure> {
     let text = std::fs::read_to_string(path)
         .map_err(|error| Failure::new(USAGE, format!("{}: {error}", path.display())))?;
@@ -157,14 +157,14 @@ impl UserSettings {
     }
 }
 
-/// Makes the user that the command line signs in as, if there are no users yet.
+/// Creates the user named on the command line as an administrator, if the cluster has no users yet.
 pub(super) async fn make_first_user(global: &Global, addrs: &str) -> Result<(), Failure> {
     let (Some(name), Some(path)) = (&global.login, &global.password_file) else { return Ok(()) };
     let nobody = Global { login: None, password_file: None, token_file: None, ..global.clone() };
     let client = super::client(&nobody, addrs)?;
     match client.access(AccessRequest::List).await {
         Ok(AccessResponse::All(all)) if all.users.is_empty() => {}
-        // Somebody has to sign in, so there are users.
+        // Users exist, or the request failed because it requires authentication.
         _ => return Ok(()),
     }
     let (password, roles) = (Some(Hidden(read_secret(path)?)), Some(vec!["admin".to_owned()]));
@@ -264,7 +264,7 @@ pub(crate) async fn role(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Adds rights to the grant on this part of the keys, or takes them away.
+/// Grants or revokes a role's rights on a keyspace and key prefix.
 async fn change_role(granted: Granted, adds: bool, client: &Client) -> Result<(), Failure> {
     let Granted { role, rights, on } = granted;
     let (keyspace, prefix) = match on {

@@ -1,4 +1,4 @@
-//! The shape of the command line.
+//! The definition of the command line: global options and subcommands.
 
 use super::{
     access, backup, bench, cert, check, cluster, config, data, demo, export, import, job, keyspace, local,
@@ -20,13 +20,13 @@ pub(crate) struct Cli {
     pub(crate) command: Option<Command>,
 }
 
-/// `--yes`, before or after any command. Commands that ask have an argument of the same name, which gets its value.
+/// The global `--yes` flag. Commands that ask for confirmation have an argument of the same name, which receives its value.
 fn yes() -> clap::Arg {
     let yes = clap::Arg::new("yes").long("yes").short('y').global(true).action(clap::ArgAction::SetTrue);
     yes.help("Do not ask before destructive commands")
 }
 
-/// A node on this machine that was told nothing about addresses.
+/// The address of a local node with the default configuration.
 pub(crate) const ADDR_DEFAULT: &str = "127.0.0.1:7400";
 
 /// Options of every command.
@@ -58,18 +58,18 @@ pub(crate) struct Global {
     /// The keyspace; `default` if omitted.
     #[arg(long, global = true, value_parser = keyspace)]
     pub(crate) keyspace: Option<String>,
-    /// Results are lines among others, as in the REPL: each ends with a line break, values too.
+    /// Set in the REPL, where every result, including a raw value, ends with a newline.
     #[arg(skip)]
     pub(crate) in_lines: bool,
 }
 
-/// Addresses as a client takes them.
+/// Validates and normalizes a comma-separated list of node addresses.
 pub(super) fn addresses(text: &str) -> Result<String, String> {
     let parse = |addr: &str| trandb_client::parse_address(addr.trim()).map_err(|error| error.message);
     Ok(text.split(',').map(parse).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
-/// The name of a keyspace, whether there is one or not.
+/// Validates a keyspace name. The keyspace need not exist.
 fn keyspace(name: &str) -> Result<String, String> {
     trandb_cluster::keyspace::check_name(name).map(|()| name.to_owned())
 }

@@ -170,14 +170,15 @@ fn schedule(args: &ScheduleArgs) -> Result<Schedule, Failure> {
 }
 
 async fn list(destination: Destination, global: &Global, client: &Client) -> Result<(), Failure> {
-    let (backups, older) = match job::patient(client, global).job(JobRequest::Backups(destination)).await? {
-        JobResponse::Backups(backups, older) => (backups, older),
-        JobResponse::DamagedBackups(backups, older, damage) => {
-            eprintln!("trandb: {damage}; `trandb backup verify` shows which backups can be restored");
-            (backups, older)
-        }
-        _ => return Err(job::unexpected()),
-    };
+    let (backups, older) =
+        match job::long_timeout(client, global).job(JobRequest::Backups(destination)).await? {
+            JobResponse::Backups(backups, older) => (backups, older),
+            JobResponse::DamagedBackups(backups, older, damage) => {
+                eprintln!("trandb: {damage}; `trandb backup verify` shows which backups can be restored");
+                (backups, older)
+            }
+            _ => return Err(job::unexpected()),
+        };
     if older > 0 {
         eprintln!("trandb: {older} older backups are not shown");
     }

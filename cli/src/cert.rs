@@ -1,4 +1,4 @@
-//! `cert create`: certificates for people who have no authority of their own.
+//! `cert create`: issues certificates for installations without their own certificate authority.
 
 use super::args::Format;
 use super::failure::{Failure, USAGE};
@@ -15,7 +15,7 @@ use trandb_runtime::net::machine_name;
 use trandb_runtime::random::Random;
 use trandb_tls::{Issued, TlsError, Wanted, issued, make, make_client};
 
-/// The client of a new directory, unless another is named.
+/// The default client name in a new certificate directory.
 const CLIENT_DEFAULT: &str = "admin";
 
 #[derive(clap::Subcommand)]
@@ -84,7 +84,7 @@ pub(crate) fn run(command: Command, format: Format, out: &mut dyn Write) -> Resu
     Ok(ExitCode::SUCCESS)
 }
 
-/// The directories below `clients` that have a certificate, each with its user.
+/// Lists the subdirectories of `clients` that contain a certificate, each with its user name.
 fn additional_clients(dir: &Path) -> Result<Vec<(String, String)>, Failure> {
     let entries = match std::fs::read_dir(dir.join("clients")) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -101,7 +101,7 @@ fn additional_clients(dir: &Path) -> Result<Vec<(String, String)>, Failure> {
     Ok(clients)
 }
 
-/// Creates or renews all files of a directory. The authority is kept, and so are the hosts and the client unless they are given.
+/// Creates or renews all certificates in a directory. The CA is kept, as are the hosts and the client name unless they are given.
 pub(super) fn create(dir: &Path, hosts: &[String], client: Option<&str>, days: u32) -> Result<(), Failure> {
     let Issued { hosts: old_hosts, client: old_client } = issued(dir).map_err(refused)?;
     let mut hosts = if hosts.is_empty() { old_hosts.clone() } else { hosts.to_vec() };
@@ -130,7 +130,7 @@ fn refused(error: TlsError) -> Failure {
     Failure::new(USAGE, error.to_string())
 }
 
-/// Makes a file with a random password, if it is not there.
+/// Creates a file with a random password, unless it exists.
 pub(super) fn create_password(path: &Path) -> Result<PathBuf, Failure> {
     let mut bytes = [0; 16];
     Random::from_entropy().fill(&mut bytes);

@@ -1,4 +1,4 @@
-//! `check`: judges a recorded history.
+//! `check`: checks a recorded history against an isolation level.
 
 use super::args::Format;
 use super::failure::{CORRUPT, FAILED, Failure, IO};

@@ -181,7 +181,7 @@ pub(crate) async fn checkpoint(
     }
 }
 
-/// What so many partitions serve, in a line.
+/// A one-line summary of the partitions' availability.
 fn served(health: &PartitionsHealth) -> String {
     let PartitionsHealth { total, reads_and_writes, reads_only, nothing, .. } = health;
     if reads_and_writes == total {
@@ -190,7 +190,7 @@ fn served(health: &PartitionsHealth) -> String {
     format!("{reads_and_writes} of {total} take reads and writes, {reads_only} only reads, {nothing} nothing")
 }
 
-/// The partitions that only answer reads, or nothing, as far as they are named.
+/// Lists the reported partitions that serve only reads (`reads`) or nothing, and counts the rest.
 fn named(health: &PartitionsHealth, reads: bool) -> Option<String> {
     let ids = health.affected.iter().filter(|partition| partition.reads == reads);
     let ids: Vec<String> = ids.map(|partition| partition.id.to_string()).collect();
@@ -212,7 +212,7 @@ pub(crate) async fn health(
     if !ready && reasons.is_empty() {
         reasons.push(format!("{} does not report its health: it runs an older version", view.answered_by));
     }
-    // A missing node is worth saying, but keys can be served without it.
+    // A missing node is reported, but does not by itself make the cluster unhealthy.
     let missing: Vec<_> = view
         .nodes
         .iter()

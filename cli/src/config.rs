@@ -1,5 +1,5 @@
-//! `config check|show`: the configuration that `trandb-node` would start with, given the same flags, file, and
-//! environment. `config reload`: makes running nodes read theirs again.
+//! `config check|show`: the configuration that `trandb-node` would start with, given the same flags, file and environment. `config reload`:
+//! makes running nodes reload their configuration files.
 
 use super::args::{Format, Global};
 use super::failure::Failure;
@@ -92,7 +92,7 @@ async fn reload(
 
 fn print(config: &Config, format: Format, out: &mut dyn Write) -> std::io::Result<()> {
     match format {
-        // Its own format is the one that people know it in.
+        // TOML is the format that users know from the configuration file.
         Format::Table => write!(out, "{}", config.to_toml()),
         Format::Json => output::print_json(&json!(config), out),
         Format::Csv => {

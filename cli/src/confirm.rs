@@ -1,4 +1,4 @@
-//! Asking before something is destroyed.
+//! Confirmation prompts for destructive commands.
 
 use super::failure::{FAILED, Failure, USAGE};
 use std::io::{BufRead, IsTerminal, Write};
@@ -12,7 +12,7 @@ pub(crate) struct Confirm {
 }
 
 impl Confirm {
-    /// Goes on only if a person says yes to `question`, or has said so with the command.
+    /// Succeeds only if the user confirms `question` or has passed `--yes`.
     pub(crate) fn ask(&self, question: &str) -> Result<(), Failure> {
         if self.yes {
             return Ok(());

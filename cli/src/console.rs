@@ -1,4 +1,4 @@
-//! Lines typed at a terminal while the program does something else.
+//! Reads lines from the terminal on a background thread.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io;
@@ -6,25 +6,24 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Bytes of a line at the most; what is longer is no command, and ends the input.
+/// Maximum length of a line. A longer line cannot be a command, and ends the input.
 const LINE_BYTES_MAX: usize = 4096;
 
-/// Lines that have been typed and not been looked at.
+/// Maximum number of lines that are queued for processing.
 const LINES_WAITING_MAX: usize = 16;
 
-/// Between two looks whether the program is in the foreground, or has had enough.
-const LOOK: Duration = Duration::from_millis(200);
+/// The interval between checks of whether the process is in the foreground and the console is still in use.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Standard input, line by line.
 ///
-/// A program in the background must not read from its terminal: the system would stop it. So it is read only while there is
-/// something to read and the program is in the foreground.
+/// A background process that reads from its terminal is stopped, so input is read only when available and in the foreground.
 pub(super) struct Console {
     lines: mpsc::Receiver<String>,
 }
 
 impl Console {
-    #[allow(clippy::disallowed_methods, reason = "the command line is no part of the simulation")]
+    #[allow(clippy::disallowed_methods, reason = "the command line is not simulated")]
     pub(super) fn new() -> Self {
         let (sender, lines) = mpsc::channel(LINES_WAITING_MAX);
         std::thread::spawn(move || {
@@ -32,7 +31,7 @@ impl Console {
             while !sender.is_closed() && typed.len() < LINE_BYTES_MAX {
                 match read(&mut typed) {
                     Ok(true) => {}
-                    Ok(false) => std::thread::sleep(LOOK),
+                    Ok(false) => std::thread::sleep(POLL_INTERVAL),
                     Err(_) => return,
                 }
                 while let Some(end) = typed.iter().position(|&byte| byte == b'\n') {
@@ -51,7 +50,7 @@ impl Console {
         !self.lines.is_closed()
     }
 
-    /// The next line; never, once the input has ended.
+    /// Waits for the next line. Never completes once the input has ended.
     pub(super) async fn line(&mut self) -> String {
         match self.lines.recv().await {
             Some(line) => line,
@@ -60,18 +59,18 @@ impl Console {
     }
 }
 
-/// Adds what there is to read, if anything comes within [`LOOK`]. False if it must not be read now.
+/// Appends the input that arrives within [`POLL_INTERVAL`], if any. Returns false if the process is in the background.
 fn read(typed: &mut Vec<u8>) -> io::Result<bool> {
     let input = io::stdin();
-    let patience = Timespec::try_from(LOOK).map_err(io::Error::other)?;
-    if poll(&mut [PollFd::new(&input, PollFlags::IN)], Some(&patience))? == 0 {
+    let timeout = Timespec::try_from(POLL_INTERVAL).map_err(io::Error::other)?;
+    if poll(&mut [PollFd::new(&input, PollFlags::IN)], Some(&timeout))? == 0 {
         return Ok(true);
     }
     if !in_foreground(&input) {
         return Ok(false);
     }
     let mut bytes = [0; LINE_BYTES_MAX];
-    // Not through the buffer of `Stdin`: what it held would not be waited for.
+    // Bypasses the buffer of `Stdin`, because `poll` would not see the data in it.
     match rustix::io::read(&input, &mut bytes)? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
         length => {
@@ -81,7 +80,7 @@ fn read(typed: &mut Vec<u8>) -> io::Result<bool> {
     }
 }
 
-/// Whether reading is allowed: always, where there is no terminal.
+/// Whether the process may read the input. Always true if the input is not a terminal.
 fn in_foreground(input: &impl AsFd) -> bool {
     rustix::termios::tcgetpgrp(input).map_or(true, |group| group == rustix::process::getpgrp())
 }

@@ -36,7 +36,7 @@ pub(crate) async fn get(
     match global.output {
         Format::Table => {
             out.write_all(&found.value)?;
-            // A file or a program gets exactly the value; a person gets it on a line of its own.
+            // A file or pipe receives the exact value; a terminal or the REPL also gets a newline.
             if global.in_lines || std::io::stdout().is_terminal() {
                 writeln!(out)?;
             }
@@ -70,7 +70,7 @@ pub(crate) struct Put {
     pub(crate) ttl: Option<Lifetime>,
 }
 
-/// How long a value stays, as people write it.
+/// Parses a TTL such as `5m`.
 fn lifetime(text: &str) -> Result<Lifetime, String> {
     let lifetime = Lifetime::of_ms(parse_ms(text)?);
     lifetime.check().map(|()| lifetime).map_err(|error| error.message)
@@ -83,9 +83,9 @@ pub(crate) async fn put(
     out: &mut dyn Write,
 ) -> Result<ExitCode, Failure> {
     let value = match args.value.as_str() {
-        // Lines come from there at the prompt.
+        // In the REPL, standard input supplies the commands, so `-` is a literal value.
         "-" if !global.in_lines => {
-            // One byte more than allowed, so that the client can refuse it by its size.
+            // Reads one byte more than the limit, so that the client rejects an oversized value.
             let mut value = Vec::new();
             std::io::stdin().lock().take(VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut value)?;
             value
@@ -138,7 +138,7 @@ pub(crate) async fn append(
     changed(&["bytes"], place.change(&args.key, change).await?, global, out)
 }
 
-/// Prints what came out of a change.
+/// Prints the result of an increment or append.
 fn changed(
     heading: &'static [&'static str; 1],
     result: i64,
@@ -171,7 +171,7 @@ pub(crate) async fn del(
     let deleted = place.delete_if(&args.key, condition).await?;
     let code = written(deleted, global, out)?;
     match deleted {
-        // Not a failure: the key is as absent as it was to be.
+        // Deleting a missing key is not an error, so the exit code is zero.
         Some(Written { previous: None, .. }) => {
             Err(Failure::new(0, format!("there was no key {:?}", args.key)))
         }
@@ -262,7 +262,7 @@ pub(crate) async fn scan(
         }
     }
     let mut printer = Printer { format: global.output, keys_only: args.keys_only, entries: 0 };
-    // Page by page, so that scanning everything takes no more memory than one page.
+    // Prints page by page, so that a full scan needs memory for only one page.
     loop {
         request.limit = left.min(SCAN_PAGE_ENTRIES_MAX) as u32;
         let page = place.scan(request.clone(), args.staleness).await?;
@@ -282,7 +282,7 @@ pub(crate) async fn scan(
     }
 }
 
-/// Prints pages so that together they are one table, one JSON array, or one file of values.
+/// Prints successive pages as one table, one JSON array, or one CSV file.
 struct Printer {
     format: Format,
     keys_only: bool,
@@ -356,7 +356,7 @@ fn written(written: Option<Written>, global: &Global, out: &mut dyn Write) -> Re
     Ok(ExitCode::SUCCESS)
 }
 
-/// A value's field in JSON: text where it is text, else hexadecimal under another name, so that nothing is lost.
+/// The JSON field for a value: `value` if it is UTF-8, otherwise `value_hex`, so that no bytes are lost.
 fn json_value(value: &[u8]) -> (&'static str, Value) {
     match std::str::from_utf8(value) {
         Ok(text) => ("value", json!(text)),

@@ -52,7 +52,7 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
     Ok(())
 }
 
-/// Finds a wrong path before the wait, and leaves the file as it was.
+/// Detects an unwritable path before sampling starts, without changing the file.
 fn check_writable(path: &Path) -> std::io::Result<()> {
     match OpenOptions::new().write(true).create_new(true).open(path) {
         Ok(_) => std::fs::remove_file(path),

@@ -1,23 +1,23 @@
-//! What a command that failed says, and its exit code.
+//! The error message and exit code of a failed command.
 
 use std::io;
 use std::process::ExitCode;
 
 /// The command line was wrong.
 pub(crate) const USAGE: u8 = 2;
-/// Something answered, and the answer is no: no such key, replicas that differ.
+/// The command ran with a negative result, such as a missing key or replicas that differ.
 pub(crate) const FAILED: u8 = 1;
-/// A file is not what it should be.
+/// An input file is malformed.
 pub(crate) const CORRUPT: u8 = 65;
-/// Nothing answered.
+/// The cluster is unreachable or unavailable.
 pub(crate) const UNAVAILABLE: u8 = 69;
 /// Reading or writing failed on this machine.
 pub(crate) const IO: u8 = 74;
 
-/// A person, or whoever started the program, has ended it.
+/// The program was interrupted by a signal.
 pub(crate) const INTERRUPTED: u8 = 130;
 
-/// A message for stderr and an exit code: zero for what is worth saying though nothing failed.
+/// A message for stderr and an exit code. Exit code zero marks a notice rather than an error.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) message: String,
@@ -29,7 +29,7 @@ impl Failure {
         Self { message: message.into(), exit }
     }
 
-    /// Says what happened on stderr.
+    /// Prints the message to stderr, and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
         if !self.message.is_empty() {
             eprintln!("trandb: {}", self.message);
@@ -46,7 +46,7 @@ impl From<trandb_client::Error> for Failure {
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        // The reader of our output has seen enough, as `head` does: no fault, nothing to say.
+        // The reader closed the pipe early, as `head` does. This is not an error, so nothing is printed.
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::new(0, "");
         }

@@ -1,10 +1,10 @@
-//! Commands that people know from elsewhere, and what they are called here.
+//! Suggests TranDB's equivalents for the commands of other tools.
 
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-/// Another tool's word, and the command that does it.
-const HABITS: [(&str, &str); 23] = [
+/// Commands of other tools, each with its equivalent.
+const EQUIVALENTS: [(&str, &str); 23] = [
     ("set", "put KEY VALUE"),
     ("insert", "put KEY VALUE"),
     ("update", "put KEY VALUE"),
@@ -30,19 +30,19 @@ const HABITS: [(&str, &str); 23] = [
     ("ping", "health"),
 ];
 
-/// What the command is that does what `word` does elsewhere; none if there is none among `commands`.
+/// Returns the equivalent of another tool's command `word`, if `commands` includes it.
 fn ours(word: &str, commands: &clap::Command) -> Option<&'static str> {
-    let (_, ours) = HABITS.iter().find(|(habit, _)| habit.eq_ignore_ascii_case(word))?;
+    let (_, ours) = EQUIVALENTS.iter().find(|(habit, _)| habit.eq_ignore_ascii_case(word))?;
     commands.find_subcommand(ours.split(' ').next()?).map(|_| *ours)
 }
 
-/// Whether an error is about a subcommand of a command, as in `txn list`. Only its usage line tells.
+/// Whether an error concerns a nested subcommand, as in `txn list`. Only its usage line shows this.
 fn is_nested(error: &clap::Error, commands: &clap::Command) -> bool {
     let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
     usage.split_whitespace().any(|word| commands.find_subcommand(word).is_some())
 }
 
-/// Has an error about an unknown command name the right one, if it is a word of habit.
+/// Adds the equivalent command to an unknown-command error, if the name is known from another tool.
 pub(super) fn advise(mut error: clap::Error, commands: &clap::Command) -> clap::Error {
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
@@ -51,7 +51,7 @@ pub(super) fn advise(mut error: clap::Error, commands: &clap::Command) -> clap::
     {
         let is_sql = ["select", "insert", "update"].iter().any(|keyword| keyword.eq_ignore_ascii_case(word));
         let sql = if is_sql { "; for tables, use `trandb sql`" } else { "" };
-        // Of names that merely look alike, `get` for `set` would be a bad one.
+        // Suggestions by spelling would mislead here, such as `get` for `set`.
         error.remove(ContextKind::SuggestedSubcommand);
         let tip = StyledStr::from(format!("the equivalent command is `{ours}`{sql}"));
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
@@ -66,7 +66,7 @@ mod tests {
     use clap::{CommandFactory, Parser};
 
     #[test]
-    fn words_of_habit_are_answered_with_ours() {
+    fn commands_of_other_tools_suggest_the_equivalent() {
         let advice = |words: &[&str]| {
             let error = Cli::try_parse_from(words).err().expect("no such command");
             advise(error, &Cli::command()).to_string()
@@ -78,14 +78,14 @@ mod tests {
             "{error}"
         );
         assert!(advice(&["trandb", "KEYS", "*"]).contains("`scan --keys-only`"));
-        // The command line has no transactions, so it offers none.
+        // Transactions exist only in the REPL, so `begin` is not suggested.
         assert!(!advice(&["trandb", "multi"]).contains("begin"));
         assert!(advice(&["trandb", "pit"]).contains("a similar subcommand exists: 'put'"));
     }
 
     #[test]
-    fn no_habit_is_a_command() {
-        for (habit, ours) in HABITS {
+    fn foreign_names_are_not_commands_and_their_equivalents_exist() {
+        for (habit, ours) in EQUIVALENTS {
             assert!(Cli::command().find_subcommand(habit).is_none(), "{habit}");
             let words = ours.split(' ').next();
             assert!(words.is_some_and(|word| {

@@ -1,4 +1,4 @@
-//! `cluster invite|invitations`: who may become a member.
+//! `cluster invite|invitations`: authorize new nodes to join the cluster.
 
 use super::args::{Format, Global};
 use super::failure::Failure;
@@ -27,7 +27,7 @@ pub(crate) struct Invitations {
     revoke: Option<u64>,
 }
 
-/// Milliseconds; zero: never.
+/// Parses a validity period into milliseconds; zero means no expiry.
 fn parse_end(text: &str) -> Result<u64, String> {
     match text {
         "never" => Ok(0),
@@ -38,7 +38,7 @@ fn parse_end(text: &str) -> Result<u64, String> {
     }
 }
 
-/// A number; zero: any.
+/// Parses the number of uses; zero means unlimited.
 fn parse_uses(text: &str) -> Result<u32, String> {
     match text {
         "any" => Ok(0),
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_and_uses_can_be_left_open() {
+    fn expiry_and_uses_can_be_unlimited() {
         assert_eq!((parse_end("1h"), parse_end("never")), (Ok(3_600_000), Ok(0)));
         assert_eq!((parse_uses("3"), parse_uses("any")), (Ok(3), Ok(0)));
         assert!(parse_end("0s").is_err() && parse_uses("0").is_err() && parse_uses("all").is_err());

@@ -12,7 +12,7 @@ use trandb_client::{Client, Error};
 use trandb_cluster::jobs::{JobOptions, JobRequest, JobResponse, JobSpec, JobState, JobView};
 use trandb_runtime::calendar::format_time;
 
-/// The first and the longest pause between two looks at a job.
+/// The initial and the maximum interval between polls of a job.
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_millis(250);
 
@@ -22,7 +22,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(120);
 /// How long a new job may be unknown to a node. If the leader fails, the node learns of it only after an election.
 const LAG_MAX: Duration = Duration::from_secs(5);
 
-/// The least timeout of a request that makes a node read a destination.
+/// The minimum timeout of a request that makes a node read a destination.
 const DESTINATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(clap::Subcommand)]
@@ -66,8 +66,8 @@ pub(super) fn unexpected() -> Failure {
     Error::internal("unexpected response from the node").into()
 }
 
-/// The client for requests that make a node read a destination.
-pub(super) fn patient(client: &Client, global: &Global) -> Client {
+/// A client with a longer timeout, for requests that make a node read a destination.
+pub(super) fn long_timeout(client: &Client, global: &Global) -> Client {
     client.with_timeout(DESTINATION_TIMEOUT.max(Duration::from_millis(global.timeout_ms)))
 }
 
@@ -83,7 +83,7 @@ impl Detach {
         self.submit_with(job, JobOptions::default(), is_ready, global, client).await
     }
 
-    /// The same with options.
+    /// Like [`submit`](Self::submit), with job options.
     pub(super) async fn submit_with(
         &self,
         (spec, allows_plaintext): (JobSpec, bool),
@@ -98,7 +98,7 @@ impl Detach {
             true => JobRequest::Submit { token, spec: Box::new(spec), allows_plaintext },
             false => JobRequest::SubmitWith { token, spec: Box::new(spec), allows_plaintext, options },
         };
-        let response = patient(client, global).job(request).await.map_err(|error| {
+        let response = long_timeout(client, global).job(request).await.map_err(|error| {
             match !options.is_default() && error.message.starts_with("undecodable message") {
                 true => Error::invalid(
                     "the node's release lacks this option: complete and finalize the upgrade first",

@@ -1,4 +1,8 @@
-//! The command line: one file for each family of commands.
+//! The `trandb` command-line client: key-value and SQL access, administration, data transfer, benchmarks and local clusters.
+//!
+//! Start with `args`, which defines the command line, and [`main`], which dispatches to one module per family of commands. Commands receive
+//! the common options as `args::Global`, print through `output::Rows`, and return errors as `failure::Failure`. The REPL (`repl`) shares
+//! the commands of `args::Online`. [`NodeArgs`] defines the flags of `trandb-node`, which `trandb config` also accepts.
 //!
 //! Data goes to stdout, messages to stderr. Exit codes follow the error table of the database.
 
@@ -184,7 +188,7 @@ fn connected(
     runtime()?.block_on(async { run(&connect(global).await?).await }).map(|()| ExitCode::SUCCESS)
 }
 
-/// Runs a command that talks to the cluster; the command line and the REPL both end up here.
+/// Runs a command against the cluster, for both the command line and the REPL.
 async fn online(
     command: args::Online,
     global: &args::Global,
@@ -219,7 +223,7 @@ async fn connect(global: &args::Global) -> Result<Client, Failure> {
 async fn connect_with(builder: trandb_client::Builder, global: &args::Global) -> Result<Client, Failure> {
     let client = builder.connect(&global.addr).await.map_err(|error| {
         let mut failure = Failure::from(error);
-        // Whoever starts with this command has no node yet.
+        // A first-time user may not have started a node yet.
         if failure.exit == failure::UNAVAILABLE && global.addr == args::ADDR_DEFAULT {
             failure.message.push_str("; start a node with `trandb-node`, or try `trandb demo`");
         }
@@ -231,7 +235,7 @@ async fn connect_with(builder: trandb_client::Builder, global: &args::Global) ->
     })
 }
 
-/// A client for nodes that are just being started: it connects when it is used.
+/// Creates a client that connects on first use, for nodes that are still starting.
 fn client(global: &args::Global, addrs: &str) -> Result<Client, Failure> {
     Ok(builder(global)?.build(addrs)?)
 }
@@ -266,7 +270,7 @@ fn credentials(global: &args::Global) -> Result<Option<Credentials>, Failure> {
     Ok(text(&global.token_file, "TRANDB_TOKEN")?.map(|token| Credentials::Token(Hidden(token))))
 }
 
-/// How nodes are reached: encrypted, with the certificates of a directory, if there is one.
+/// The dialer for nodes: TLS with the certificates in `tls_dir` if it is given, otherwise plain TCP.
 fn dialer(tls_dir: Option<&Path>) -> Result<Arc<dyn Dialer>, Failure> {
     Ok(match tls_dir {
         Some(directory) => Arc::new(TlsDialer::from_directory(directory)?),
@@ -274,7 +278,7 @@ fn dialer(tls_dir: Option<&Path>) -> Result<Arc<dyn Dialer>, Failure> {
     })
 }
 
-/// Our folder among those of one kind in the user's home; `variable` may name another place for that kind. Not made yet.
+/// The `trandb` directory under the path in `variable`, or else under `below_home` in the home directory. It is not created.
 fn user_folder(variable: &str, below_home: &str) -> Option<PathBuf> {
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let kind = set(variable).or_else(|| set("HOME").map(|home| home.join(below_home)))?;

@@ -1,14 +1,13 @@
 //! `local`: a cluster on this machine, for trying things out.
 //!
-//! Each node is a `trandb-node` process of its own with its output in a file, so that killing one with `kill -9` shows
-//! what a real crash would. The data stays, and the next start goes on with it.
+//! Each node is a separate `trandb-node` process that logs to a file, so `kill -9` is a real crash. The data is kept for the next start.
 
 use super::args::Global;
 use super::confirm::Confirm;
 use super::console::Console;
 use super::failure::{FAILED, Failure, INTERRUPTED, USAGE};
 use super::playground::{self, Playground};
-use super::processes::{self, Cluster, LOOK, Nodes, all_ready};
+use super::processes::{self, Cluster, Nodes, POLL_INTERVAL, all_ready};
 use super::{access, cert, ports, user_folder};
 use rustix::process::Signal;
 use std::io::Write;
@@ -18,10 +17,10 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
-/// How long nodes may take to stop before they are killed: their own drain time and a little.
+/// How long nodes may take to stop before they are killed: their drain timeout plus a margin.
 const STOP_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// Nodes unless told otherwise: one can be lost.
+/// The default number of nodes, which tolerates the failure of one.
 const NODES_DEFAULT: u16 = 3;
 
 #[derive(clap::Args)]
@@ -49,7 +48,7 @@ pub(crate) struct Args {
     node_options: Vec<String>,
 }
 
-/// Starts the nodes, waits until all are ready, does what is typed, and stops them when asked to.
+/// Starts the nodes, waits until all are ready, runs console commands, and stops the nodes on a signal.
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let program = processes::program()?;
     let folder = args.data_dir.clone().unwrap_or_else(|| {
@@ -74,7 +73,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let mut global = global.clone();
     let mut options = args.node_options;
     let tls = folder.join("tls");
-    // Its presence also says that the data was started with --secure.
+    // The presence of this file also shows that the data was used with --secure.
     let password = tls.join("admin.password");
     if args.secure {
         cert::create(&tls, &[], Some("admin"), 365)?;
@@ -93,7 +92,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         options,
     };
     super::runtime()?.block_on(async {
-        // Before anything is started or removed.
+        // These checks must precede starting or removing anything.
         ports::check_free(&cluster, "local").await?;
         check_unused(&cluster.folder, kept)?;
         if args.fresh && kept > 0 {
@@ -114,7 +113,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 async fn serve(
     cluster: Cluster,
-    goes_on: bool,
+    is_reused: bool,
     is_secure: bool,
     global: &Global,
 ) -> Result<ExitCode, Failure> {
@@ -131,8 +130,8 @@ async fn serve(
         if is_secure {
             access::make_first_user(global, &playground.nodes.addresses()).await?;
         }
-        introduce(&mut playground, goes_on, start, console.is_open(), global).await?;
-        attend(&mut playground, &mut console).await
+        print_summary(&mut playground, is_reused, start, console.is_open(), global).await?;
+        run_console(&mut playground, &mut console).await
     };
     tokio::select! {
         biased;
@@ -144,9 +143,9 @@ async fn serve(
     stop(playground.nodes, &mut interrupt).await
 }
 
-async fn introduce(
+async fn print_summary(
     nodes: &mut Playground,
-    goes_on: bool,
+    is_reused: bool,
     start: Instant,
     can_type: bool,
     global: &Global,
@@ -157,7 +156,7 @@ async fn introduce(
     let Cluster { nodes, folder, .. } = &nodes.cluster;
     let nodes = if *nodes == 1 { "one node".to_owned() } else { format!("{nodes} nodes") };
     eprintln!("trandb: {nodes} ready in {:.1} s", start.elapsed().as_secs_f64());
-    let whose = if goes_on { "reused from an earlier start" } else { "kept for the next start" };
+    let whose = if is_reused { "reused from an earlier start" } else { "kept for the next start" };
     eprintln!("trandb: data and logs in {}, {whose}", folder.display());
     if let (Some(directory), Some(user), Some(password)) =
         (&global.tls_dir, &global.login, &global.password_file)
@@ -175,14 +174,14 @@ async fn introduce(
     Ok(())
 }
 
-/// Does what is typed, and says so when a node ends; returns when none is left and nobody can start one.
-async fn attend(nodes: &mut Playground, console: &mut Console) -> Result<ExitCode, Failure> {
+/// Runs console commands and reports node exits. Fails once no node is running and the console is closed.
+async fn run_console(nodes: &mut Playground, console: &mut Console) -> Result<ExitCode, Failure> {
     loop {
-        nodes.notice();
+        nodes.report_exits();
         if nodes.running() == 0 && !console.is_open() {
             return Err(Failure::new(FAILED, "no node is left"));
         }
-        let Ok(line) = tokio::time::timeout(LOOK, console.line()).await else { continue };
+        let Ok(line) = tokio::time::timeout(POLL_INTERVAL, console.line()).await else { continue };
         let mut out = std::io::stdout().lock();
         let result = match playground::parse(&line) {
             Ok(Some(command)) => nodes.run(command, &mut out).await,
@@ -217,7 +216,7 @@ async fn stop(mut nodes: Nodes, interrupt: &mut tokio::signal::unix::Signal) -> 
             _ = interrupt.recv() => {
                 return Err(Failure::new(INTERRUPTED, "killed the nodes that had not stopped yet"));
             }
-            () = tokio::time::sleep(LOOK) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
         if Instant::now() >= deadline {
             let message = format!("killed nodes that had not stopped after {} s", STOP_TIMEOUT.as_secs());
@@ -230,12 +229,12 @@ async fn stop(mut nodes: Nodes, interrupt: &mut tokio::signal::unix::Signal) -> 
     }
 }
 
-/// How many nodes have data in a folder.
+/// The number of nodes that have data in `folder`.
 fn kept_nodes(folder: &Path) -> u16 {
     (1..=9).take_while(|at| folder.join(format!("node-{at}")).is_dir()).count() as u16
 }
 
-/// Refuses data that other processes work with.
+/// Fails if another process has locked one of the data directories.
 fn check_unused(folder: &Path, nodes: u16) -> Result<(), Failure> {
     for at in 1..=nodes {
         let path = folder.join(format!("node-{at}")).join("LOCK");
@@ -249,7 +248,7 @@ fn check_unused(folder: &Path, nodes: u16) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes data and logs of nodes, and nothing else that may lie in the folder.
+/// Removes the nodes' data and logs, and leaves other files in the directory untouched.
 fn remove(folder: &Path, nodes: u16) -> std::io::Result<()> {
     for at in 1..=nodes {
         std::fs::remove_dir_all(folder.join(format!("node-{at}")))?;

@@ -29,7 +29,7 @@ pub(crate) async fn ask<T: Message>(
     Ok(join_all(responses).await)
 }
 
-/// The failure of a command for which these nodes gave these errors. Its exit code is that of the first.
+/// Combines the errors of several nodes into one failure, with the exit code of the first.
 pub(crate) fn check(errors: Vec<(NodeId, Error)>) -> Result<(), Failure> {
     let Some((_, first)) = errors.first() else { return Ok(()) };
     let lines: Vec<_> = errors.iter().map(|(node, error)| format!("{node}: {error}")).collect();

@@ -19,32 +19,32 @@ const HTTP_PORT: u16 = 7402;
 /// Host part of this machine's own address on the client bridge.
 const GATEWAY: u8 = 254;
 
-/// Where a node in a namespace of its own listens.
+/// The listen addresses of a node in its own namespace.
 #[derive(Debug, Clone)]
 pub struct Addresses {
     /// The native protocol, for clients.
     pub native: String,
-    /// Links of the other nodes.
+    /// The peer protocol, for other nodes.
     pub peer: String,
     /// HTTP.
     pub http: String,
 }
 
-/// Namespaces and bridges; gone on drop.
+/// The namespaces and bridges, which are removed on drop.
 #[derive(Debug)]
 pub struct Network {
-    /// Distinguishes names and addresses of runs at the same time.
+    /// Distinguishes the names and addresses of concurrent runs.
     tag: u8,
     nodes: usize,
 }
 
 impl Network {
-    /// Sets everything up.
+    /// Creates the bridges and one namespace per node.
     ///
     /// # Errors
-    /// Why this machine does not let us: no root, no `ip`.
+    /// If an `ip` command fails, typically because `ip` is missing or the process is not root.
     pub fn new(nodes: usize) -> Result<Self, String> {
-        // Any part of 10/8 may be in use; a tag from the process id makes it unlikely, and `ip` refuses what is.
+        // Any part of 10/8 may be in use. A tag derived from the process ID makes a collision unlikely, and `ip` rejects duplicates.
         let tag = (std::process::id() % 200) as u8 + 10;
         let network = Self { tag, nodes };
         for bridge in [network.bridge("c"), network.bridge("p")] {
@@ -68,7 +68,7 @@ impl Network {
         Ok(network)
     }
 
-    /// Where a node listens.
+    /// The listen addresses of a node.
     pub fn addresses(&self, node: usize) -> Addresses {
         let (client, peer) = (self.client_host(node as u8), self.peer_host(node as u8));
         Addresses {
@@ -78,23 +78,23 @@ impl Network {
         }
     }
 
-    /// The command line that runs a program in a node's namespace; the program takes its place.
+    /// The command prefix that runs a program in a node's namespace. The program replaces the wrapper process.
     pub fn wrapper(&self, node: usize) -> Vec<String> {
         ["ip", "netns", "exec", &self.namespace(node)].map(str::to_owned).into()
     }
 
-    /// Cuts a node off from the others. Packets vanish; nobody is told.
+    /// Disconnects a node from its peers. Packets are dropped silently.
     ///
     /// # Errors
-    /// What `ip` said; the link is ours, so nothing in practice.
+    /// If `ip` fails, which is unlikely because this value created the link.
     pub fn cut(&self, node: usize) -> Result<(), String> {
         ip(&format!("link set {} down", self.port("p", node)))
     }
 
-    /// Ends [`Self::cut`].
+    /// Reverses [`Self::cut`].
     ///
     /// # Errors
-    /// As of that.
+    /// As for [`Self::cut`].
     pub fn heal(&self, node: usize) -> Result<(), String> {
         ip(&format!("link set {} up", self.port("p", node)))
     }
@@ -120,14 +120,14 @@ impl Network {
     }
 }
 
-/// Zero is the network itself.
+/// Host numbers start at one, because zero is the network address.
 fn host_part(host: u8) -> u8 {
     if host == GATEWAY { host } else { host + 1 }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // What was not set up cannot be taken down.
+        // Errors are ignored, because the setup may have been incomplete.
         for node in 0..self.nodes {
             let _ = ip(&format!("netns del {}", self.namespace(node)));
             for side in ["c", "p"] {

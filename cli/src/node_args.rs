@@ -1,4 +1,4 @@
-//! Flags of `trandb-node`. They name configuration keys; their values are judged there.
+//! The flags of `trandb-node`. They map to configuration keys, and their values are validated with the configuration.
 
 use clap::Parser;
 use std::path::PathBuf;
@@ -113,22 +113,22 @@ TRANDB_HTTP__ADDR is http.addr. Flags override the environment, which overrides 
 RUST_LOG sets the log level; the OTEL_ variables configure trace export.";
 
 impl NodeArgs {
-    /// Whether damaged data is to be rebuilt. No setting, since nobody should ask for it once and for all.
+    /// Whether to rebuild damaged data. This is not a configuration key, so that it cannot be enabled permanently.
     pub fn repair(&self) -> bool {
         self.repair
     }
 
-    /// Whether this process is part of the one that started it, as the nodes of `trandb local` are.
+    /// Whether the node exits with its parent process, as the nodes of `trandb local` do.
     pub fn end_with_parent(&self) -> bool {
         self.end_with_parent
     }
 
-    /// Whether the cluster is to go on from this node's data: the id that confirms it, empty if there is none.
+    /// Set with `--recover-from-minority`: the cluster ID that confirms the recovery, or an empty string for a report only.
     pub fn recovery(&self) -> Option<String> {
         self.recover_from_minority.clone()
     }
 
-    /// Where the configuration comes from, by these flags and the process's environment.
+    /// The configuration sources, according to these flags and the process's environment.
     pub fn sources(self) -> Sources {
         let texts = [
             ("--data-dir", "node.data_dir", self.data_dir),
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_by_flag_name() {
+    fn invalid_values_are_rejected_with_the_flag_or_key_name() {
         assert_eq!(
             config("trandb-node --partitions many").expect_err("no number"),
             "--partitions: node.partitions: \"many\" is not an integer"

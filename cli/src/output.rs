@@ -1,17 +1,17 @@
-//! Rows for people, programs, and spreadsheets.
+//! Prints rows as tables, JSON or CSV.
 
 use super::args::Format;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 use std::io::{self, Write};
 
-/// Characters of a cell in a table; longer ones are cut there, and only there.
+/// Maximum characters in a table cell. Longer values are truncated in tables, but not in other formats.
 const CELL_CHARS_MAX: usize = 60;
 
 /// Rows under headings.
 pub(crate) struct Rows {
     headings: Vec<Cow<'static, str>>,
-    /// They are names that others gave: tables show them as they are.
+    /// The headings are the column names of a query, so tables do not convert them to upper case.
     are_names: bool,
     rows: Vec<Vec<Value>>,
 }
@@ -22,7 +22,7 @@ impl Rows {
         Self { headings, are_names: false, rows: Vec::new() }
     }
 
-    /// With headings that others gave.
+    /// Creates an empty result with the column names of a query as headings.
     pub(crate) fn named(headings: Vec<String>) -> Self {
         Self { headings: headings.into_iter().map(Cow::Owned).collect(), are_names: true, rows: Vec::new() }
     }
@@ -33,7 +33,7 @@ impl Rows {
         self.rows.push(row);
     }
 
-    /// As objects named by the headings.
+    /// Converts each row to a JSON object, keyed by the headings.
     pub(crate) fn into_objects(self) -> Vec<Value> {
         let headings = distinct(&self.headings);
         let object = |row: Vec<Value>| {
@@ -43,7 +43,7 @@ impl Rows {
         self.rows.into_iter().map(object).collect()
     }
 
-    /// Prints them; JSON as one array.
+    /// Prints the rows; in JSON, as one array.
     pub(crate) fn print(self, format: Format, out: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::Table => self.print_table(out),
@@ -73,7 +73,7 @@ impl Rows {
             let cells: Vec<_> = self.headings.iter().map(|heading| csv_cell(heading)).collect();
             writeln!(out, "{}", cells.join(","))?;
         }
-        // The results of queries tell NULL from the empty string, as PostgreSQL's CSV does.
+        // Query results distinguish NULL from the empty string, as PostgreSQL's CSV does.
         let cell = |value: &Value| match value {
             Value::Null if self.are_names => String::new(),
             Value::String(text) if self.are_names && text.is_empty() => "\"\"".to_owned(),
@@ -112,7 +112,7 @@ pub(crate) fn print_json(value: &Value, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out)
 }
 
-/// Prints the fields of one thing: in a table one per line, else as an object or a row.
+/// Prints a single record: one field per line in table format, otherwise a JSON object or a CSV row.
 pub(crate) fn print_fields(
     headings: &'static [&'static str],
     fields: Vec<Value>,
@@ -137,8 +137,7 @@ pub(crate) fn print_fields(
     }
 }
 
-/// A version as text: as a number it would lose digits in languages whose numbers are floating point. What a
-/// transaction has written and not yet committed has none.
+/// Formats a version as a string, since floating-point JSON parsers would lose digits. An uncommitted write has a null version.
 pub(crate) fn version(timestamp: trandb_client::Timestamp) -> Value {
     match timestamp {
         trandb_client::Timestamp::ZERO => Value::Null,
@@ -170,7 +169,7 @@ pub(crate) fn unhex(text: &str) -> Result<bytes::Bytes, String> {
     }
 }
 
-/// A value in a cell.
+/// Formats a value for a cell.
 pub(crate) fn text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -180,7 +179,7 @@ pub(crate) fn text(value: &Value) -> String {
     }
 }
 
-/// On one line, and not longer than `chars_max`. Control characters would let a value write to the terminal.
+/// Truncates text to `chars_max`, and escapes control characters so that a value cannot break the line or control the terminal.
 pub(crate) fn escaped(text: &str, chars_max: usize) -> String {
     let mut cell = String::new();
     for (count, c) in text.chars().enumerate() {
@@ -229,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_are_cut_and_keep_control_characters_from_the_terminal() {
+    fn tables_truncate_cells_and_escape_control_characters() {
         let expected = format!("KEY   VALUE\na     x, \"y\"\\nz\\u{{1b}}[31m\nlong  {}…\n", "l".repeat(60));
         assert_eq!(print(Format::Table), expected);
     }
@@ -273,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn hexadecimal_there_and_back() {
+    fn hexadecimal_round_trips() {
         assert_eq!(
             unhex(&hex(b"\x00\xffab")).expect("even"),
             "\x00\u{ff}ab".chars().map(|c| c as u8).collect::<Vec<_>>()

@@ -1,4 +1,4 @@
-//! Where data commands work.
+//! Runs data commands either directly on the cluster or in an open transaction.
 
 use super::data::Get;
 use super::failure::{Failure, USAGE};
@@ -14,7 +14,7 @@ pub(crate) enum Place<'a> {
 }
 
 impl<'a> Place<'a> {
-    /// For what is not about data.
+    /// The client, for commands that do not access keys.
     pub(crate) fn client(self) -> &'a Client {
         match self {
             Self::Cluster(client) | Self::Txn(client, _) => client,
@@ -32,7 +32,7 @@ impl<'a> Place<'a> {
             (Self::Txn(..), _) if args.staleness.is_some() => return Err(stale_in_transaction()),
             (Self::Cluster(client), Some(at)) => client.get_at(&args.key, at).await?,
             (Self::Cluster(client), None) => client.get(&args.key).await?,
-            (Self::Txn(..), Some(_)) => return Err(own_time()),
+            (Self::Txn(..), Some(_)) => return Err(at_in_transaction()),
             (Self::Txn(_, txn), None) if args.for_update => txn.get_for_update(&args.key).await?,
             (Self::Txn(_, txn), None) => txn.get(&args.key).await?,
         })
@@ -45,7 +45,7 @@ impl<'a> Place<'a> {
         })
     }
 
-    /// What was written; none within a transaction, where it is not yet.
+    /// Writes a key. Returns none in a transaction, where the write is not committed yet.
     pub(crate) async fn put(
         self,
         key: &str,
@@ -62,7 +62,7 @@ impl<'a> Place<'a> {
         })
     }
 
-    /// What came out of the change.
+    /// Applies an atomic change, and returns its result.
     pub(crate) async fn change(self, key: &str, change: Change) -> Result<i64, Failure> {
         Ok(match self {
             Self::Cluster(client) => client.change_if(key, change, Condition::Any).await?.result,
@@ -70,7 +70,7 @@ impl<'a> Place<'a> {
         })
     }
 
-    /// As [`put`](Self::put).
+    /// Deletes a key. The result is as for [`put`](Self::put).
     pub(crate) async fn delete_if(self, key: &str, condition: Condition) -> Result<Option<Written>, Failure> {
         Ok(match self {
             Self::Cluster(client) => Some(client.delete_if(key, condition).await?),
@@ -88,13 +88,13 @@ impl<'a> Place<'a> {
             }
             Self::Cluster(client) => client.scan(scan).await?,
             Self::Txn(..) if staleness_ms.is_some() => return Err(stale_in_transaction()),
-            Self::Txn(..) if scan.at.is_some() => return Err(own_time()),
+            Self::Txn(..) if scan.at.is_some() => return Err(at_in_transaction()),
             Self::Txn(_, txn) => txn.scan(scan).await?,
         })
     }
 }
 
-fn own_time() -> Failure {
+fn at_in_transaction() -> Failure {
     Failure::new(USAGE, "--at cannot be used in a transaction, which reads at its own timestamp")
 }
 

@@ -15,13 +15,13 @@ use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::layout::{Departure, LayoutReport, LayoutRequest, PartitionReport};
 use trandb_cluster::placement::{Move, Reason};
 
-/// Between two reports.
+/// The interval between polls of the layout report.
 const POLL: Duration = Duration::from_millis(100);
 
-/// Between two lines of progress where no terminal shows it.
+/// The interval between progress lines if stderr is not a terminal.
 const PROGRESS: Duration = Duration::from_secs(5);
 
-/// How long the cluster may be unreachable meanwhile.
+/// How long the cluster may be unreachable during a wait.
 const OUTAGE_MAX: Duration = Duration::from_secs(120);
 
 #[derive(clap::Subcommand)]

@@ -1,5 +1,4 @@
-//! The nodes of a cluster on this machine, and the words for them: at the prompt of `trandb demo`, and at the terminal where
-//! `trandb local` runs.
+//! Commands that list, kill and restart the nodes of a local cluster, in `trandb demo` and `trandb local`.
 
 use super::args::Format;
 use super::failure::{Failure, UNAVAILABLE, USAGE};
@@ -16,7 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_client::{Client, ClusterView};
 
-/// How long the cluster may take to say who leads what.
+/// The timeout for fetching the partition leaders.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Words for nodes.
@@ -37,7 +36,7 @@ pub(crate) enum NodeCommand {
 }
 
 impl NodeCommand {
-    /// As they are typed.
+    /// The command names.
     pub(crate) const WORDS: [&'static str; 3] = ["nodes", "kill", "start"];
 }
 
@@ -49,7 +48,7 @@ struct Line {
     command: NodeCommand,
 }
 
-/// What a line asks for, if there is anything in it.
+/// Parses a node command. Returns none for an empty line.
 pub(super) fn parse(line: &str) -> Result<Option<NodeCommand>, Failure> {
     if line.is_empty() {
         return Ok(None);
@@ -67,12 +66,12 @@ pub(crate) struct Playground {
     pub(super) cluster: Cluster,
     pub(super) nodes: Nodes,
     pub(super) client: Client,
-    /// Whether the data is only there to be played with: then a death shows what it does to it.
+    /// Whether this is the demo, where `kill` also measures the failover and verifies the data.
     pub(super) is_demo: bool,
 }
 
 impl Playground {
-    /// Does it.
+    /// Runs a node command.
     pub(crate) async fn run(&mut self, command: NodeCommand, out: &mut dyn Write) -> Result<(), Failure> {
         match command {
             NodeCommand::Nodes => self.table().await.print_table(out)?,
@@ -94,8 +93,8 @@ impl Playground {
         Ok(print(simple_query(self.cluster.postgres_addr(at).port(), text).await?, format, out)?)
     }
 
-    /// Says which nodes have ended since it was last asked.
-    pub(crate) fn notice(&mut self) {
+    /// Reports the nodes that have exited since the last call.
+    pub(crate) fn report_exits(&mut self) {
         for (at, node) in self.nodes.0.iter_mut().enumerate() {
             if let Some(status) = node.ended() {
                 eprintln!(
@@ -107,7 +106,7 @@ impl Playground {
         }
     }
 
-    /// How many nodes run.
+    /// The number of running nodes.
     pub(super) fn running(&self) -> usize {
         self.nodes.0.iter().filter(|node| !node.exited).count()
     }
@@ -153,9 +152,9 @@ impl Playground {
                 format!("node {node} is already down: `start {node}` starts it again"),
             ));
         }
-        // Without a majority there is nothing to compare with.
+        // Without a majority, the data cannot be read for the comparison.
         let before = match self.is_demo && self.has_majority() {
-            true => Some(takeover::look(&self.client, &self.nodes.0[at].addresses().native).await?),
+            true => Some(takeover::capture(&self.client, &self.nodes.0[at].addresses().native).await?),
             false => None,
         };
         let killed = Instant::now();
@@ -187,7 +186,7 @@ impl Playground {
 
     async fn start(&mut self, node: u16, out: &mut dyn Write) -> Result<(), Failure> {
         let at = self.index(node)?;
-        // It may have ended by itself just now.
+        // The process may have exited since the last check.
         let _ = self.nodes.0[at].ended();
         if !self.nodes.0[at].exited {
             return Err(Failure::new(USAGE, format!("node {node} is already running")));

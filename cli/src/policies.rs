@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep};
 use trandb_client::Client;
 use trandb_cluster::regions::{Compliance, Policy, PolicyReport, PolicyRequest};
 
-/// Between two reports.
+/// The interval between polls of the policy reports.
 const POLL: Duration = Duration::from_millis(250);
 
-/// Between two lines of progress where no terminal shows it.
+/// The interval between progress lines if stderr is not a terminal.
 const PROGRESS: Duration = Duration::from_secs(5);
 
 /// How long the cluster may be unreachable, or a policy unmet, before the wait fails.
-const PATIENCE: Duration = Duration::from_secs(15);
+const WAIT_MAX: Duration = Duration::from_secs(15);
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
@@ -96,7 +96,7 @@ async fn wait(
             {
                 None => return Ok(reports),
                 Some(PolicyReport { target, compliance: Compliance::Unmet(why), .. }) => {
-                    if was_moving.elapsed() >= PATIENCE {
+                    if was_moving.elapsed() >= WAIT_MAX {
                         return Err(Failure::new(
                             FAILED,
                             format!("the policy for {target} is set, but not met: {why}"),
@@ -117,7 +117,7 @@ async fn wait(
         sleep(POLL).await;
         match client.policies(PolicyRequest::List).await {
             Ok(next) => (reports, answered) = (next, Instant::now()),
-            Err(error) if error.is_retryable() && answered.elapsed() < PATIENCE => {}
+            Err(error) if error.is_retryable() && answered.elapsed() < WAIT_MAX => {}
             Err(error) => return Err(error.into()),
         }
     }

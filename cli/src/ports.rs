@@ -1,16 +1,16 @@
-//! Whether the ports of a cluster on this machine are free. A database that runs already is left alone.
+//! Finds free ports for a local cluster, without disturbing a database that is already running.
 
 use super::failure::{Failure, UNAVAILABLE};
 use super::processes::{Cluster, PORT_STEP, status};
 use std::net::{Ipv4Addr, TcpListener};
 
-/// From one proposal to the next: more than the ports of nine nodes.
+/// The distance between candidate port bases, which exceeds the port range of nine nodes.
 const BASE_STEP: u16 = 100;
 
-/// Doors of a node, on adjacent ports.
+/// The adjacent ports that are checked for each node: native, peer and HTTP.
 const PORTS_PER_NODE: u16 = 3;
 
-/// Refuses if somebody listens where the cluster would, and says what to type instead.
+/// Fails if one of the cluster's ports is in use, and suggests a free `--port-base`.
 pub(super) async fn check_free(cluster: &Cluster, command: &str) -> Result<(), Failure> {
     let Some(port) = taken(cluster.port_base, cluster.nodes) else { return Ok(()) };
     let mut who = "another program";
@@ -26,13 +26,13 @@ pub(super) async fn check_free(cluster: &Cluster, command: &str) -> Result<(), F
     Err(Failure::new(UNAVAILABLE, format!("port {port} is in use by {who}: {instead}")))
 }
 
-/// A first port from which on all are free that so many nodes need: `from`, or some hundreds further.
+/// Finds a port base at which the ports of `nodes` nodes are free: `from`, or a multiple of [`BASE_STEP`] above it.
 pub(super) fn free_base(from: u16, nodes: u16) -> Option<u16> {
     let bases = std::iter::successors(Some(from), |base| base.checked_add(BASE_STEP));
     bases.take_while(|base| *base <= u16::MAX - BASE_STEP).find(|&base| taken(base, nodes).is_none())
 }
 
-/// The first port that somebody listens on, of all that so many nodes would take.
+/// The first port in use among those that `nodes` nodes need.
 fn taken(base: u16, nodes: u16) -> Option<u16> {
     let mut ports =
         (0..nodes).flat_map(|at| (0..PORTS_PER_NODE).map(move |offset| base + at * PORT_STEP + offset));
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_taken_port_is_found_and_passed_over() {
+    fn port_in_use_is_detected_and_skipped() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback has free ports");
         let port = listener.local_addr().expect("is bound").port();
         let base = port - PORT_STEP - 2;

@@ -1,4 +1,4 @@
-//! Nodes as processes of their own on this machine, with their output in files.
+//! Runs nodes as local child processes that log to files.
 
 use super::failure::{FAILED, Failure, UNAVAILABLE};
 use crate::network::{Addresses, Network};
@@ -15,40 +15,40 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 use trandb_client::Dialer;
 
-/// Ports from one node to the next: what a second node on a machine is given by custom.
+/// The conventional distance between the ports of successive nodes on one machine.
 pub(super) const PORT_STEP: u16 = 10;
 
-/// How long a cluster may take until it is ready: far more than it should, far less than patience.
+/// How long a cluster may take to become ready. Startup normally takes far less.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What nodes in namespaces of their own show each other; nobody else can reach them.
+/// The peer secret of nodes in network namespaces. It can be fixed because their network is isolated.
 const PEER_SECRET: &str = "within this machine";
 
-/// Between two looks at the nodes.
-pub(super) const LOOK: Duration = Duration::from_millis(50);
+/// The interval between checks of the node processes.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Bytes of a node's output that are shown when it failed to start.
 const LOG_TAIL_BYTES: usize = 2000;
 
-/// What all nodes of a cluster here have in common.
+/// The settings that all nodes of a local cluster share.
 pub(super) struct Cluster {
-    /// `trandb-node`.
+    /// The path of `trandb-node`.
     pub(super) program: PathBuf,
-    /// Where data and logs go.
+    /// The directory for data and logs.
     pub(super) folder: PathBuf,
-    /// How many nodes.
+    /// The number of nodes.
     pub(super) nodes: u16,
-    /// The first node's first port, where no network says otherwise.
+    /// The first node's first port. Unused with network namespaces.
     pub(super) port_base: u16,
-    /// Their own namespaces, if they have such.
+    /// The nodes' network namespaces, if any.
     pub(super) network: Option<Network>,
-    /// How they are reached.
+    /// The dialer for connecting to the nodes.
     pub(super) dialer: Arc<dyn Dialer>,
     /// Further options for each node.
     pub(super) options: Vec<String>,
 }
 
-/// The program that stands beside this one.
+/// Locates `trandb-node` in the directory of the current executable.
 pub(super) fn program() -> Result<PathBuf, Failure> {
     let program = std::env::current_exe()?.with_file_name("trandb-node");
     match program.exists() {
@@ -63,7 +63,7 @@ pub(super) fn program() -> Result<PathBuf, Failure> {
     }
 }
 
-/// One of them.
+/// A node process.
 pub(super) struct Node {
     pub(super) name: String,
     addresses: Addresses,
@@ -74,12 +74,12 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// Where it listens.
+    /// The node's listen addresses.
     pub(super) fn addresses(&self) -> &Addresses {
         &self.addresses
     }
 
-    /// How it ended, the first time this is asked after it did.
+    /// Returns the exit status once, on the first call after the process has exited.
     pub(super) fn ended(&mut self) -> Option<String> {
         if self.exited {
             return None;
@@ -91,17 +91,17 @@ impl Node {
 
     pub(super) fn signal(&self, signal: Signal) {
         if !self.exited {
-            // It may have ended just now; then there is nothing to stop.
+            // The process may have just exited, so an error is ignored.
             let _ = rustix::process::kill_process(rustix::process::Pid::from_child(&self.process), signal);
         }
     }
 }
 
-/// Kills what is left when the command ends early.
+/// The node processes. Dropping this kills those that are still running.
 pub(super) struct Nodes(pub(super) Vec<Node>);
 
 impl Nodes {
-    /// Where clients reach them.
+    /// The comma-separated native addresses.
     pub(super) fn addresses(&self) -> String {
         self.0.iter().map(|node| node.addresses.native.as_str()).collect::<Vec<_>>().join(",")
     }
@@ -118,7 +118,7 @@ impl Drop for Nodes {
     }
 }
 
-/// The first number that is not taken yet.
+/// Creates a subdirectory of `parent`, named with the lowest unused number.
 pub(super) fn fresh_folder(parent: &Path) -> std::io::Result<PathBuf> {
     std::fs::create_dir_all(parent)?;
     for number in 1u32.. {
@@ -141,7 +141,7 @@ impl Cluster {
         Ok(nodes)
     }
 
-    /// Where one of them listens: native, peers and HTTP on adjacent ports.
+    /// A node's listen addresses: native, peer and HTTP on adjacent ports.
     pub(super) fn addresses(&self, at: u16) -> Addresses {
         if let Some(network) = &self.network {
             return network.addresses(at.into());
@@ -156,7 +156,7 @@ impl Cluster {
         SocketAddrV4::new(Ipv4Addr::LOCALHOST, self.port_base + at as u16 * PORT_STEP + PORT_OFFSET)
     }
 
-    /// Starts one of them, counted from zero.
+    /// Starts one node. Nodes are counted from zero.
     pub(super) fn start_node(&self, at: u16) -> Result<Node, Failure> {
         let name = format!("node-{}", at + 1);
         let log = self.folder.join(format!("{name}.log"));
@@ -167,7 +167,7 @@ impl Cluster {
                 let wrapper = network.wrapper(at.into());
                 let mut command = Command::new(&wrapper[0]);
                 command.args(&wrapper[1..]).arg(&self.program);
-                // Nobody else is on that network, and it is not this machine's loopback.
+                // The addresses are not loopback addresses, but the network is isolated.
                 command.args(["--insecure", "--peer-secret", PEER_SECRET]);
                 command
             }
@@ -177,12 +177,12 @@ impl Cluster {
             .arg("--data-dir")
             .arg(self.folder.join(&name))
             .args(["--native", &addresses.native, "--peer", &addresses.peer, "--http", &addresses.http])
-            // Should this process be killed, nobody else would stop them.
+            // Otherwise the nodes would keep running if this process were killed.
             .arg("--end-with-parent")
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output)
-            // Else ctrl-c would reach the nodes twice, from the terminal and from here, and the second one means "at once".
+            // Otherwise ctrl-c would signal the nodes twice, from the terminal and from here, and a second signal forces an exit.
             .process_group(0);
         if self.nodes > 1 {
             let peers = (0..self.nodes).map(|at| self.addresses(at).peer);
@@ -196,7 +196,7 @@ impl Cluster {
     }
 }
 
-/// Waits for all of them.
+/// Waits until all nodes are ready.
 pub(super) async fn all_ready(nodes: &mut [Node]) -> Result<(), Failure> {
     let deadline = Instant::now() + READY_TIMEOUT;
     let mut next = 0;
@@ -224,13 +224,13 @@ pub(super) async fn all_ready(nodes: &mut [Node]) -> Result<(), Failure> {
         }
         match status(&*nodes[next].dialer, &nodes[next].addresses.http, "/readyz").await {
             Some(200) => next += 1,
-            _ => tokio::time::sleep(LOOK).await,
+            _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
     Ok(())
 }
 
-/// With which status a path is answered, if it is.
+/// The HTTP status of a GET request for `path`; none if there is no response.
 pub(super) async fn status(dialer: &dyn Dialer, http: &str, path: &str) -> Option<u16> {
     let ask = async {
         let mut stream = dialer.dial(http).await?;

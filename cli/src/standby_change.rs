@@ -113,7 +113,7 @@ impl Resync {
 }
 
 async fn send(change: StandbyChange, global: &Global, client: &Client) -> Result<JobView, Failure> {
-    match job::patient(client, global).job(JobRequest::ChangeStandby(Box::new(change))).await? {
+    match job::long_timeout(client, global).job(JobRequest::ChangeStandby(Box::new(change))).await? {
         JobResponse::Job(job) => Ok(job),
         _ => Err(job::unexpected()),
     }

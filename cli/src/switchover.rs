@@ -60,7 +60,7 @@ impl Promote {
     pub(super) async fn run(self, global: &Global, client: &Client) -> Result<(), Failure> {
         self.confirm.ask("Promote this standby? Stop all writes to the primary first.")?;
         let request = PromotionRequest::Promote { token: token(), accepts_loss: self.accept_loss };
-        match job::patient(client, global).job(JobRequest::Promotion(request)).await {
+        match job::long_timeout(client, global).job(JobRequest::Promotion(request)).await {
             // Nodes of earlier releases know only this request, which always accepts the loss.
             Err(error) if error.code == ErrorCode::Invalid => {
                 let JobResponse::Job(job) = client.job(JobRequest::Promote).await? else {
@@ -96,7 +96,7 @@ impl Switchover {
                 .ask("Make this standby the primary, and its primary a standby? Writes pause briefly.")?;
             (PromotionRequest::Switchover(token(), reverse), Awaited::Switchover)
         };
-        let response = job::patient(client, global)
+        let response = job::long_timeout(client, global)
             .job(JobRequest::Promotion(request))
             .await
             .map_err(explain_old_release)?;

@@ -1,4 +1,4 @@
-//! What the death of a node does to the data: how long until all of it can be written again, and whether all of it is there.
+//! The demo's failover check: measures how long after a crash all partitions accept writes, and verifies that no key was lost.
 
 use super::failure::{FAILED, Failure};
 use super::playground::leads;
@@ -10,22 +10,22 @@ use tokio::time::Instant;
 use trandb_client::{Client, ScanRequest, Timestamp};
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 
-/// Keys that are written to see whether their partitions take writes: so many that hardly a partition has none.
+/// The number of probe keys written to test availability: enough that almost every partition gets one.
 const PROBES: usize = 128;
 
-/// What their names begin with.
+/// The prefix of the probe keys.
 const PROBE_PREFIX: &str = "probe/";
 
-/// How long all of them may take.
+/// The timeout for writing all probe keys.
 const TAKEOVER_MAX: Duration = Duration::from_secs(20);
 
-/// Before a probe is written again.
+/// The pause before a failed probe is retried.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Keys that are compared. With more than these nobody would wait for it.
+/// Maximum number of keys to compare. With more, the comparison would take too long and is skipped.
 const KEYS_MAX: usize = 20_000;
 
-/// The data before a node dies.
+/// The state before a node is killed.
 pub(super) struct Before {
     /// How many partitions the node led.
     pub(super) led: u32,
@@ -33,8 +33,8 @@ pub(super) struct Before {
     keys: Option<BTreeMap<bytes::Bytes, Timestamp>>,
 }
 
-/// Looks at the data, and at what the node at that address leads.
-pub(super) async fn look(client: &Client, native: &str) -> Result<Before, Failure> {
+/// Captures the versions of all keys, and the number of partitions that the node at `native` leads.
+pub(super) async fn capture(client: &Client, native: &str) -> Result<Before, Failure> {
     let view = client.cluster_status().await?;
     Ok(Before { led: leads(&view, native).unwrap_or(0), keys: keys(client).await? })
 }
@@ -54,7 +54,7 @@ async fn keys(client: &Client) -> Result<Option<BTreeMap<bytes::Bytes, Timestamp
     Ok(Some(keys))
 }
 
-/// Writes all over the cluster until everything was acknowledged, and says how long after the death that was.
+/// Writes the probe keys until all are acknowledged, prints the time since the crash, and compares the keys with `before`.
 pub(super) async fn watch(
     client: &Client,
     before: Before,
@@ -63,7 +63,7 @@ pub(super) async fn watch(
 ) -> Result<(), Failure> {
     let probes = (0..PROBES).map(|at| format!("{PROBE_PREFIX}{at}"));
     let write = async |key: String| {
-        // Whether one of them was done that nobody answered for does not matter: it is done again.
+        // The write is idempotent, so it is also retried after an unknown outcome.
         while client.put(&key, "").await.is_err() {
             tokio::time::sleep(PAUSE).await;
         }

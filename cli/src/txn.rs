@@ -1,4 +1,4 @@
-//! `txn`: what became of a transaction; and what the REPL says about the one it has open.
+//! `txn outcome`, and the parsing and output of the REPL's transaction commands.
 
 use super::args::{Format, Global};
 use super::failure::{Failure, USAGE};
@@ -36,7 +36,7 @@ pub(crate) async fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-/// The options that the words after `begin` stand for.
+/// Parses the words after `begin` into transaction options.
 pub(crate) fn options(words: &[String]) -> Result<TxnOptions, Failure> {
     let text = words.join("_").to_ascii_lowercase().replace('-', "_");
     let (isolation, read_only) = match text.strip_suffix("read_only") {
@@ -61,7 +61,7 @@ pub(crate) fn isolation(name: &str) -> Result<Isolation, String> {
     }
 }
 
-/// Prints a transaction's name.
+/// Prints a new transaction's ID.
 pub(crate) fn begun(txn: &Txn, global: &Global, out: &mut dyn Write) -> std::io::Result<()> {
     match global.output {
         Format::Table => writeln!(out, "{}", txn.id()),
@@ -72,7 +72,7 @@ pub(crate) fn begun(txn: &Txn, global: &Global, out: &mut dyn Write) -> std::io:
     }
 }
 
-/// Prints the version of all that was written.
+/// Prints the commit timestamp, which is the version of all the transaction's writes.
 pub(crate) fn committed(at: Timestamp, global: &Global, out: &mut dyn Write) -> std::io::Result<()> {
     match global.output {
         Format::Table => writeln!(out, "{at}"),

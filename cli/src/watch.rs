@@ -10,7 +10,7 @@ use trandb_client::{Client, Timestamp, WatchEvent};
 use trandb_runtime::calendar::parse_time;
 use trandb_runtime::feed_json::{change_json, transaction_members};
 
-/// The least timeout of one page. That of a long backlog can take several seconds.
+/// The minimum timeout for fetching a page, which can take several seconds with a long backlog.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause after the cluster was unavailable.

@@ -1,10 +1,10 @@
-//! Which key comes next.
+//! Key distributions: uniform, Zipf and latest.
 
 use super::Distribution;
 use super::records::Records;
 use std::sync::Arc;
 
-/// A small, fast generator for choosing keys (SplitMix64, Steele et al. 2014). Not for secrets.
+/// A small, fast generator for choosing keys (SplitMix64, Steele et al. 2014). Not cryptographically secure.
 #[derive(Debug, Clone)]
 pub(crate) struct Rng(u64);
 
@@ -38,14 +38,14 @@ fn mix(mut z: u64) -> u64 {
 /// The exponent of YCSB's workloads.
 const EXPONENT: f64 = 0.99;
 
-/// Draws numbers of keys that exist.
+/// Draws the numbers of existing keys.
 #[derive(Debug)]
 pub(crate) enum Chooser {
-    /// Of the keys that were there at the start.
+    /// Uniform over the initial keys.
     Uniform {
         keys: u64,
     },
-    /// The same; those that are added later would move the popular ones to other places.
+    /// Zipf over the initial keys. Including inserted keys would change which keys are popular.
     Zipf(Zipf),
     Latest(Arc<Records>),
 }
@@ -63,7 +63,7 @@ impl Chooser {
     pub(crate) fn choose(&self, rng: &mut Rng) -> u64 {
         match self {
             Self::Uniform { keys } => rng.below(*keys),
-            // Popular keys are spread over the key space, as they are in life.
+            // Scatters the popular keys over the key space, as in real workloads.
             Self::Zipf(zipf) => mix(zipf.rank(rng)) % zipf.keys,
             Self::Latest(records) => {
                 let keys = records.existing();
@@ -73,7 +73,7 @@ impl Chooser {
     }
 }
 
-/// Ranks by rejection-inversion (Hörmann and Derflinger 1996): no table, whatever the number of keys.
+/// Samples ranks by rejection-inversion (Hörmann and Derflinger 1996), which needs no table for any number of keys.
 #[derive(Debug)]
 pub(crate) struct Zipf {
     keys: u64,
@@ -92,7 +92,7 @@ impl Zipf {
         }
     }
 
-    /// A rank from 1 on, the most popular first.
+    /// Draws a rank; 1 is the most popular.
     fn rank(&self, rng: &mut Rng) -> u64 {
         loop {
             let u = self.high + rng.unit() * (self.low - self.high);
@@ -111,7 +111,7 @@ fn integral(x: f64) -> f64 {
     (x.powf(1.0 - EXPONENT) - 1.0) / (1.0 - EXPONENT)
 }
 
-/// Of [`integral`].
+/// The inverse of [`integral`].
 fn inverse(y: f64) -> f64 {
     (y * (1.0 - EXPONENT) + 1.0).max(0.0).powf(1.0 / (1.0 - EXPONENT))
 }
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn uniform_draws_hit_every_key_about_as_often() {
+    fn uniform_draws_are_evenly_distributed() {
         let chooser = chooser(Distribution::Uniform, 10);
         let (mut rng, mut counts) = (Rng::new(1), [0u64; 10]);
         for _ in 0..DRAWS {
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn zipf_ranks_fall_off_as_the_law_says() {
+    fn zipf_ranks_follow_the_expected_frequencies() {
         for keys in [1, 2, 1000] {
             let (chooser, zipf) = (chooser(Distribution::Zipf, keys), Zipf::new(keys));
             let (mut rng, mut counts) = (Rng::new(1), vec![0u64; keys as usize + 1]);
@@ -166,7 +166,7 @@ mod tests {
             let hits = (0..DRAWS).filter(|_| chooser.choose(&mut rng) == newest).count();
             hits as f64 / DRAWS as f64
         };
-        // One in the sum of k^-0.99 over a thousand keys.
+        // The expected share is 1 divided by the sum of k^-0.99 over a thousand keys.
         assert!((0.12..0.14).contains(&share(999)));
         let added = records.insert();
         assert_eq!(share(added), 0.0, "it is not written yet");

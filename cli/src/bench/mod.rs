@@ -1,14 +1,13 @@
-//! `bench`: throughput and latency as clients see them.
+//! `bench`: measures throughput and latency from the client side.
 //!
-//! The generator shares the machine with what it measures, so it is cheap: one task per connection keeps
-//! `--pipeline` requests in flight, requests are copies of a prepared frame with id and key written over, and of
-//! a response only its id and its verdict are looked at.
+//! The generator shares the machine with the server, so it must be cheap. One task per connection keeps `--pipeline` requests in flight,
+//! each request is a copy of a prepared frame with the ID and key patched in, and only a response's ID and status are decoded.
 //!
-//! Without `--rate` the loop is closed: requests are sent when others are answered, and a slow server is asked less. They
-//! go out together when half of a connection's pipeline is free, which saves system calls here and in the server.
+//! Without `--rate` the loop is closed, so a slow server receives fewer requests. A connection sends its next batch once all requests of
+//! the previous one have completed, which saves system calls in both the generator and the server.
 //!
-//! With `--rate` requests are due at fixed times, and the latency of one that had to wait for room counts from when it was
-//! due, so that a server that stalls does not hide it.
+//! With `--rate` requests are due at fixed times. If a request has to wait for a free slot, its latency is measured from its due time, so
+//! that server stalls are not hidden (coordinated omission).
 
 mod chooser;
 mod partitions;
@@ -33,13 +32,13 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use trandb_client::Isolation;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
-use worker::{Entrance, Plan, Work, Worker};
+use worker::{Connector, Plan, Work, Worker};
 use workload::{Load, Mix, ScanLimit, Workload};
 
-/// Requests in flight on one connection at the most. The node may allow fewer; then that is what is used.
+/// Maximum requests in flight per connection. If the node allows fewer, its limit applies.
 const PIPELINE_MAX: i64 = 4096;
 
-/// Connections at the most: beyond this the system's limit on open files is the next wall.
+/// Maximum number of connections. Beyond this, the system's limit on open files becomes the constraint.
 const CONNECTIONS_MAX: i64 = 10_000;
 
 #[derive(clap::Args, Clone)]
@@ -100,7 +99,7 @@ pub(crate) struct Args {
     seed: u64,
 }
 
-/// Which keys are asked for.
+/// The distribution of requested keys.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Distribution {
     /// All keys are equally likely.
@@ -111,7 +110,7 @@ pub(crate) enum Distribution {
     Latest,
 }
 
-/// Runs the benchmark and prints what came of it.
+/// Runs the benchmark and prints the report.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     let runtime = match args.threads {
         1 => super::runtime()?,
@@ -128,7 +127,7 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
 }
 
 async fn measure(global: &Global, args: &Args) -> Result<Report, Failure> {
-    // Opens files for as many connections as were asked for, if the system lets it.
+    // Raises the limit on open files to fit the connections, if the system permits it.
     let _ = rlimit::increase_nofile_limit(u64::from(args.connections) + 256);
     let addrs = trandb_client::Addresses::addresses(&global.addr);
     if addrs.is_empty() {
@@ -142,14 +141,14 @@ async fn measure(global: &Global, args: &Args) -> Result<Report, Failure> {
     let templates = Arc::new(Templates::new(load.value_bytes, global.keyspace.clone(), args.isolation));
     let records = Arc::new(Records::new(args.keys));
     let dialer = super::dialer(global.tls_dir.as_deref())?;
-    let entrance = Entrance { dialer, credentials: super::credentials(global)? };
+    let connector = Connector { dialer, credentials: super::credentials(global)? };
     let mut workers = Vec::new();
     for i in 0..args.connections {
         let leader = leader_for(i).and_then(|leader| topology.nodes.iter().find(|(node, _)| *node == leader));
         let addr = leader.map_or(&addrs[i as usize % addrs.len()], |(_, addr)| addr).clone();
         let (templates, records) = (templates.clone(), records.clone());
         let worker =
-            Worker::connect(entrance.clone(), addr, templates, records, args.pipeline as usize).await;
+            Worker::connect(connector.clone(), addr, templates, records, args.pipeline as usize).await;
         workers.push(worker.map_err(|error| Failure::from(error.into_error()))?);
     }
 
@@ -166,7 +165,7 @@ async fn measure(global: &Global, args: &Args) -> Result<Report, Failure> {
         let rng = Rng::new(args.seed.wrapping_mul(1_000_003).wrapping_add(u64::from(i)));
         let (chooser, partitions) = (chooser.clone(), partitions.clone());
         let work = Work::Mixed { load, chooser, leader: leader_for(i), partitions, rng };
-        // Connections take turns at the rate, so that their requests do not come in step.
+        // Each connection gets an equal share of the rate, staggered so that requests do not arrive in bursts.
         let gap = args.rate.map(|rate| Duration::from_secs_f64(f64::from(connections) / rate as f64));
         let first_due = gap.map(|gap| start + gap * i / connections);
         (worker, Plan { work, measured, end, first_due, gap })
@@ -186,7 +185,7 @@ async fn fill(workers: Vec<Worker>, keys: u64) -> Result<Vec<Worker>, Failure> {
     let step = workers.len() as u64;
     let plans = workers.into_iter().zip(0..).map(|(worker, first)| {
         let work = Work::Fill { keys: (first..keys).step_by(step as usize) };
-        // As long as it takes; a node that stops answering ends it.
+        // Effectively no deadline; an unresponsive node ends the preload.
         let end = start + Duration::from_secs(86_400);
         (worker, Plan { work, measured: start, end, first_due: None, gap: None })
     });
@@ -200,7 +199,7 @@ async fn fill(workers: Vec<Worker>, keys: u64) -> Result<Vec<Worker>, Failure> {
     }
 }
 
-/// Lets all workers carry out their plans, and adds up what they saw.
+/// Runs all workers' plans concurrently, and sums their tallies.
 async fn all(plans: Vec<(Worker, Plan)>) -> Result<(Tally, Vec<Worker>), Failure> {
     let mut running = JoinSet::new();
     for (worker, plan) in plans {
@@ -225,7 +224,7 @@ async fn all(plans: Vec<(Worker, Plan)>) -> Result<(Tally, Vec<Worker>), Failure
     }
 }
 
-/// A bar on a terminal, nothing elsewhere.
+/// Shows a progress bar if stderr is a terminal.
 async fn show_progress(measured: Instant, end: Instant) {
     if !std::io::stderr().is_terminal() {
         return;

@@ -1,4 +1,4 @@
-//! Which keys lie together, so that transactions can be made to stay on one partition or to span two, and which node leads them.
+//! Maps keys to partitions and leaders, to generate single-partition and cross-partition transactions and to target leaders.
 
 use super::chooser::Rng;
 use super::template::key_of;
@@ -7,10 +7,10 @@ use trandb_client::{KeyspaceId, NodeId, PartitionId, Topology};
 use trandb_cluster::EncodedKey;
 use trandb_cluster::partition_map::PartitionMap;
 
-/// Keys that are drawn at the most to find one that a certain node leads. Where there are few keys, it may lead none.
+/// Maximum draws to find a key that a given node leads. With few keys, the node may lead none.
 const DRAWS_MAX: usize = 1000;
 
-/// The partition map as it was when the benchmark began.
+/// The partition map as of the start of the benchmark.
 #[derive(Debug)]
 pub(crate) struct Partitions {
     map: PartitionMap,
@@ -20,7 +20,7 @@ pub(crate) struct Partitions {
 }
 
 impl Partitions {
-    /// Of `keys` keys in a keyspace.
+    /// Creates the map for `keys` keys in a keyspace.
     pub(crate) fn new(topology: &Topology, keyspace: Option<&str>, keys: u64) -> Self {
         let keyspace = topology.keyspace(keyspace).unwrap_or(KeyspaceId::DEFAULT);
         let map = topology.map();
@@ -29,12 +29,12 @@ impl Partitions {
         Self { map, keyspace, keys, leaders }
     }
 
-    /// The node for that connection, if each goes to a leader: one that leads more partitions gets more connections.
+    /// The leader that a connection uses with `--to-leaders`. A node that leads more partitions gets more connections.
     pub(crate) fn leader_for(&self, connection: u32) -> Option<NodeId> {
         self.leaders.values().nth(connection as usize % self.leaders.len().max(1)).copied()
     }
 
-    /// Draws keys until that node leads one, or [`DRAWS_MAX`] of them. Then it is the last one.
+    /// Draws keys until `node` leads one. After [`DRAWS_MAX`] draws, returns the last key regardless.
     pub(crate) fn led_by(&self, node: NodeId, mut draw: impl FnMut() -> u64) -> u64 {
         let is_led = |key| self.home(key).and_then(|home| self.leaders.get(&home)) == Some(&node);
         let mut key = draw();
@@ -47,9 +47,9 @@ impl Partitions {
         key
     }
 
-    /// Another key, on the same partition as `key` or on another one. Where there is none, whichever comes.
+    /// Finds a second key on the same partition as `key` (`together`) or on another one. Falls back to an arbitrary key.
     pub(crate) fn partner(&self, key: u64, together: bool, rng: &mut Rng) -> u64 {
-        // Enough to find a partner on one partition of many; the most that are possible are a thousand.
+        // Enough attempts to hit one particular partition, of which there are at most a thousand.
         let tries = 16 * self.map.partitions_of(self.keyspace).count() as u64 + 16;
         let (home, first) = (self.home(key), rng.next());
         let others =
@@ -75,7 +75,7 @@ mod tests {
     use trandb_client::Token;
 
     #[test]
-    fn partners_are_together_or_apart_as_asked() {
+    fn partner_key_is_on_the_same_or_another_partition_as_requested() {
         let starts = (0..16).map(|i| (Token(i * (u64::MAX / 16) + 5), PartitionId(i as u32 + 1), None));
         let topology = Topology { partitions: starts.collect(), ..Topology::default() };
         let partitions = Partitions::new(&topology, None, 10_000);
@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(alone.partner(0, false, &mut rng), 0, "there is no other key");
     }
     #[test]
-    fn connections_to_leaders_ask_for_their_keys_alone() {
+    fn connections_to_leaders_request_only_keys_they_lead() {
         let leader = |i: u64| Some(NodeId(if i == 0 { 1 } else { 2 }));
         let starts = (0..3).map(|i| (Token(i * (u64::MAX / 3)), PartitionId(i as u32 + 1), leader(i)));
         let partitions =
@@ -113,6 +113,6 @@ mod tests {
             drawn
         };
         assert_eq!(partitions.led_by(NodeId(3), &mut draw), DRAWS_MAX as u64, "it leads nothing");
-        assert_eq!(Partitions::new(&Topology::default(), None, 1).leader_for(5), None, "nobody leads");
+        assert_eq!(Partitions::new(&Topology::default(), None, 1).leader_for(5), None, "no leader");
     }
 }

@@ -1,13 +1,13 @@
-//! Which keys exist: those that were there at the start, and those that the benchmark has inserted.
+//! Tracks the existing keys: the initial ones, and those that the benchmark has inserted.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Keys are numbered from zero on, without gaps. Shared by all connections.
+/// Keys are numbered from zero, without gaps. Shared by all connections.
 #[derive(Debug)]
 pub(crate) struct Records {
-    /// All keys below this were written and acknowledged. Every read looks here, so it takes no lock.
+    /// All keys below this number have been written and acknowledged. Every read checks it, so it is lock-free.
     existing: AtomicU64,
     inserts: Mutex<Inserts>,
 }
@@ -15,7 +15,7 @@ pub(crate) struct Records {
 #[derive(Debug)]
 struct Inserts {
     next: u64,
-    /// At most as many as there are requests in flight.
+    /// Bounded by the number of requests in flight.
     unanswered: BTreeSet<u64>,
 }
 
@@ -25,12 +25,12 @@ impl Records {
         Self { existing: AtomicU64::new(keys), inserts }
     }
 
-    /// How many keys can be read.
+    /// The number of readable keys.
     pub(crate) fn existing(&self) -> u64 {
         self.existing.load(Ordering::Relaxed)
     }
 
-    /// The number of a new key, which is about to be written.
+    /// Allocates the number of a new key, which is about to be written.
     pub(crate) fn insert(&self) -> u64 {
         let mut inserts = self.inserts();
         let key = inserts.next;
@@ -39,7 +39,7 @@ impl Records {
         key
     }
 
-    /// Its write was answered.
+    /// Records that the insert of `key` has completed.
     pub(crate) fn inserted(&self, key: u64) {
         let mut inserts = self.inserts();
         inserts.unanswered.remove(&key);

@@ -1,4 +1,4 @@
-//! What the generator saw, added up.
+//! Aggregates and prints the benchmark's measurements.
 
 use super::Args;
 use super::template::Kind;
@@ -12,17 +12,17 @@ use std::io::{self, Write};
 use std::time::Duration;
 use trandb_client::ErrorCode;
 
-/// Longest latency told apart, in microseconds; anything above counts as this.
+/// Upper bound of the latency histograms, in microseconds; larger values are clamped to it.
 const LATENCY_US_MAX: u64 = 60_000_000;
 
-/// Digits that are exact: one part in a hundred, and a few kilobytes per connection and kind.
+/// Significant digits of the histograms: 1 % precision, for a few kilobytes per connection and request type.
 const LATENCY_DIGITS: u8 = 2;
 
 /// Counts and latencies, of one connection or of all.
 pub(crate) struct Tally {
     latencies_us: [Histogram<u64>; Kind::ALL.len()],
     failed: [u64; Kind::ALL.len()],
-    /// Transactions that lost a conflict: nobody's fault, so not among the failed.
+    /// Transactions aborted by a conflict. These are expected, so they do not count as failed.
     conflicts: [u64; Kind::ALL.len()],
     errors: BTreeMap<String, u64>,
     reconnects_failed: u64,
@@ -57,7 +57,7 @@ impl Tally {
         *self.errors.entry(code.to_string()).or_default() += 1;
     }
 
-    /// Requests without an answer.
+    /// Counts requests that received no response.
     pub(crate) fn lost(&mut self, count: u64, reason: &str) {
         if count > 0 {
             *self.errors.entry(reason.to_owned()).or_default() += count;
@@ -68,7 +68,7 @@ impl Tally {
         self.reconnects_failed += 1;
     }
 
-    /// How often what went wrong.
+    /// The number of occurrences of each error.
     pub(crate) fn errors(&self) -> &BTreeMap<String, u64> {
         &self.errors
     }
@@ -112,7 +112,7 @@ impl Report {
         Self { settings, tally, length }
     }
 
-    /// Whether anything was done at all.
+    /// Whether at least one request succeeded.
     pub(crate) fn succeeded(&self) -> bool {
         self.tally.latencies_us.iter().any(|histogram| !histogram.is_empty())
     }
@@ -181,7 +181,7 @@ impl Report {
         let quantile = |quantile| json!(latencies_us.value_at_quantile(quantile));
         let per_second = latencies_us.len() as f64 / self.length.as_secs_f64();
         let decided = latencies_us.len() + conflicts;
-        // Of those that were decided, to a tenth.
+        // The share of aborts among decided transactions, to one decimal place.
         let aborted_percent =
             (1000 * conflicts).checked_div(decided).map_or(0.0, |tenths| tenths as f64 / 10.0);
         vec![

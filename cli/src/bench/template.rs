@@ -1,5 +1,5 @@
-//! Requests prepared once: per kind the encoded frame, in which a request's id and keys are written over. The requests of
-//! a read-modify-write name their transaction and are made one by one.
+//! Request templates: one encoded frame per request type, into which each request's ID and keys are patched. The later requests of a
+//! read-modify-write transaction contain its ID, so they are encoded individually.
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -14,25 +14,25 @@ use trandb_cluster::wire;
 /// Ids have the highest bit set, so that each is encoded in the same nine bytes.
 const ID_BASE: u64 = 1 << 63;
 
-/// In place of an id while a template is made; no other bytes of a template look like it.
+/// Placeholder for the request ID. No other bytes of a template match it.
 const ID_MARK: u64 = 0xF1F2_F3F4_F5F6_F7F8;
 
 /// Digits of a key's number.
 const KEY_DIGITS: usize = 10;
 
-/// In place of keys' numbers while a template is made.
+/// Placeholders for the key numbers.
 const KEY_MARKS: [&str; 2] = ["##########", "%%%%%%%%%%"];
 
-/// In place of a scan's limit while a template is made. It is encoded in four bytes, and what takes its place stays so.
+/// Placeholder for a scan's limit. It is encoded in four bytes, and the actual limit keeps that width.
 const LIMIT_MARK: u32 = 0xF1F3_F5F7;
 
-/// Before a key's number: keys of 16 bytes in all, which is what other databases are measured with.
+/// Precedes a key's number. Keys have 16 bytes in total, as in the benchmarks of other databases.
 const KEY_PREFIX: &str = "bench:";
 
-/// How long a node may take over a request before it answers with an error.
+/// The deadline of each request, after which the node responds with an error.
 const DEADLINE_MS: u32 = 10_000;
 
-/// What a request does.
+/// The request type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Get,
@@ -44,7 +44,7 @@ pub(crate) enum Kind {
     Cross,
     /// A transaction of four requests: begin, get, put, commit.
     Rmw,
-    /// A put of a key that is not there yet.
+    /// A put of a new key.
     Insert,
     /// A get, and then a put of the same key, without a transaction.
     Modify,
@@ -85,7 +85,7 @@ impl Kind {
     }
 }
 
-/// The requests that a read-modify-write consists of.
+/// The steps of a read-modify-write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
     /// The first request of any kind, and the only one of most.
@@ -94,35 +94,35 @@ pub(crate) enum Step {
     Put(TxnId),
     Commit(TxnId),
     /// The put of [`Kind::Modify`].
-    PutAlone,
+    PlainPut,
 }
 
-/// The kinds of requests.
+/// A generated operation: its type and parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct Operation {
     pub(crate) kind: Kind,
-    /// Numbers of keys; most kinds are about the first only.
+    /// Key numbers; most request types use only the first.
     pub(crate) keys: [u64; 2],
-    /// Keys of a scan.
+    /// The maximum number of keys that a scan returns.
     pub(crate) limit: u32,
 }
 
 struct Template {
     frame: Vec<u8>,
     id_at: usize,
-    /// Of each key; the kinds of one key have one.
+    /// The offset of each key number in the frame.
     keys_at: Vec<usize>,
-    /// Of a scan's limit.
+    /// The offset of a scan's limit.
     limit_at: Option<usize>,
 }
 
-/// The bytes with which every successful answer begins, apart from its id. The generator looks at nothing after them.
-struct Done {
+/// The prefix that all successful responses share, apart from the ID. The generator ignores the rest of the frame.
+struct SuccessPrefix {
     before_id: Vec<u8>,
     after_id: Vec<u8>,
 }
 
-impl Done {
+impl SuccessPrefix {
     fn new(forwarded: bool) -> Self {
         let (body, result) = (wire::encode(&Response::Pong), Ok(Response::Pong));
         let frame = wire::encode(&ServerFrame::Response { id: ID_MARK, forwarded, result });
@@ -137,7 +137,7 @@ impl Done {
     }
 }
 
-/// Which request an id stands for.
+/// The pipeline slot that a request ID refers to.
 fn slot(id: u64) -> usize {
     (id & !ID_BASE) as usize
 }
@@ -146,10 +146,10 @@ fn find(frame: &[u8], mark: &[u8]) -> Option<usize> {
     frame.windows(mark.len()).position(|window| window == mark)
 }
 
-/// One template per kind, and the beginnings of good answers: from the node that was asked, and by way of it.
+/// One template per request type, and the prefixes of successful responses, both direct and forwarded.
 pub(crate) struct Templates {
     templates: [Template; Kind::ALL.len()],
-    done: [Done; 2],
+    done: [SuccessPrefix; 2],
     value: Bytes,
     keyspace: Option<String>,
     isolation: Isolation,
@@ -157,7 +157,7 @@ pub(crate) struct Templates {
 
 impl Templates {
     pub(crate) fn new(value_bytes: u32, keyspace: Option<String>, isolation: Isolation) -> Self {
-        // Text that does not compress to nothing, and in which no mark can occur.
+        // Text that is not trivially compressible, and that cannot contain a placeholder.
         let value: Bytes =
             (0..value_bytes).map(|i| b'a' + (i.wrapping_mul(2_654_435_761) >> 24) as u8 % 26).collect();
         let marked = |mark: &str| Bytes::from(format!("{KEY_PREFIX}{mark}"));
@@ -174,7 +174,7 @@ impl Templates {
                     lifetime: None,
                 },
                 Kind::Increment => {
-                    // Other keys than those of puts, which hold no numbers.
+                    // Increments use separate keys, because the values of puts are not numbers.
                     let key = Bytes::from(format!("{KEY_PREFIX}number:{}", KEY_MARKS[0]));
                     let change = Change::Increment(Increment { by: 1 });
                     Request::Change { key, change, condition: Condition::Any, keyspace, lifetime: None }
@@ -208,11 +208,11 @@ impl Templates {
                 frame,
             }
         });
-        Self { templates, done: [false, true].map(Done::new), value, keyspace, isolation }
+        Self { templates, done: [false, true].map(SuccessPrefix::new), value, keyspace, isolation }
     }
 
     /// The first or only frame of request number `slot`.
-    pub(crate) fn request(&self, slot: usize, Asked { kind, keys, limit }: Asked) -> Bytes {
+    pub(crate) fn request(&self, slot: usize, Operation { kind, keys, limit }: Operation) -> Bytes {
         let template = &self.templates[kind as usize];
         let mut frame = template.frame.clone();
         frame[template.id_at..template.id_at + 8].copy_from_slice(&(ID_BASE | slot as u64).to_be_bytes());
@@ -227,12 +227,12 @@ impl Templates {
 
     /// The frame of a later step of a read-modify-write.
     pub(crate) fn step(&self, step: Step, slot: usize, key: u64) -> Bytes {
-        let put = Asked { kind: Kind::Put, keys: [key; 2], limit: 0 };
+        let put = Operation { kind: Kind::Put, keys: [key; 2], limit: 0 };
         let op = |txn, op| TxnRequest::Op { txn, op };
         let named = Bytes::from(key_of(key));
         let request = match step {
             Step::First => begin(self.isolation),
-            Step::PutAlone => return self.request(slot, put),
+            Step::PlainPut => return self.request(slot, put),
             Step::Get(txn) => op(txn, TxnOp::Get(TxnKey { key: named, keyspace: self.keyspace.clone() })),
             Step::Put(txn) => op(txn, write(named, &self.keyspace, self.value.clone())),
             Step::Commit(txn) => TxnRequest::Commit { txn },
@@ -240,7 +240,7 @@ impl Templates {
         encode(ID_BASE | slot as u64, Request::Txn(request)).into()
     }
 
-    /// Reads a response's slot and verdict.
+    /// Decodes a response's slot and status.
     pub(crate) fn verdict(&self, frame: &[u8]) -> Result<(usize, Result<(), Error>), Error> {
         if let Some(slot) = self.done.iter().find_map(|done| done.slot(frame)) {
             return Ok((slot, Ok(())));
@@ -266,7 +266,7 @@ fn encode(id: u64, body: Request) -> Vec<u8> {
     wire::encode(&RequestFrame { id, deadline_ms: DEADLINE_MS, trace: None, body })
 }
 
-/// Key number `key`.
+/// The key with the number `key`.
 pub(crate) fn key_of(key: u64) -> Vec<u8> {
     let mut named = format!("{KEY_PREFIX}{}", KEY_MARKS[0]).into_bytes();
     digits(key, &mut named[KEY_PREFIX.len()..]);
@@ -281,7 +281,7 @@ fn digits(key: u64, digits: &mut [u8]) {
     }
 }
 
-/// As much of a response as the generator looks at.
+/// A server frame, decoded only as far as the generator needs it.
 #[derive(Deserialize)]
 enum Verdict {
     Welcome(IgnoredAny),
@@ -289,7 +289,7 @@ enum Verdict {
     Response { id: u64, result: Result<IgnoredAny, Error> },
 }
 
-/// The transaction that a begin was answered with.
+/// Extracts the transaction ID from the response to a begin.
 pub(crate) fn begun(frame: &[u8]) -> Result<TxnId, Error> {
     match wire::decode(frame)? {
         ServerFrame::Response { result: Ok(Response::Txn(TxnResponse::Begun { txn, .. })), .. } => Ok(txn),
@@ -303,10 +303,10 @@ mod tests {
     use trandb_client::{NodeId, Timestamp, Versioned};
 
     #[test]
-    fn a_template_becomes_the_request_that_it_stands_for() {
+    fn patched_template_decodes_to_the_intended_request() {
         let templates = Templates::new(100, Some("other".to_owned()), Isolation::Snapshot);
         for kind in Kind::ALL {
-            let asked = Asked { kind, keys: [9_876_543_210, 42], limit: 7 };
+            let asked = Operation { kind, keys: [9_876_543_210, 42], limit: 7 };
             let frame: RequestFrame = wire::decode(&templates.request(5, asked)).expect("decodes");
             assert_eq!((frame.id, frame.deadline_ms), (ID_BASE | 5, DEADLINE_MS));
             let (wanted, name) = ("bench:9876543210", Some("other"));
@@ -344,7 +344,7 @@ mod tests {
         };
         assert!(matches!(step(Step::First), Request::Txn(TxnRequest::Begin { .. })));
         assert_eq!(step(Step::Commit(txn)), Request::Txn(TxnRequest::Commit { txn }));
-        assert!(matches!(step(Step::PutAlone), Request::Put { key, .. } if key == key_of(42)));
+        assert!(matches!(step(Step::PlainPut), Request::Put { key, .. } if key == key_of(42)));
         let Request::Txn(TxnRequest::Op { op, .. }) = step(Step::Put(txn)) else { panic!("no put") };
         assert_eq!(written(&op, Some("other")), "bench:0000000042");
         let Request::Txn(TxnRequest::Op { op: TxnOp::Get(key), .. }) = step(Step::Get(txn)) else {

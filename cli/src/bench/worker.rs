@@ -4,7 +4,7 @@ use super::chooser::{Chooser, Rng};
 use super::partitions::Partitions;
 use super::records::Records;
 use super::report::Tally;
-use super::template::{Asked, Kind, Step, Templates, begun};
+use super::template::{Kind, Operation, Step, Templates, begun};
 use super::workload::Load;
 use std::iter::StepBy;
 use std::ops::Range;
@@ -13,27 +13,29 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use trandb_client::{Connection, ConnectionError, Credentials, Dialer, NodeId};
 
-/// How long connecting may take.
+/// The timeout for opening a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between a broken connection and the next try.
+/// The pause after a failed attempt to reconnect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 
-/// After the end, answers still count this long; then the connection is given up.
+/// How long outstanding responses are awaited after the end of the run.
 const LINGER: Duration = Duration::from_secs(12);
 
 /// Which requests to send.
 pub(crate) enum Work {
-    /// Each of these keys once.
+    /// Writes each of these keys once.
     Fill { keys: StepBy<Range<u64>> },
-    /// Whatever chance says, but only keys that `leader` leads, if one is given.
+    /// A random mix of requests. If `leader` is set, only keys that it leads are used.
     Mixed { load: Load, chooser: Arc<Chooser>, partitions: Arc<Partitions>, leader: Option<NodeId>, rng: Rng },
 }
 
 impl Work {
-    fn next(&mut self, records: &Records) -> Option<Asked> {
+    fn next(&mut self, records: &Records) -> Option<Operation> {
         match self {
-            Self::Fill { keys } => keys.next().map(|key| Asked { kind: Kind::Put, keys: [key; 2], limit: 0 }),
+            Self::Fill { keys } => {
+                keys.next().map(|key| Operation { kind: Kind::Put, keys: [key; 2], limit: 0 })
+            }
             Self::Mixed { load, chooser, partitions, leader, rng } => {
                 let kind = load.mix.choose(rng.next());
                 let key = match (kind, &leader) {
@@ -46,22 +48,22 @@ impl Work {
                     _ => key,
                 };
                 let limit = if kind == Kind::Scan { load.scan_limit.choose(rng) } else { 0 };
-                Some(Asked { kind, keys: [key, partner], limit })
+                Some(Operation { kind, keys: [key, partner], limit })
             }
         }
     }
 }
 
-/// What a worker is to do, and when.
+/// A worker's requests and their schedule.
 pub(crate) struct Plan {
     pub(crate) work: Work,
-    /// Answers to requests from before this do not count.
+    /// Requests that start before this time are not measured.
     pub(crate) measured: Instant,
     /// No request is sent after this.
     pub(crate) end: Instant,
     /// When the first request is due; none without a rate.
     pub(crate) first_due: Option<Instant>,
-    /// From one request to the next.
+    /// The interval between requests; none without a rate.
     pub(crate) gap: Option<Duration>,
 }
 
@@ -71,59 +73,59 @@ struct Slot {
     kind: Kind,
     started: Instant,
     key: u64,
-    /// How far a read-modify-write is.
+    /// The current step of a read-modify-write.
     step: Step,
 }
 
 impl Slot {
-    /// The step after the one that was answered by `frame`; none when the request is done.
+    /// The next step, given the response `frame` to the current one; none if the operation is complete.
     fn next(&self, frame: &[u8]) -> Result<Option<Step>, trandb_client::Error> {
         Ok(match (self.kind, self.step) {
-            (Kind::Modify, Step::First) => Some(Step::PutAlone),
+            (Kind::Modify, Step::First) => Some(Step::PlainPut),
             (Kind::Rmw, Step::First) => Some(Step::Get(begun(frame)?)),
             (_, Step::Get(txn)) => Some(Step::Put(txn)),
             (_, Step::Put(txn)) => Some(Step::Commit(txn)),
-            (_, Step::First | Step::Commit(_) | Step::PutAlone) => None,
+            (_, Step::First | Step::Commit(_) | Step::PlainPut) => None,
         })
     }
 }
 
 pub(crate) struct Worker {
-    entrance: Entrance,
+    connector: Connector,
     addr: String,
     templates: Arc<Templates>,
     records: Arc<Records>,
     connection: Option<Connection>,
     slots: Vec<Option<Slot>>,
     free: Vec<usize>,
-    /// Since when there has been room for a request. What was due earlier was held up by the node, and
-    /// its latency counts from then; what is sent late for another reason was held up by this program's timer.
-    room_since: Instant,
+    /// The time since which a slot has been free. A request that was due earlier was delayed by the node, so its latency counts from its
+    /// due time. Any other delay is caused by this program's timer, and is not counted.
+    free_since: Instant,
 }
 
 impl Worker {
     pub(crate) async fn connect(
-        entrance: Entrance,
+        connector: Connector,
         addr: String,
         templates: Arc<Templates>,
         records: Arc<Records>,
         pipeline: usize,
     ) -> Result<Self, ConnectionError> {
-        let connection = entrance.open(&addr).await?;
+        let connection = connector.open(&addr).await?;
         let pipeline = pipeline.min(connection.welcome().in_flight_max as usize);
         Ok(Self {
-            entrance,
+            connector,
             addr,
             templates,
             records,
             connection: Some(connection),
             slots: vec![None; pipeline],
             free: (0..pipeline).collect(),
-            room_since: Instant::now(),
+            free_since: Instant::now(),
         })
     }
 
-    /// Carries out the plan.
+    /// Executes the plan.
     pub(crate) async fn run(mut self, mut plan: Plan) -> (Self, Tally) {
         let mut tally = Tally::default();
         let mut due = plan.first_due;
@@ -136,17 +138,17 @@ impl Worker {
                 continue;
             }
             more &= now < plan.end;
-            // Without a rate, requests go out together once all slots are free, as those of `redis-benchmark` do. One system call for
-            // each answer would cost more than the server needs for a get.
+            // Without a rate, requests are sent in one batch once all slots are free, as in `redis-benchmark`. One system call per response
+            // would cost more than the server spends on a get.
             if more && (plan.gap.is_some() || self.free.len() == self.slots.len()) {
                 more = self.send(&mut plan, &mut due, now, &mut tally);
             }
             let idle = self.free.len() == self.slots.len();
             if (idle && !more) || self.connection.is_none() || now >= give_up {
-                tally.lost(self.forget(), "no answer");
+                tally.lost(self.clear_slots(), "no answer");
                 return (self, tally);
             }
-            // With room left, the next request wakes it; without, only an answer does.
+            // With a free slot, wake up when the next request is due; otherwise only for a response.
             let wake = due.filter(|_| more && !self.free.is_empty()).unwrap_or(give_up);
             match idle {
                 true => tokio::time::sleep_until(wake.min(plan.end)).await,
@@ -155,7 +157,7 @@ impl Worker {
         }
     }
 
-    /// Queues what is due, as far as there is room. False when the work is done.
+    /// Queues the due requests while slots are free. Returns false when the work is complete.
     fn send(&mut self, plan: &mut Plan, due: &mut Option<Instant>, now: Instant, tally: &mut Tally) -> bool {
         let Some(connection) = &mut self.connection else { return true };
         while let Some(slot) = self.free.last().copied() {
@@ -168,7 +170,7 @@ impl Worker {
                 return false;
             }
             self.free.pop();
-            let started = due.filter(|due| *due < self.room_since).unwrap_or(now);
+            let started = due.filter(|due| *due < self.free_since).unwrap_or(now);
             self.slots[slot] =
                 Some(Slot { kind: asked.kind, started, key: asked.keys[0], step: Step::First });
             if let (Some(at), Some(gap)) = (due.as_mut(), plan.gap) {
@@ -178,7 +180,7 @@ impl Worker {
         true
     }
 
-    /// Waits for an answer, not beyond `wake`, and takes in all that have come.
+    /// Waits for a response until `wake`, then processes all responses that have arrived.
     async fn receive(&mut self, plan: &Plan, wake: Instant, tally: &mut Tally) {
         let Some(connection) = &mut self.connection else { return };
         let mut frame = match timeout_at(wake, connection.receive_encoded()).await {
@@ -188,7 +190,7 @@ impl Worker {
         };
         let now = Instant::now();
         if self.free.is_empty() {
-            self.room_since = now;
+            self.free_since = now;
         }
         while let Some(bytes) = frame {
             let (slot, result) = match self.templates.verdict(&bytes) {
@@ -234,16 +236,16 @@ impl Worker {
 
     fn broken(&mut self, reason: &str, tally: &mut Tally) {
         self.connection = None;
-        let lost = self.forget();
+        let lost = self.clear_slots();
         tally.lost(lost.max(1), reason);
     }
 
-    /// Frees all slots; answers how many were taken.
-    fn forget(&mut self) -> u64 {
+    /// Frees all slots, and returns how many were in use.
+    fn clear_slots(&mut self) -> u64 {
         let mut taken = 0;
         for slot in self.slots.iter_mut().filter_map(Option::take) {
             taken += 1;
-            // Its outcome is unknown. Counting it as written lets reads go on to the records after it.
+            // The outcome is unknown. Counting the insert as written lets reads advance to later records.
             if slot.kind == Kind::Insert {
                 self.records.inserted(slot.key);
             }
@@ -253,10 +255,10 @@ impl Worker {
     }
 
     async fn reconnect(&mut self, tally: &mut Tally, end: Instant) {
-        match self.entrance.open(&self.addr).await {
+        match self.connector.open(&self.addr).await {
             Ok(connection) => {
                 self.connection = Some(connection);
-                self.room_since = Instant::now();
+                self.free_since = Instant::now();
             }
             Err(_) => {
                 tally.reconnect_failed();
@@ -266,14 +268,14 @@ impl Worker {
     }
 }
 
-/// How nodes are reached, and as whom.
+/// The dialer and credentials for connecting to nodes.
 #[derive(Clone)]
-pub(crate) struct Entrance {
+pub(crate) struct Connector {
     pub(crate) dialer: Arc<dyn Dialer>,
     pub(crate) credentials: Option<Credentials>,
 }
 
-impl Entrance {
+impl Connector {
     async fn open(&self, addr: &str) -> Result<Connection, ConnectionError> {
         let name = concat!("trandb-bench/", env!("CARGO_PKG_VERSION"));
         let mut connection = Connection::open(&*self.dialer, addr, name, CONNECT_TIMEOUT).await?;

@@ -1,7 +1,6 @@
-//! The load: a core workload of YCSB (Cooper et al. 2010), or what the flags say.
+//! The load: a core workload of YCSB (Cooper et al. 2010), or a custom one defined by flags.
 //!
-//! A workload only fills in flags that were not given. A record is one value here, where YCSB has ten fields of 100 bytes,
-//! so an update writes the whole record.
+//! A workload only supplies defaults for flags. A record is one value rather than YCSB's ten 100-byte fields, so updates write all of it.
 
 use super::chooser::Rng;
 use super::template::Kind;
@@ -74,7 +73,7 @@ impl Load {
     }
 }
 
-/// Shares of the kinds, by [`Kind`] as index.
+/// The weight of each request type, indexed by [`Kind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mix([u32; Kind::ALL.len()]);
 
@@ -110,12 +109,12 @@ impl Mix {
         self.0[kind as usize]
     }
 
-    /// Whether it asks for keys that should be there.
+    /// Whether the mix reads keys that must already exist.
     pub(crate) fn reads(self) -> bool {
         Kind::ALL.into_iter().any(|kind| kind.reads() && self.share(kind) > 0)
     }
 
-    /// The kind that a random number stands for.
+    /// Maps a random number to a request type, according to the weights.
     pub(crate) fn choose(self, random: u64) -> Kind {
         let mut rest = (random % u64::from(self.0.iter().sum::<u32>())) as u32;
         for kind in Kind::ALL {
@@ -128,7 +127,7 @@ impl Mix {
     }
 }
 
-/// How many keys a scan asks for: each number from `least` to `most` as often as any other.
+/// The number of keys that a scan requests, distributed uniformly from `least` to `most`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ScanLimit {
     least: u32,
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mix_is_parsed_and_kept_to() {
+    fn mix_is_parsed_and_its_weights_are_followed() {
         let mix: Mix = "get:3,scan:1".parse().expect("good");
         assert_eq!(mix, Mix::of(&[(Kind::Get, 3), (Kind::Scan, 1)]));
         let mut counts = [0; Kind::ALL.len()];
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn scans_have_each_length_about_as_often() {
+    fn scan_lengths_are_evenly_distributed() {
         let limit: ScanLimit = "1-100".parse().expect("good");
         let (mut rng, mut counts) = (Rng::new(1), [0u32; 101]);
         for _ in 0..100_000 {

@@ -1,4 +1,4 @@
-//! `demo`: three nodes with sample data, and a prompt where they can be killed and started. Nothing is left of it.
+//! `demo`: a temporary three-node cluster with sample data, and a prompt that can kill and restart its nodes.
 
 mod sample;
 
@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tokio::time::Instant;
 
-/// One can be lost.
+/// Three nodes tolerate the failure of one.
 const NODES: u16 = 3;
 
-/// Where nodes listen by default; the demo moves up if somebody does already.
+/// The default first port of a node. The demo uses higher ports if it is in use.
 const PORT_BASE_DEFAULT: u16 = 7400;
 
-/// How long a request may take at the demo's prompt: a minute's visitor does not wait longer for an error.
+/// Caps the request timeout at the demo's prompt, so that errors appear quickly.
 const TIMEOUT_MS_MAX: u64 = 5_000;
 
 #[derive(clap::Args)]
@@ -57,10 +57,10 @@ pub(crate) fn run(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
     })?;
     let client = playground.client.clone();
     let addresses = playground.nodes.addresses();
-    invite(&playground, &addresses, runtime.block_on(leading_node(&playground)));
+    print_welcome(&playground, &addresses, runtime.block_on(leading_node(&playground)));
     let mut session = repl::Session::new(client, global, Some(playground));
-    let result = repl::converse(&runtime, &mut session, "demo");
-    // Its nodes, before the folder that they write in.
+    let result = repl::run_session(&runtime, &mut session, "demo");
+    // The nodes must stop before their data directory is removed.
     drop(session);
     drop(folder);
     if std::io::stdin().is_terminal() {
@@ -71,7 +71,7 @@ pub(crate) fn run(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
     result
 }
 
-/// Starts the nodes and gives them something to hold.
+/// Starts the nodes and loads the sample data.
 async fn begin(cluster: Cluster, global: &Global) -> Result<Playground, Failure> {
     eprintln!("Starting three nodes on this machine …");
     let start = Instant::now();
@@ -99,7 +99,7 @@ async fn leading_node(playground: &Playground) -> usize {
     playground.nodes.0.iter().position(|node| is_leader(&node.addresses().native)).map_or(1, |at| at + 1)
 }
 
-fn invite(playground: &Playground, addresses: &str, leader: usize) {
+fn print_welcome(playground: &Playground, addresses: &str, leader: usize) {
     let (http, sql_port) =
         (&playground.nodes.0[0].addresses().http, playground.cluster.port_base + PORT_OFFSET);
     eprintln!(
@@ -129,13 +129,13 @@ From another terminal, query the tables planets, accounts and orders, or the key
     );
 }
 
-/// A folder that goes when the demo does.
+/// A temporary directory that is removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
     fn new() -> Result<Self, Failure> {
         let path = std::env::temp_dir().join(format!("trandb-demo-{}", std::process::id()));
-        // One of that name would be somebody else's, or of a demo that was killed.
+        // Fails if the directory exists, since it then belongs to another user or to a demo that was killed.
         std::fs::create_dir(&path)
             .map_err(|error| Failure::new(FAILED, format!("cannot create {}: {error}", path.display())))?;
         Ok(Self(path))
@@ -149,7 +149,7 @@ impl Folder {
 impl Drop for Folder {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(self.path()) {
-            // The terminal may be gone: then there is nobody to tell.
+            // The terminal may be closed, so a failed write is ignored.
             use std::io::Write;
             let _ = writeln!(std::io::stderr(), "trandb: cannot remove {}: {error}", self.path().display());
         }

@@ -1,4 +1,4 @@
-//! What the demo's database holds.
+//! The demo's sample data.
 
 use crate::failure::Failure;
 use crate::sql::connect::simple_query;
@@ -6,7 +6,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
 use trandb_client::Client;
 
-/// Planets with their diameter at the equator and their year.
+/// Planets with their equatorial diameter in kilometers and their orbital period in days.
 const PLANETS: [(&str, u32, u32); 8] = [
     ("mercury", 4_879, 88),
     ("venus", 12_104, 225),
@@ -24,7 +24,7 @@ const ACCOUNTS: [&str; 3] = ["ada", "grace", "linus"];
 /// Orders: enough for every partition to hold some.
 const ORDERS: u32 = 500;
 
-/// Requests under way at once.
+/// Maximum number of requests in flight.
 const REQUESTS: usize = 64;
 
 /// The destination of an order, and its number of parcels.
@@ -32,7 +32,7 @@ fn order(number: u32) -> (&'static str, u32) {
     (PLANETS[number as usize % PLANETS.len()].0, number % 7 + 1)
 }
 
-/// Writes it all; how many keys that are.
+/// Writes all sample keys, and returns their number.
 pub(super) async fn write(client: &Client) -> Result<usize, Failure> {
     let planets = PLANETS.iter().map(|(name, diameter, year)| {
         (format!("planet/{name}"), json!({"diameter_km": diameter, "year_days": year}).to_string())

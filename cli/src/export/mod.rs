@@ -1,7 +1,7 @@
-//! `export`: keys and values, as they are at one moment, become the rows of a file.
+//! `export`: writes a snapshot of a keyspace's keys and values to a file.
 //!
-//! A scan's cursor holds the moment, so all pages show the same one however long it takes, as long as the database keeps
-//! that much of its past (`storage.history_ms`). An export that outlasts it fails, and leaves no file that looks whole.
+//! The scan's cursor contains the snapshot timestamp, so all pages are consistent as long as the database retains that history
+//! (`storage.history_ms`). An export that takes longer fails, and leaves no file that appears complete.
 
 mod source;
 mod target;
@@ -13,7 +13,7 @@ use super::rows::{Meter, RowFormat};
 use source::Source;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use target::{Place, Target};
+use target::{ExportSpec, Target};
 use trandb_client::{Error, ErrorCode, KeyspaceRequest, KeyspaceResponse, KeyspaceView, Page, ScanRequest};
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 
@@ -68,7 +68,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
             true => Target::stdout(format),
             false => {
                 let cluster = client.cluster_status().await?.cluster_id;
-                let place = Place {
+                let place = ExportSpec {
                     cluster: cluster.map_or_else(String::new, |id| id.to_string()),
                     keyspace: keyspace.to_owned(),
                     prefix: args.prefix.clone(),
@@ -98,7 +98,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
     })
 }
 
-/// Says what else the database holds, so that nobody takes the file for a backup.
+/// Lists the data that the export omits, so that the file is not mistaken for a backup.
 fn omissions(exported: &str, keyspaces: &[KeyspaceView]) -> String {
     let names = keyspaces.iter().map(|view| view.name.as_str());
     let others: Vec<&str> = names.filter(|name| *name != exported && !name.starts_with("sql-")).collect();
@@ -112,7 +112,7 @@ fn omissions(exported: &str, keyspaces: &[KeyspaceView]) -> String {
     )
 }
 
-/// An export under way.
+/// An export in progress.
 struct Export {
     source: Source,
     target: Target,
@@ -136,7 +136,7 @@ impl Export {
             };
             let rows = self.source.rows(entries, at, self.target.with_expiry());
             let (next, rows) = tokio::try_join!(next, rows).map_err(|error| {
-                if !is_lost(&error) {
+                if !is_expired(&error) {
                     return Failure::from(error);
                 }
                 self.target.discard();
@@ -162,7 +162,7 @@ impl Export {
         if scan.cursor.is_some() {
             self.meter.say(&format!("resuming an interrupted export after row {}", self.target.rows()));
             match self.source.page(scan).await {
-                Err(error) if is_lost(&error) => {
+                Err(error) if is_expired(&error) => {
                     self.meter
                         .say("the snapshot is no longer retained, so the export restarts from the beginning");
                     scan.cursor = None;
@@ -175,7 +175,7 @@ impl Export {
             self.meter.say("expiry times are omitted: the user has the privilege `scan`, but not `read`");
             self.no_ttl = true;
         }
-        // CSV gets a third column only if it needs one, and the header has to say so.
+        // CSV has an expiry column only if a key needs one, which must be known before the header is written.
         let with_expiry =
             !self.no_ttl && (self.format == RowFormat::Json || self.source.any_expiry(scan, &page).await?);
         self.target.start(with_expiry)?;
@@ -183,7 +183,7 @@ impl Export {
     }
 }
 
-/// Whether the moment that a cursor is of is too long ago: nothing else can be wrong with a scan that has begun.
-fn is_lost(error: &Error) -> bool {
+/// Whether the cursor's snapshot is no longer retained. In a scan that has already started, these codes have no other cause.
+fn is_expired(error: &Error) -> bool {
     matches!(error.code, ErrorCode::Invalid | ErrorCode::Conflict)
 }

@@ -2,7 +2,7 @@
 //!
 //! A scan does not return expiry times, so each key is read again at the scan's timestamp. That takes most of an export's time.
 
-use crate::retry::patiently;
+use crate::retry::with_retries;
 use crate::rows::Row;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use trandb_client::{Client, Entry, Error, ErrorCode, Lifetime, Page, ScanRequest, Timestamp};
@@ -22,7 +22,7 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) async fn page(&self, scan: &ScanRequest) -> Result<Page, Error> {
-        patiently(&TRANSIENT, async || self.client.scan(scan.clone()).await).await
+        with_retries(&TRANSIENT, async || self.client.scan(scan.clone()).await).await
     }
 
     /// The entries of a page that was read at `at`, as rows.
@@ -40,7 +40,7 @@ impl Source {
     }
 
     async fn lifetime(&self, key: &[u8], at: Timestamp) -> Result<Option<Lifetime>, Error> {
-        let found = patiently(&TRANSIENT, async || self.client.get_at(key, at).await).await?;
+        let found = with_retries(&TRANSIENT, async || self.client.get_at(key, at).await).await?;
         let found =
             found.ok_or_else(|| Error::conflict("a key that the scan returned can no longer be read"))?;
         Ok(found.ends.map(Lifetime::Until).or(self.has_default_ttl.then_some(Lifetime::Unlimited)))

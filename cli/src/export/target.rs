@@ -1,4 +1,4 @@
-//! Where an export goes: standard output, or a file that gets its name when it is whole.
+//! The output of an export: standard output, or a file that is renamed to its final name once it is complete.
 
 use crate::failure::{Failure, IO};
 use crate::output::{hex, unhex};
@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Between two updates of the progress file.
-const SAVE: Duration = Duration::from_secs(2);
+/// The interval between updates of the progress file.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What is exported, and how: an interrupted export is only gone on with if it was of the same.
+/// The source and options of an export. An interrupted export is resumed only if they are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Place {
+pub(super) struct ExportSpec {
     pub(super) cluster: String,
     pub(super) keyspace: String,
     pub(super) prefix: String,
@@ -24,18 +24,18 @@ pub(super) struct Place {
     pub(super) no_ttl: bool,
 }
 
-/// How far an export has come.
+/// The contents of the progress file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Saved {
-    place: Place,
-    /// Where the scan goes on, in hexadecimal.
+    place: ExportSpec,
+    /// The cursor at which the scan resumes, in hexadecimal.
     cursor: String,
     with_expiry: bool,
     rows: u64,
     bytes: u64,
 }
 
-/// See the module.
+/// Writes the exported rows, and saves the progress of a file export.
 pub(super) struct Target {
     format: RowFormat,
     with_expiry: bool,
@@ -50,12 +50,12 @@ enum Output {
     File(Partial),
 }
 
-/// A file that is not whole yet.
+/// An incomplete export file.
 struct Partial {
     path: PathBuf,
-    place: Place,
+    place: ExportSpec,
     file: File,
-    /// Where the scan goes on after an earlier export.
+    /// The cursor saved by an interrupted export.
     cursor: Option<Bytes>,
     saved: Instant,
 }
@@ -69,8 +69,8 @@ impl Target {
         Self { format, with_expiry: false, output, buffer: Vec::new(), rows: 0, bytes: 0 }
     }
 
-    /// The file at `path`, or what an interrupted export has left of it.
-    pub(super) fn file(path: &Path, place: Place) -> Result<Self, Failure> {
+    /// Opens an export to `path`, resuming from the partial file of an interrupted export if possible.
+    pub(super) fn file(path: &Path, place: ExportSpec) -> Result<Self, Failure> {
         // The finished file replaces the one that a link points to.
         let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let replaced = path.metadata().ok();
@@ -78,14 +78,14 @@ impl Target {
             let why = "is not a regular file: leave it out, and redirect standard output";
             return Err(Failure::new(IO, format!("{} {why}", path.display())));
         }
-        let part = with_ending(path, PART);
+        let part = with_suffix(path, PART);
         let named = |error: io::Error| Failure::new(IO, format!("{}: {error}", part.display()));
         let file = OpenOptions::new().create(true).truncate(false).write(true).open(&part).map_err(named)?;
         if let Some(replaced) = replaced.filter(|replaced| !replaced.permissions().readonly()) {
             file.set_permissions(replaced.permissions()).map_err(named)?;
         }
         let length = file.metadata().map_err(named)?.len();
-        let saved = std::fs::read(with_ending(path, STATE)).ok();
+        let saved = std::fs::read(with_suffix(path, STATE)).ok();
         let saved = saved.and_then(|bytes| serde_json::from_slice::<Saved>(&bytes).ok());
         let saved = saved.filter(|saved| saved.place == place && saved.bytes <= length);
         let cursor = saved.as_ref().and_then(|saved| unhex(&saved.cursor).ok());
@@ -99,7 +99,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Where the scan goes on; none if the export has to [`start`](Self::start).
+    /// The cursor at which the scan resumes; none if the export has to [`start`](Self::start).
     pub(super) fn cursor(&self) -> Option<Bytes> {
         match &self.output {
             Output::Stdout => None,
@@ -127,7 +127,7 @@ impl Target {
         self.put(self.format.header(with_expiry))
     }
 
-    /// Drops what is behind the first `bytes`.
+    /// Truncates the output to `bytes`.
     fn cut(&mut self, bytes: u64) -> Result<(), Failure> {
         self.bytes = bytes;
         let Output::File(partial) = &mut self.output else { return Ok(()) };
@@ -135,7 +135,7 @@ impl Target {
         cut.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Appends rows. `cursor` is where the scan goes on after them.
+    /// Appends rows. `cursor` is the scan position after them.
     pub(super) fn write(&mut self, rows: &[Row], cursor: Option<&Bytes>) -> Result<(), Failure> {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
@@ -144,7 +144,7 @@ impl Target {
         self.rows += rows.len() as u64;
         let (rows, bytes) = (self.rows, self.bytes);
         match (&mut self.output, cursor) {
-            (Output::File(partial), Some(cursor)) if partial.saved.elapsed() >= SAVE => {
+            (Output::File(partial), Some(cursor)) if partial.saved.elapsed() >= SAVE_INTERVAL => {
                 partial.save(cursor, self.with_expiry, rows, bytes).map_err(|error| self.failed(&error))
             }
             _ => Ok(()),
@@ -161,7 +161,7 @@ impl Target {
         written.map_err(|error| self.failed(&error))
     }
 
-    /// All rows are written: the file gets its name.
+    /// Flushes the output, and renames a file to its final name.
     pub(super) fn finish(&mut self) -> Result<(), Failure> {
         let finished = match &self.output {
             Output::Stdout => io::stdout().flush(),
@@ -170,25 +170,25 @@ impl Target {
         finished.map_err(|error| self.failed(&error))
     }
 
-    /// What is written will never be whole.
+    /// Removes the files of an export that can no longer be completed.
     pub(super) fn discard(&self) {
         if let Output::File(partial) = &self.output {
-            // What stays is overwritten by the next export.
-            let _ = std::fs::remove_file(with_ending(&partial.path, PART));
-            let _ = std::fs::remove_file(with_ending(&partial.path, STATE));
+            // A file that cannot be removed is overwritten by the next export.
+            let _ = std::fs::remove_file(with_suffix(&partial.path, PART));
+            let _ = std::fs::remove_file(with_suffix(&partial.path, STATE));
         }
     }
 
     fn failed(&self, error: &io::Error) -> Failure {
         let rows = self.rows;
         let message = match &self.output {
-            // Unlike for a command that prints a few lines, half an export is no export.
+            // Unlike in other commands, a closed pipe is an error here, because the export is incomplete.
             Output::Stdout if error.kind() == ErrorKind::BrokenPipe => {
                 format!("standard output was closed after about {rows} rows")
             }
             Output::Stdout => format!("standard output: {error}, after {rows} rows"),
             Output::File(partial) => {
-                let part = with_ending(&partial.path, PART);
+                let part = with_suffix(&partial.path, PART);
                 format!("{}: {error}, after {rows} rows", part.display())
             }
         };
@@ -196,24 +196,24 @@ impl Target {
     }
 }
 
-/// Behind a file's name while it is not whole.
+/// The suffix of an incomplete export file.
 const PART: &str = ".part";
 
-/// Behind the name of the file that says how far an export has come.
+/// The suffix of the progress file.
 const STATE: &str = ".trandb-export";
 
-fn with_ending(path: &Path, ending: &str) -> PathBuf {
+fn with_suffix(path: &Path, ending: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(ending);
     name.into()
 }
 
 impl Partial {
-    /// Remembers how far it has come, once that is on the disk.
+    /// Syncs the rows written so far, then saves the progress.
     fn save(&mut self, cursor: &Bytes, with_expiry: bool, rows: u64, bytes: u64) -> io::Result<()> {
         self.file.sync_data()?;
         let saved = Saved { place: self.place.clone(), cursor: hex(cursor), with_expiry, rows, bytes };
-        let (state, new) = (with_ending(&self.path, STATE), with_ending(&self.path, ".trandb-export.new"));
+        let (state, new) = (with_suffix(&self.path, STATE), with_suffix(&self.path, ".trandb-export.new"));
         std::fs::write(&new, serde_json::to_vec(&saved)?)?;
         std::fs::rename(new, state)?;
         self.saved = Instant::now();
@@ -222,10 +222,10 @@ impl Partial {
 
     fn finish(&self) -> io::Result<()> {
         self.file.sync_all()?;
-        std::fs::rename(with_ending(&self.path, PART), &self.path)?;
+        std::fs::rename(with_suffix(&self.path, PART), &self.path)?;
         let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
         File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
-        match std::fs::remove_file(with_ending(&self.path, STATE)) {
+        match std::fs::remove_file(with_suffix(&self.path, STATE)) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
@@ -236,8 +236,8 @@ impl Partial {
 mod tests {
     use super::*;
 
-    fn place(prefix: &str) -> Place {
-        Place {
+    fn place(prefix: &str) -> ExportSpec {
+        ExportSpec {
             cluster: "one".to_owned(),
             keyspace: "default".to_owned(),
             prefix: prefix.to_owned(),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interrupted_export_goes_on_after_what_it_has_saved() {
+    fn interrupted_export_resumes_from_saved_progress() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("all.csv");
         let interrupt = || {
@@ -279,28 +279,28 @@ mod tests {
             target.start(true).expect("is written");
             write(&mut target, "a", Some("not saved yet"));
             let Output::File(partial) = &mut target.output else { panic!("a file was asked for") };
-            partial.saved = Instant::now() - SAVE;
+            partial.saved = Instant::now() - SAVE_INTERVAL;
             write(&mut target, "b", Some("after b"));
             write(&mut target, "lost", Some("not saved either"));
         };
         interrupt();
-        assert!(!path.exists(), "half a file has no name");
-        let mut target = Target::file(&path, place("")).expect("what is left");
+        assert!(!path.exists(), "a partial file is not renamed");
+        let mut target = Target::file(&path, place("")).expect("the partial file");
         assert_eq!((target.cursor(), target.rows()), (Some("after b".into()), 2));
         write(&mut target, "c", None);
-        target.finish().expect("gets its name");
+        target.finish().expect("is renamed");
         assert_eq!(
-            std::fs::read_to_string(&path).expect("is whole"),
+            std::fs::read_to_string(&path).expect("is complete"),
             "key,value,trandb_expires_ms\na,1,\nb,1,\nc,1,\n"
         );
         assert_eq!(std::fs::read_dir(folder.path()).expect("a folder").count(), 1);
 
         interrupt();
-        let mut other = Target::file(&path, place("b")).expect("begins anew");
+        let mut other = Target::file(&path, place("b")).expect("starts again");
         assert_eq!((other.cursor(), other.rows()), (None, 0));
         other.start(false).expect("is written");
         write(&mut other, "b", None);
-        other.finish().expect("gets its name");
-        assert_eq!(std::fs::read_to_string(&path).expect("is whole"), "key,value\nb,1\n");
+        other.finish().expect("is renamed");
+        assert_eq!(std::fs::read_to_string(&path).expect("is complete"), "key,value\nb,1\n");
     }
 }

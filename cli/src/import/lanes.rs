@@ -1,8 +1,7 @@
-//! Rows on their way, sorted by partition.
+//! Queues the rows of an import by partition, in one lane each.
 //!
-//! Each partition has one batch in flight at the most, in the order of the file: so a key that stands in several rows ends
-//! with the value of the last one, and each batch is one entry of one partition's log. While a batch is under way the next
-//! one gathers, so batches grow with what the database can take.
+//! Each partition has at most one batch in flight, in file order, so a key that occurs in several rows ends up with the last value. A batch
+//! is one entry in one partition's log. Rows accumulate while a batch is in flight, so the batch size adapts to the cluster's speed.
 
 use super::reading::{Chunk, Mark};
 use crate::rows::Row;
@@ -11,17 +10,16 @@ use trandb_client::{KeyspaceId, PartitionId, Topology};
 use trandb_cluster::EncodedKey;
 use trandb_cluster::partition_map::PartitionMap;
 
-/// Rows of one batch at the most: more would no longer be one entry of the log.
+/// Maximum rows per batch. More would not fit in one log entry.
 const BATCH_ROWS: usize = 1000;
 
-/// Bytes of keys and values of a batch after which no row is added, though it always holds one. With what is around them
-/// it stays one entry of the log.
+/// Maximum size of a batch, except that it always holds at least one row. With its framing, it still fits in one log entry.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// Bytes of rows that wait for their batch, after which the file is not read on.
+/// Reading pauses once this many bytes of rows are queued.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 
-/// What a row takes besides its key and value.
+/// The size that is counted for a row in addition to its key and value.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
 /// Rows of one partition.
@@ -29,7 +27,7 @@ const ROW_OVERHEAD_BYTES: usize = 128;
 pub(super) struct Batch {
     lane: usize,
     pub(super) rows: Vec<Row>,
-    /// How many are of which chunk.
+    /// The number of rows from each chunk.
     chunks: Vec<(u64, usize)>,
 }
 
@@ -39,24 +37,24 @@ struct Lane {
     busy: bool,
 }
 
-/// A chunk not all of whose rows are stored.
+/// A chunk with rows that are not stored yet.
 #[derive(Debug)]
 struct Open {
     left: usize,
     end: Mark,
 }
 
-/// See the module.
+/// The queues of all partitions, and the chunks that are not completely stored.
 #[derive(Debug)]
 pub(super) struct Lanes {
     map: PartitionMap,
     keyspace: KeyspaceId,
-    /// Those that the keyspace's rows go to, one for each lane.
+    /// The keyspace's partitions, one per lane.
     partitions: Vec<PartitionId>,
     lanes: Vec<Lane>,
     /// In the order of the file.
     chunks: VecDeque<Open>,
-    /// The number of the first of them.
+    /// The sequence number of the first entry in `chunks`.
     first_chunk: u64,
     waiting_bytes: usize,
 }
@@ -77,7 +75,7 @@ impl Lanes {
     }
 
     /// Whether another chunk may be added.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.waiting_bytes < WAITING_BYTES_MAX
     }
 
@@ -91,7 +89,7 @@ impl Lanes {
         }
     }
 
-    /// That of the row's partition.
+    /// The lane of the row's partition.
     fn lane(&self, row: &Row) -> usize {
         let home = self.map.partition_of(&EncodedKey::from_parts(self.keyspace, &row.key));
         self.partitions.iter().position(|partition| Some(*partition) == home).unwrap_or(0)
@@ -119,7 +117,7 @@ impl Lanes {
         Some(batch)
     }
 
-    /// All rows of the batch are stored.
+    /// Records that all rows of the batch are stored.
     pub(super) fn done(&mut self, batch: &Batch) {
         self.lanes[batch.lane].busy = false;
         for (chunk, count) in &batch.chunks {
@@ -127,7 +125,7 @@ impl Lanes {
         }
     }
 
-    /// Up to where all rows are stored, if that is further than when it was asked last.
+    /// The position up to which all rows are stored, if it has advanced since the last call.
     pub(super) fn stored(&mut self) -> Option<Mark> {
         let mut stored = None;
         while let Some(chunk) = self.chunks.pop_front_if(|chunk| chunk.left == 0) {

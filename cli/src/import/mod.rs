@@ -1,4 +1,4 @@
-//! `import`: the rows of a file become keys and values.
+//! `import`: stores the rows of a file as keys and values.
 //!
 //! ```text
 //! file ──▶ reading: a thread that checks rows ──▶ lanes: one batch in flight per partition ──▶ storing
@@ -6,8 +6,8 @@
 //!                                                      └─▶ progress: all rows before this one are stored
 //! ```
 //!
-//! An import that is interrupted reads the file from its beginning again and passes over what is stored, which is some
-//! twenty times as fast as storing it and finds out whether these are the same rows.
+//! A resumed import rereads the file from the start and skips the stored rows. Skipping is about twenty times as fast as storing, and
+//! verifies that the rows are unchanged.
 
 mod lanes;
 mod progress;
@@ -24,7 +24,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lanes::{Batch, Lanes};
 use progress::Progress;
-use reading::{Mark, News, Rules};
+use reading::{Event, Mark, Rules};
 use serde_json::json;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -38,8 +38,8 @@ use trandb_client::{Client, Error, KeyspaceId};
 /// Chunks that are read ahead.
 const CHUNKS_AHEAD: usize = 4;
 
-/// Between two updates of the progress file.
-const SAVE: Duration = Duration::from_secs(2);
+/// The interval between updates of the progress file.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Import the rows of a file as keys and values.
 ///
@@ -89,7 +89,7 @@ impl Args {
         self.file.as_os_str() == "-"
     }
 
-    /// Opens the file; its size, where it has one.
+    /// Opens the input, and returns its size if it is a regular file.
     fn open(&self) -> Result<(Box<dyn ReadRows>, Option<u64>), Failure> {
         let format = RowFormat::of(&self.file, self.format)?;
         if format != RowFormat::Csv && self.columns != ColumnArgs::default() {
@@ -128,7 +128,7 @@ impl Args {
     }
 }
 
-/// Imports a file and says what came of it.
+/// Imports a file and prints a summary.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
     let (rows, bytes) = args.open()?;
     super::runtime()?.block_on(async {
@@ -142,8 +142,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
         let (topology, keyspace) = (client.topology().await?, global.keyspace.as_deref());
         let keys = topology.keyspace(keyspace).unwrap_or(KeyspaceId::DEFAULT).keys();
         let rules = Rules { prefix: args.prefix.clone(), keys, skip_bad: args.skip_bad, from };
-        let (sender, news) = mpsc::channel(CHUNKS_AHEAD);
-        read_aside(rows, rules, sender);
+        let (sender, events) = mpsc::channel(CHUNKS_AHEAD);
+        spawn_reader(rows, rules, sender);
         let lanes = Lanes::new(&topology, keyspace);
         let end = Mark { rows: from.map_or(0, |(rows, _)| rows), ..Mark::default() };
         let import = Import {
@@ -158,17 +158,17 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
             fault: None,
             complete: false,
         };
-        import.run(news).await?.report(global.output)
+        import.run(events).await?.report(global.output)
     })
 }
 
-/// Reads in a thread of its own, since reading standard input may block for as long as it likes.
+/// Reads on a separate thread, because standard input can block indefinitely.
 #[allow(clippy::disallowed_methods, reason = "the command line is not simulated")]
-fn read_aside(rows: Box<dyn ReadRows>, rules: Rules, sender: mpsc::Sender<News>) {
+fn spawn_reader(rows: Box<dyn ReadRows>, rules: Rules, sender: mpsc::Sender<Event>) {
     std::thread::spawn(move || reading::read(rows, &rules, &sender));
 }
 
-/// What is left of an earlier import; none where there is no place to keep it.
+/// Loads the progress of an earlier import. Returns none for standard input without `--resume`, which has no progress file.
 async fn progress(global: &Global, args: &Args, client: &Client) -> Result<Option<Progress>, Failure> {
     if args.is_stdin() && args.resume.is_none() {
         return Ok(None);
@@ -179,37 +179,37 @@ async fn progress(global: &Global, args: &Args, client: &Client) -> Result<Optio
     Progress::open(&args.file, args.resume.as_ref(), args.restart, cluster, (keyspace, id)).map(Some)
 }
 
-/// An import under way.
+/// An import in progress.
 struct Import<'a> {
     args: &'a Args,
     client: Client,
     lanes: Lanes,
     progress: Option<Progress>,
     meter: Meter,
-    /// All rows before it are stored.
+    /// All rows before this position are stored.
     end: Mark,
     /// Rows stored by this run.
     stored: u64,
     skipped: Skipped,
-    /// Why the file is not read on.
+    /// The error that stopped the reader.
     fault: Option<Fault>,
     /// The file was read to its end.
     complete: bool,
 }
 
 impl Import<'_> {
-    async fn run(mut self, mut news: mpsc::Receiver<News>) -> Result<Self, Failure> {
+    async fn run(mut self, mut events: mpsc::Receiver<Event>) -> Result<Self, Failure> {
         let storer = &Storer::new(self.client.clone(), self.args.on_conflict == OnConflict::Skip);
         let store = |batch: Batch| async move { (storer.store(&batch).await, batch) };
         let mut running = FuturesUnordered::new();
         let mut reads = true;
-        let mut save = tokio::time::interval(SAVE);
+        let mut save = tokio::time::interval(SAVE_INTERVAL);
         let interrupted = tokio::signal::ctrl_c();
         tokio::pin!(interrupted);
         while reads || !running.is_empty() {
             tokio::select! {
-                some = news.recv(), if reads && self.lanes.has_room() => match some {
-                    Some(some) => self.hear(some),
+                event = events.recv(), if reads && self.lanes.has_capacity() => match event {
+                    Some(event) => self.handle(event),
                     None => reads = false,
                 },
                 Some((skipped, batch)) = running.next(), if !running.is_empty() => self.done(&batch, skipped)?,
@@ -234,20 +234,20 @@ impl Import<'_> {
         }
     }
 
-    fn hear(&mut self, news: News) {
-        match news {
-            News::Chunk(chunk) => self.lanes.add(chunk),
-            News::Last(chunk) => {
+    fn handle(&mut self, event: Event) {
+        match event {
+            Event::Chunk(chunk) => self.lanes.add(chunk),
+            Event::Last(chunk) => {
                 self.complete = true;
                 self.lanes.add(chunk);
             }
-            News::Note(note) => self.meter.say(&format!("{}: {note}", self.args.file_name())),
-            News::Bad(fault) => self.meter.say(&format!("skipped: {}", self.args.name(&fault))),
-            News::Failed(fault) => self.fault = Some(fault),
+            Event::Note(note) => self.meter.say(&format!("{}: {note}", self.args.file_name())),
+            Event::Bad(fault) => self.meter.say(&format!("skipped: {}", self.args.name(&fault))),
+            Event::Failed(fault) => self.fault = Some(fault),
         }
     }
 
-    /// A batch has ended.
+    /// Records the result of a batch.
     fn done(&mut self, batch: &Batch, skipped: Result<Skipped, Error>) -> Result<(), Failure> {
         let Skipped { existed, expired } =
             skipped.map_err(|error| self.interrupted(error.code.row().exit, &error.to_string()))?;
@@ -268,7 +268,7 @@ impl Import<'_> {
         }
     }
 
-    /// Says how far it came, and how to go on.
+    /// Saves the progress, and returns a failure that reports the last stored row and how to resume.
     fn interrupted(&mut self, exit: u8, why: &str) -> Failure {
         self.save();
         let rows = self.end.rows;
@@ -280,7 +280,7 @@ impl Import<'_> {
         Failure::new(exit, format!("{why}{rest}"))
     }
 
-    /// Everything is stored.
+    /// Removes the progress file and prints the summary of a completed import.
     fn report(mut self, format: Format) -> Result<ExitCode, Failure> {
         if let Some(Err(error)) = self.progress.take().map(Progress::finish) {
             self.meter.say(&format!("the progress file could not be removed: {error}"));

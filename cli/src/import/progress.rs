@@ -1,4 +1,4 @@
-//! The small file beside the input that says how far an import has come, so that it can go on after its end.
+//! The progress file, which is kept beside the input so that an interrupted import can be resumed.
 
 use super::reading::Mark;
 use crate::failure::{FAILED, Failure};
@@ -8,21 +8,21 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use trandb_client::KeyspaceId;
 
-/// Put behind the input's name.
-const ENDING: &str = ".trandb-import";
+/// The suffix that is appended to the input's name.
+const SUFFIX: &str = ".trandb-import";
 
-/// What the file holds.
+/// The contents of the progress file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Saved {
-    /// Where the rows went: progress in one database says nothing about another.
+    /// The target cluster. Progress is valid only for the same cluster and keyspace.
     cluster: String,
     keyspace: String,
     /// A keyspace that is created again has another id. Earlier releases did not record it.
     #[serde(default)]
     keyspace_id: Option<KeyspaceId>,
-    /// Rows that are stored, from the first on.
+    /// The number of leading rows that are stored.
     rows: u64,
-    /// Over these rows.
+    /// The digest of those rows.
     digest: u64,
 }
 
@@ -34,8 +34,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Of the import of `input`, kept beside it unless `path` names another place. What an earlier import left there is
-    /// taken up, unless `restart`.
+    /// Opens the progress file at `path`, or by default beside `input`. Loads an earlier import's progress unless `restart` is set.
     pub(super) fn open(
         input: &Path,
         path: Option<&PathBuf>,
@@ -45,7 +44,7 @@ impl Progress {
     ) -> Result<Self, Failure> {
         let path = path.cloned().unwrap_or_else(|| {
             let mut name = input.as_os_str().to_owned();
-            name.push(ENDING);
+            name.push(SUFFIX);
             name.into()
         });
         let new = Saved { cluster, keyspace, keyspace_id, rows: 0, digest: 0 };
@@ -77,13 +76,12 @@ impl Progress {
         Ok(Self { path, saved })
     }
 
-    /// Rows that were stored before, and their digest.
+    /// The number and digest of the rows that an earlier import stored.
     pub(super) fn from(&self) -> Option<(u64, u64)> {
         (self.saved.rows > 0).then_some((self.saved.rows, self.saved.digest))
     }
 
-    /// Remembers that all rows before `mark` are stored. Whenever the program or the machine ends, either the old or the
-    /// new state is there.
+    /// Records that all rows before `mark` are stored. The update is atomic: a crash leaves either the old or the new state.
     pub(super) fn save(&mut self, mark: Mark) -> io::Result<()> {
         if mark.rows <= self.saved.rows {
             return Ok(());
@@ -97,7 +95,7 @@ impl Progress {
         std::fs::rename(&new, &self.path)
     }
 
-    /// All is done: there is nothing to go on with.
+    /// Removes the progress file of a completed import.
     pub(super) fn finish(self) -> io::Result<()> {
         match std::fs::remove_file(&self.path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),

@@ -1,4 +1,4 @@
-//! The thread that reads the file: rows are checked and put into chunks, which wait until there is room for them.
+//! The reader thread: validates rows, groups them into chunks, and sends these through a bounded channel.
 
 use crate::failure::FAILED;
 use crate::rows::{Fault, ReadRows, Row, expiry_ms};
@@ -7,62 +7,62 @@ use trandb_cluster::keyspace::KeyKind;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Rows of one chunk at the most.
+/// Maximum rows per chunk.
 const CHUNK_ROWS: usize = 1024;
 
 /// Bytes after which a chunk is closed, though it always holds one row.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A place in the file: between two rows.
+/// A position between two rows of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Mark {
     /// Rows before it, bad ones included.
     pub(super) rows: u64,
     /// Bad rows before it.
     pub(super) bad: u64,
-    /// Over all rows before it, to tell whether another file has the same ones.
+    /// The digest of all preceding rows, to detect a changed file on resume.
     pub(super) digest: u64,
-    /// About how many bytes of the file are before it.
+    /// The approximate byte offset in the file.
     pub(super) bytes: u64,
 }
 
-/// Rows that follow each other in the file, and where they end.
+/// Consecutive rows of the file, and the position after them.
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub(super) rows: Vec<Row>,
     pub(super) end: Mark,
 }
 
-/// What the thread has to say.
+/// A message from the reader thread.
 #[derive(Debug)]
-pub(super) enum News {
+pub(super) enum Event {
     Chunk(Chunk),
     /// The end of the file.
     Last(Chunk),
     /// A remark on how the file is being read.
     Note(String),
-    /// A row was left out.
+    /// An invalid row was skipped.
     Bad(Fault),
-    /// Nothing more is read.
+    /// Reading has stopped because of an error.
     Failed(Fault),
 }
 
-/// What to make of rows.
+/// The options for validating and transforming rows.
 #[derive(Debug, Clone)]
 pub(super) struct Rules {
-    /// Put before each key.
+    /// Prepended to each key.
     pub(super) prefix: String,
-    /// What keys of the keyspace may be.
+    /// The keyspace's key type.
     pub(super) keys: KeyKind,
     pub(super) skip_bad: bool,
-    /// Rows and digest of an earlier import, which this one goes on from.
+    /// The row count and digest of the earlier import that this one resumes.
     pub(super) from: Option<(u64, u64)>,
 }
 
 impl Rules {
-    /// Gives a row its prefix, or says why no node would take it.
+    /// Adds the prefix to a row's key, and validates the key and the value size.
     fn apply(&self, mut row: Row) -> Result<Row, String> {
-        // A prefix alone is no key, either.
+        // An empty key stays invalid, even with a prefix.
         if !self.prefix.is_empty() && !row.key.is_empty() {
             row.key = [self.prefix.as_bytes(), &row.key].concat().into();
         }
@@ -74,12 +74,12 @@ impl Rules {
     }
 }
 
-/// Reads to the end, or until nobody wants more.
-pub(super) fn read(mut rows: Box<dyn ReadRows>, rules: &Rules, sender: &mpsc::Sender<News>) {
+/// Reads to the end of the file, or until the receiver is dropped.
+pub(super) fn read(mut rows: Box<dyn ReadRows>, rules: &Rules, sender: &mpsc::Sender<Event>) {
     let mut reading =
         Reading { rules, sender, hasher: Xxh3::new(), end: Mark::default(), rows: Vec::new(), bytes: 0 };
     while let Some(row) = rows.next() {
-        if rows.take_note().is_some_and(|note| sender.blocking_send(News::Note(note)).is_err()) {
+        if rows.take_note().is_some_and(|note| sender.blocking_send(Event::Note(note)).is_err()) {
             return;
         }
         let line = rows.line();
@@ -89,17 +89,17 @@ pub(super) fn read(mut rows: Box<dyn ReadRows>, rules: &Rules, sender: &mpsc::Se
             return;
         }
     }
-    let news = match rules.from {
-        Some((from, _)) if reading.end.rows < from => News::Failed(other_file(rows.line())),
-        _ => News::Last(reading.close()),
+    let event = match rules.from {
+        Some((from, _)) if reading.end.rows < from => Event::Failed(other_file(rows.line())),
+        _ => Event::Last(reading.close()),
     };
-    // Whoever listened has failed by itself.
-    let _ = sender.blocking_send(news);
+    // If the receiver is gone, the import has already failed with its own error.
+    let _ = sender.blocking_send(event);
 }
 
 struct Reading<'a> {
     rules: &'a Rules,
-    sender: &'a mpsc::Sender<News>,
+    sender: &'a mpsc::Sender<Event>,
     hasher: Xxh3,
     end: Mark,
     rows: Vec<Row>,
@@ -107,7 +107,7 @@ struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    /// None when nothing more is to be read.
+    /// Processes one row. Returns none if reading must stop.
     fn take(&mut self, row: Result<Row, Fault>) -> Option<()> {
         match &row {
             Ok(row) => {
@@ -121,8 +121,8 @@ impl Reading<'_> {
             }
             Err(fault) if fault.fatal.is_some() || !(self.rules.skip_bad || self.is_before_start()) => {
                 let chunk = self.close();
-                self.sender.blocking_send(News::Chunk(chunk)).ok()?;
-                self.sender.blocking_send(News::Failed(fault.clone())).ok()?;
+                self.sender.blocking_send(Event::Chunk(chunk)).ok()?;
+                self.sender.blocking_send(Event::Failed(fault.clone())).ok()?;
                 return None;
             }
             Err(_) => {
@@ -135,7 +135,7 @@ impl Reading<'_> {
         if let (true, Some((from, digest))) = (before_start, self.rules.from) {
             if self.end.rows == from && self.hasher.digest() != digest {
                 let line = row.as_ref().map_or_else(|fault| fault.line, |_| 0);
-                self.sender.blocking_send(News::Failed(other_file(line))).ok()?;
+                self.sender.blocking_send(Event::Failed(other_file(line))).ok()?;
                 return None;
             }
             return Some(());
@@ -145,11 +145,11 @@ impl Reading<'_> {
                 self.bytes += row.key.len() + row.value.len();
                 self.rows.push(row);
             }
-            Err(fault) => self.sender.blocking_send(News::Bad(fault)).ok()?,
+            Err(fault) => self.sender.blocking_send(Event::Bad(fault)).ok()?,
         }
         if self.rows.len() == CHUNK_ROWS || self.bytes >= CHUNK_BYTES {
             let chunk = self.close();
-            self.sender.blocking_send(News::Chunk(chunk)).ok()?;
+            self.sender.blocking_send(Event::Chunk(chunk)).ok()?;
         }
         Some(())
     }

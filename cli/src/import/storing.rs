@@ -1,24 +1,24 @@
-//! Stores a batch: as a sorted batch if the cluster takes it, otherwise in a transaction or row by row.
+//! Stores a batch: as a sorted batch if the cluster accepts it, otherwise in a transaction or row by row.
 
 use super::lanes::Batch;
-use crate::retry::patiently;
+use crate::retry::with_retries;
 use crate::rows::Row;
 use futures_util::future::try_join_all;
 use std::cell::Cell;
 use trandb_client::{Client, Condition, Error, ErrorCode, Isolation, Lifetime};
 use trandb_runtime::clock::{Clock, SystemClock};
 
-/// What may go better soon. Storing a row twice is the same as once, so an unknown outcome is no reason to stop.
-const PASSING: [ErrorCode; 4] =
+/// Errors after which a write is retried. Storing a row is idempotent, so this includes an unknown outcome.
+const TRANSIENT: [ErrorCode; 4] =
     [ErrorCode::Unavailable, ErrorCode::Overloaded, ErrorCode::Conflict, ErrorCode::Unknown];
 
 /// Fewer rows are not worth the additional request of a sorted batch.
 const INGESTED_ROWS_MIN: usize = 32;
 
-/// Rows of a batch that left no value.
+/// The rows of a batch that were not stored.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Skipped {
-    /// Their keys had values, which were to be kept.
+    /// Rows whose keys already had values, with `--on-conflict skip`.
     pub(super) existed: u64,
     /// Their expiry times have passed.
     pub(super) expired: u64,
@@ -29,7 +29,7 @@ pub(super) struct Storer {
     client: Client,
     /// An existing value is kept.
     keep: bool,
-    /// False once the cluster has said that it takes no sorted batches for this keyspace.
+    /// False once the cluster has rejected a sorted batch for this keyspace as invalid.
     can_ingest: Cell<bool>,
 }
 
@@ -55,7 +55,7 @@ impl Storer {
             live.into_iter().partition(|row| row.lifetime.is_some());
         let stored = match self.ingest(&plain).await? {
             Some(stored) => stored,
-            // A transaction takes no conditions that may fail one by one.
+            // In a transaction, conditions cannot fail individually.
             None if self.keep => self.put_each(&plain).await?,
             None => self.commit(&plain).await?,
         };
@@ -83,7 +83,7 @@ impl Storer {
 
     async fn commit(&self, rows: &[&Row]) -> Result<u64, Error> {
         if !rows.is_empty() {
-            patiently(&PASSING, async || {
+            with_retries(&TRANSIENT, async || {
                 let new = trandb_client::Batch::new().isolation(Isolation::ReadCommitted);
                 self.client
                     .batch(rows.iter().fold(new, |puts, row| puts.put(&row.key, row.value.clone())))
@@ -103,7 +103,7 @@ impl Storer {
 /// Returns 1 if the row was stored, 0 if the condition did not hold.
 async fn put(client: &Client, row: &Row, condition: Condition) -> Result<u64, Error> {
     let put = async || client.put_as(&row.key, row.value.clone(), condition, row.lifetime).await;
-    match patiently(&PASSING, put).await {
+    match with_retries(&TRANSIENT, put).await {
         Ok(_) => Ok(1),
         Err(error) if error.code == ErrorCode::ConditionFailed => Ok(0),
         Err(error) => Err(error),

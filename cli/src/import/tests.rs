@@ -1,6 +1,6 @@
 use super::lanes::Lanes;
 use super::progress::Progress;
-use super::reading::{Chunk, Mark, News, Rules, read};
+use super::reading::{Chunk, Event, Mark, Rules, read};
 use crate::rows::{ColumnArgs, CsvRows, Row, decode};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -13,8 +13,8 @@ fn rules(from: Option<(u64, u64)>) -> Rules {
     Rules { prefix: "p/".to_owned(), keys: KeyKind::Text, skip_bad: true, from }
 }
 
-/// What the reading thread says of a CSV file.
-fn news(text: &str, rules: &Rules) -> Vec<News> {
+/// The events that the reader thread sends for a CSV file.
+fn news(text: &str, rules: &Rules) -> Vec<Event> {
     let input = decode(Box::new(Cursor::new(text.to_owned()))).expect("memory");
     let rows = CsvRows::new(input, ColumnArgs::default()).expect("memory");
     let (sender, mut receiver) = mpsc::channel(1000);
@@ -23,9 +23,9 @@ fn news(text: &str, rules: &Rules) -> Vec<News> {
     std::iter::from_fn(|| receiver.blocking_recv()).collect()
 }
 
-fn last(news: Vec<News>) -> (Vec<String>, Mark) {
+fn last(news: Vec<Event>) -> (Vec<String>, Mark) {
     match news.into_iter().last() {
-        Some(News::Last(Chunk { rows, end })) => {
+        Some(Event::Last(Chunk { rows, end })) => {
             (rows.iter().map(|row| String::from_utf8_lossy(&row.key).into_owned()).collect(), end)
         }
         other => panic!("{other:?}"),
@@ -33,7 +33,7 @@ fn last(news: Vec<News>) -> (Vec<String>, Mark) {
 }
 
 #[test]
-fn an_import_goes_on_after_the_rows_that_it_knows_and_only_after_these() {
+fn import_resumes_only_if_the_stored_rows_are_unchanged() {
     let before = "key,value\na,1\n,no key\nb,2\n";
     let (keys, end) = last(news(before, &rules(None)));
     assert_eq!((keys, end.rows, end.bad), (vec!["p/a".to_owned(), "p/b".to_owned()], 3, 1));
@@ -43,30 +43,30 @@ fn an_import_goes_on_after_the_rows_that_it_knows_and_only_after_these() {
     assert_eq!((keys, end.rows, end.bad), (vec!["p/c".to_owned()], 4, 1));
     for other in ["key,value\na,1\n,no key\nb,X\nc,3\n", "key,value\na,1\n"] {
         let news = news(other, &rules(from));
-        assert!(matches!(&news[..], [News::Failed(fault)] if fault.why.contains("--restart")), "{news:?}");
+        assert!(matches!(&news[..], [Event::Failed(fault)] if fault.why.contains("--restart")), "{news:?}");
     }
     let other_prefix = Rules { prefix: String::new(), ..rules(from) };
-    assert!(matches!(news(before, &other_prefix)[..], [News::Failed(_)]));
+    assert!(matches!(news(before, &other_prefix)[..], [Event::Failed(_)]));
 }
 
 #[test]
-fn the_first_bad_row_ends_it_unless_they_are_left_out() {
+fn first_bad_row_stops_the_import_unless_skipped() {
     let text = format!("key,value\na,1\n{},2\nb,3\n", "k".repeat(1023));
     let strict = Rules { skip_bad: false, ..rules(None) };
     match &news(&text, &strict)[..] {
-        [News::Chunk(chunk), News::Failed(fault)] => {
+        [Event::Chunk(chunk), Event::Failed(fault)] => {
             assert_eq!((chunk.rows.len(), chunk.end.rows, fault.line), (1, 1, 3));
             assert_eq!(fault.why, "the key has 1025 bytes, the limit is 1024");
         }
         other => panic!("{other:?}"),
     }
     assert!(
-        matches!(&news(&text, &rules(None))[..], [News::Bad(_), News::Last(chunk)] if chunk.rows.len() == 2)
+        matches!(&news(&text, &rules(None))[..], [Event::Bad(_), Event::Last(chunk)] if chunk.rows.len() == 2)
     );
 }
 
 #[test]
-fn progress_is_of_one_file_in_one_database() {
+fn progress_is_valid_only_for_the_same_cluster_and_keyspace() {
     let folder = tempfile::tempdir().expect("a folder");
     let input = folder.path().join("a.csv");
     let keyspace = |id| ("prices".to_owned(), Some(trandb_client::KeyspaceId(id)));
@@ -86,10 +86,9 @@ fn progress_is_of_one_file_in_one_database() {
 }
 
 proptest! {
-    /// Whatever order batches end in: each key ends with its last value, and the mark is never beyond a row that is
-    /// not stored.
+    /// For any completion order of batches, each key ends with its last value, and the mark never passes a row that is not stored.
     #[test]
-    fn lanes_keep_the_order_of_each_key_and_know_what_is_stored(
+    fn lanes_preserve_per_key_order_and_track_stored_rows(
         keys in prop::collection::vec(0u8..20, 1..200),
         per_chunk in 1usize..9,
         order in prop::collection::vec(any::<prop::sample::Index>(), 0..400),

@@ -23,7 +23,7 @@ pub(super) struct Migration {
     pub(super) name: String,
     pub(super) up: PathBuf,
     pub(super) down: Option<PathBuf>,
-    /// Of the file `up`.
+    /// The checksum of the `up` file.
     pub(super) checksum: String,
 }
 

@@ -1,4 +1,4 @@
-//! Failures that are worth another attempt.
+//! Migration errors, classified by whether a retry can succeed.
 
 use crate::failure::Failure;
 use crate::sql::connect::failure;
@@ -20,7 +20,7 @@ impl Error {
         Self { is_transient: true, ..Self::from(failure) }
     }
 
-    /// Puts the place of the error before its message.
+    /// Prefixes the message with the location of the error.
     pub(super) fn at(mut self, place: impl std::fmt::Display) -> Self {
         self.failure.message = format!("{place}: {}", self.failure.message);
         self

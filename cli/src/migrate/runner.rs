@@ -23,7 +23,7 @@ use tokio::time::Instant;
 /// The key of the advisory lock. Each database has its own locks.
 const LOCK_KEY: i64 = i64::from_be_bytes(*b"trandbmg");
 
-/// Between two attempts to take the lock, and the wait after which it is announced.
+/// The interval between attempts to take the lock, and the delay after which the wait is reported.
 const LOCK_POLL: Duration = Duration::from_millis(100);
 const LOCK_NOTICE: Duration = Duration::from_secs(1);
 
@@ -67,7 +67,7 @@ pub(super) struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Completes what the runner of an earlier release has left.
+    /// Completes the migrations that the runner of an earlier release left incomplete.
     pub(super) fn recover(&self) -> Result<(), Failure> {
         with_retries(|| self.session().map(drop))
     }

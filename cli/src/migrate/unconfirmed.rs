@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Between two checks of an index that the server is filling.
+/// The interval between checks of an index that the server is filling.
 const POLL: Duration = Duration::from_millis(500);
 
 /// The statements are spelled as that release stored them.

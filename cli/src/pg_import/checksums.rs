@@ -11,10 +11,10 @@ use crate::output::Rows;
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::Xxh3;
 
-/// A table's rows are summed in so many groups, by their keys. Only a few groups are then searched for the rows that differ.
+/// A table's rows are summed in this many buckets, by key. Only a few buckets are then searched for the rows that differ.
 const BUCKETS: usize = 1 << 14;
 
-/// The rows of a table that are named.
+/// Maximum number of differing rows that are reported per table.
 const NAMED_MAX: usize = 10;
 
 /// A sum, because two equal rows would cancel each other in an XOR.
@@ -115,7 +115,7 @@ impl Comparison {
         Ok(comparison)
     }
 
-    /// The same with the large objects.
+    /// Like [`of`](Self::of), and also compares the large objects.
     pub(super) fn of_all(tables: &[Table], source: &mut Connection, target: &mut Connection) -> Result<Self> {
         let mut comparison = Self::of(tables, source, target)?;
         let (original, copy) = (Checksum::of_large_objects(source)?, Checksum::of_large_objects(target)?);

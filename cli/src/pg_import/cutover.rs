@@ -50,7 +50,7 @@ struct Cutover<'a> {
     target: Connection,
     tables: Vec<Table>,
     sequences: Vec<Table>,
-    /// That of the source, from before the check of its schema.
+    /// The source's schema version, read before its schema is checked.
     schema_version: String,
     dump: Dump,
     /// The fingerprint of the sequences, from just before they were copied.
@@ -295,7 +295,7 @@ impl<'a> Cutover<'a> {
         Comparison::of_all(&self.tables, &mut self.source, &mut self.target)
     }
 
-    /// Compares what has not been compared before the pause.
+    /// Compares the data that was not compared before the pause.
     fn verify_in_pause(&mut self, global: &Global) -> Result {
         let is_due = |table: &&Table| !(self.are_replicated_verified && table.is_replicated);
         let tables: Vec<Table> = self.tables.iter().filter(is_due).cloned().collect();
@@ -320,7 +320,7 @@ impl<'a> Cutover<'a> {
         Ok(())
     }
 
-    /// The steps that run beside the applications.
+    /// Runs the remaining steps, while applications already use TranDB.
     fn finish(&mut self, migration: &Migration<'_>) -> Result {
         retry(|| follow::unpublish(self.name, &mut migration.source.connect()?))?;
         let comparison = self.verified.take().map_or_else(|| self.compare(), Ok)?;

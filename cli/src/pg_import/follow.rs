@@ -74,8 +74,8 @@ fn begin_at_new_slot(
     finish(psql, source).and(imported)
 }
 
-/// Begins a transaction on each server that sees the same commits of the source, whose writers go on. The subscription is disabled meanwhile,
-/// and [`resume`] must follow.
+/// Begins a transaction on each server that sees the same commits of the source, without blocking its writers. The subscription is disabled
+/// meanwhile, and [`resume`] must follow.
 pub(super) fn begin_common_snapshot(
     migration: &Migration<'_>,
     wait: Duration,

@@ -15,7 +15,7 @@ use crate::failure::{FAILED, Failure};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The subscription's comment after the commit point. It tells a revert from a fence that was lifted otherwise.
+/// The subscription's comment after the commit point. It distinguishes a revert from a fence that was lifted otherwise.
 const REVERTED: &str = "reverted";
 
 #[derive(clap::Args)]
@@ -86,7 +86,7 @@ pub(super) fn run(args: &Args, global: &Global) -> Result {
 struct Revert<'a> {
     args: &'a Args,
     migration: &'a Migration<'a>,
-    /// That of the way back.
+    /// The name of the reverse replication's publication, slot and subscription.
     name: &'a str,
     postgres: &'a mut Connection,
     trandb: Connection,
@@ -138,7 +138,7 @@ impl Revert<'_> {
         Ok(())
     }
 
-    /// Copies what is not replicated, and compares everything.
+    /// Copies the data that is not replicated, and compares both databases.
     fn equalize(&mut self) -> Result {
         self.trandb.begin_snapshot()?;
         let tables = tables::list('r', &mut self.trandb, self.postgres)?;

@@ -153,7 +153,7 @@ fn privileges() -> Vec<String> {
          WHERE polrelid IN (SELECT c.oid FROM {RELATIONS})",
         role("member")
     );
-    // Those of all schemas count as the public schema's, because only an object of the source is compared.
+    // Default privileges for all schemas are attributed to the public schema, because only objects of the source are compared.
     let defaults = format!(
         "SELECT 'schema ' || quote_ident(coalesce(nspname, 'public')), 'default privileges', (nspname IS NULL, defaclobjtype, {grant})
          FROM pg_default_acl LEFT JOIN pg_namespace n ON n.oid = defaclnamespace, aclexplode(defaclacl)"

@@ -17,7 +17,7 @@ pub(super) fn watch(name: &str, tables: &[Table], target: &mut Connection) -> Re
     target.execute(&format!("SELECT pg_create_logical_replication_slot({}, 'pgoutput', true)", slot(name)))
 }
 
-/// Whether there was one since the last call.
+/// Whether a stray write has occurred since the last call.
 pub(super) fn have_occurred(name: &str, target: &mut Connection) -> Result<bool> {
     target.exists(&format!(
         "pg_logical_slot_get_binary_changes({}, NULL, 1, 'proto_version', '1', 'publication_names', '{name}_stray', 'origin', 'none')",

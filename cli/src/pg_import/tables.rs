@@ -45,7 +45,7 @@ pub(super) fn list(kind: char, source: &mut Connection, target: &mut Connection)
     Ok(tables.collect())
 }
 
-/// The same without those that `--skip-unsupported` has left out.
+/// Like [`list`], without the relations that `--skip-unsupported` has left out.
 pub(super) fn imported(kind: char, source: &mut Connection, target: &mut Connection) -> Result<Vec<Table>> {
     let mut tables = list(kind, source, target)?;
     for table in tables.extract_if(.., |table| !table.is_in_target) {

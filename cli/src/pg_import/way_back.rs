@@ -66,7 +66,7 @@ pub(super) fn enable(migration: &Migration<'_>, postgres: &mut Connection) -> Re
     postgres.execute(&format!("ALTER SUBSCRIPTION {} ENABLE", name(migration)))
 }
 
-/// Drops whatever exists of it.
+/// Drops the subscription, slot and publication, if they exist.
 pub(super) fn remove(migration: &Migration<'_>, postgres: &mut Connection) -> Result {
     let name = name(migration);
     if is_subscribed(migration, postgres)? {

@@ -1,4 +1,4 @@
-//! Tab: commands, options, their values, and keys as the cluster has them now.
+//! Tab completion of commands, options, option values, and the cluster's current keys.
 
 use super::grammar::find;
 use super::words::{self, Word};
@@ -8,13 +8,13 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use trandb_client::{Client, ScanRequest};
 
-/// Keys that are offered: as many as a person looks through.
+/// Maximum number of keys that are suggested.
 const KEYS_MAX: u32 = 50;
 
-/// How long a person waits for keys after tab. Then there are none.
+/// The timeout for fetching keys, after which none are suggested.
 const KEYS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Arguments that are keys, or the beginning of one.
+/// The arguments that take a key or a key prefix.
 const KEY_ARGUMENTS: [&str; 4] = ["key", "prefix", "start", "end"];
 
 pub(super) struct Completions {
@@ -23,10 +23,10 @@ pub(super) struct Completions {
     runtime: Handle,
 }
 
-/// What can stand at some place of a line.
+/// The completions that apply at a position in a line.
 #[derive(Debug, PartialEq, Eq)]
 enum Wanted {
-    /// These texts, each with what it is.
+    /// Fixed candidates, each with its description.
     Texts(Vec<(String, Option<String>)>),
     /// Keys.
     Keys,
@@ -37,7 +37,7 @@ impl Completions {
         Self { commands: commands.clone(), client, runtime }
     }
 
-    /// Keys that begin so, if the cluster says so in time.
+    /// Fetches keys with this prefix. Returns none after an error or a timeout.
     fn keys(&self, prefix: &str) -> Vec<String> {
         let scan = ScanRequest {
             prefix: prefix.to_owned().into(),
@@ -60,7 +60,7 @@ impl Completer for Completions {
         let texts = match wanted(&self.commands, &before, &word) {
             Wanted::Texts(texts) => texts,
             Wanted::Keys => {
-                // A quote that is still open.
+                // Ignores an unclosed opening quote.
                 let prefix = word.text.trim_start_matches(['"', '\'']);
                 self.keys(prefix).into_iter().map(|key| (key, None)).collect()
             }
@@ -76,7 +76,7 @@ impl Completer for Completions {
     }
 }
 
-/// The whole words before the cursor, and the one that it is in.
+/// Splits the text before the cursor into the complete words and the word being typed.
 fn split(head: &str) -> (Vec<Word>, Word) {
     let mut before = words::words(head);
     match before.pop_if(|last| last.end == head.len()) {
@@ -95,7 +95,7 @@ fn wanted(commands: &Command, before: &[Word], word: &Word) -> Wanted {
         && let Some(inner) = find(command, &first.text)
     {
         rest = more;
-        // What `help` explains are the commands themselves.
+        // The arguments of `help` are command names.
         if inner.get_name() != "help" {
             command = inner;
         }
@@ -122,7 +122,7 @@ fn wanted(commands: &Command, before: &[Word], word: &Word) -> Wanted {
         let is_new = |name: &str| rest.iter().all(|word| word.text != name);
         return Wanted::Texts(texts.filter(|(name, _)| name.starts_with(&typed) && is_new(name)).collect());
     }
-    // The options before, and what they take, are no positions.
+    // Preceding options and their values do not count as positional arguments.
     let mut position = 0;
     let mut words = rest.iter();
     while let Some(word) = words.next() {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_follow_is_offered() {
+    fn completes_commands_options_and_values() {
         let cases: [(&str, &[&str]); 10] = [
             ("ch", &["checkpoint"]),
             ("EX", &["exists", "exit"]),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_offered_where_keys_belong() {
+    fn completes_keys_for_key_arguments() {
         for line in
             ["get ", "GET us", "put --if-absent us", "scan --prefix ", "del --if-version 7 a", "lock a"]
         {

@@ -1,4 +1,4 @@
-//! What can be typed at the prompt, and what a line means.
+//! The REPL's commands and their parser.
 
 use super::super::args::{Format, Online};
 use super::super::habits;
@@ -58,7 +58,7 @@ pub(crate) enum LineCommand {
     Exit,
 }
 
-/// The list of commands, under nothing and above nothing.
+/// The help template: the list of commands, without a usage line or headings.
 const HELP: &str =
     "{subcommands}\n\nAn unquoted value is the rest of the line after its key. `help put` explains `put`.";
 
@@ -75,7 +75,7 @@ fn is_sql(words: &[Word]) -> bool {
     SQL_WORDS.iter().any(|keyword| is(0, keyword)) || is(0, "delete") && is(1, "from") && words.len() > 2
 }
 
-/// Reads lines. Made once, since it takes a while.
+/// The line parser. It is expensive to build, so each session builds it once.
 pub(crate) struct Grammar {
     commands: clap::Command,
     /// It is the demo's prompt, which also runs SQL.
@@ -83,7 +83,7 @@ pub(crate) struct Grammar {
 }
 
 impl Grammar {
-    /// Lists the words for nodes only where there are nodes that they are for.
+    /// The help lists the node commands only if `has_nodes` is set.
     pub(crate) fn new(has_nodes: bool) -> Self {
         let mut commands = Line::command().help_template(HELP);
         for word in NodeCommand::WORDS {
@@ -98,7 +98,7 @@ impl Grammar {
         &self.commands
     }
 
-    /// What a line asks for; nothing if it is empty or a comment.
+    /// Parses a line. Returns none if it is empty or a comment.
     pub(crate) fn parse(&mut self, line: &str) -> Result<Option<LineCommand>, clap::Error> {
         if line.trim_start().starts_with('#') {
             return Ok(None);
@@ -113,7 +113,7 @@ impl Grammar {
         let (depth, command) = self.name_commands(&mut words);
         let asks_for_help = match words.get(depth) {
             Some(word) => ["-h", "--help"].contains(&word.text.as_str()) && !word.is_quoted,
-            // `txn` by itself can only be the question what there is.
+            // A command such as `txn` without its subcommand shows its help.
             None => command.has_subcommands(),
         };
         if depth > 0 && asks_for_help {
@@ -127,7 +127,7 @@ impl Grammar {
         };
         let found = self.commands.try_get_matches_from_mut(words);
         let command = found.and_then(|found| Line::from_arg_matches(&found)).map_err(|mut error| {
-            // There is no more to say about how lines are made than what `help` does.
+            // A usage line would add nothing to `help`.
             if error.kind() == clap::error::ErrorKind::InvalidSubcommand {
                 error.remove(clap::error::ContextKind::Usage);
             }
@@ -136,7 +136,7 @@ impl Grammar {
         Ok(Some(command.command))
     }
 
-    /// Commands may be typed in any case: gives them their own names. How many words they are, and the innermost one.
+    /// Replaces command words, typed in any case, with their canonical names. Returns their count and the innermost command.
     fn name_commands(&self, words: &mut [Word]) -> (usize, &clap::Command) {
         let mut commands = &self.commands;
         let mut depth = 0;
@@ -160,7 +160,7 @@ impl Grammar {
     }
 }
 
-/// An error of clap's in the prompt's own words, where there are no commands within others to a person.
+/// Rewords a clap error for the REPL, where subcommands are simply called commands.
 pub(super) fn named(text: String) -> String {
     text.replace("unrecognized subcommand", "there is no command").replace("subcommand", "command")
 }
@@ -173,7 +173,7 @@ pub(super) fn find<'a>(commands: &'a clap::Command, word: &str) -> Option<&'a cl
     })
 }
 
-/// How many words the option takes that starts here, if one does.
+/// The number of words that the option at the start of `words` occupies; none if there is no option.
 fn option_length(command: &clap::Command, words: &[Word]) -> Option<usize> {
     let word = words.first().filter(|word| !word.is_quoted)?;
     let (name, value) = match word.text.split_once('=') {
@@ -186,8 +186,7 @@ fn option_length(command: &clap::Command, words: &[Word]) -> Option<usize> {
     Some(if option.get_action().takes_values() && !value { 2.min(words.len()) } else { 1 })
 }
 
-/// The words of `put` or `append`, of which the last is all that follows the key. Options may stand before the key, and on either side of the
-/// value.
+/// Regroups the words of `put` or `append`: the value is the rest of the line. Options may precede the key or surround the value.
 fn put_words(put: &clap::Command, line: &str, words: Vec<Word>) -> Vec<String> {
     let mut at = 1;
     let mut options = Vec::new();
@@ -211,7 +210,7 @@ fn put_words(put: &clap::Command, line: &str, words: Vec<Word>) -> Vec<String> {
     let value = words[at..end].first().map(|first| words::value(&line[first.start..words[end - 1].end]));
     let mut all = vec![put.get_name().to_owned()];
     all.extend(options.into_iter().map(|word| word.text));
-    // Whatever key and value begin with, they are no options any more.
+    // After `--`, a key or value that begins with a hyphen is not parsed as an option.
     if let Some(key) = key {
         all.extend(["--".to_owned(), key.text]);
     }
@@ -239,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_all_that_follows_the_key_as_it_stands() {
+    fn put_value_is_the_literal_rest_of_the_line() {
         Line::command().debug_assert();
         for (line, key, value) in [
             (r#"put j {"a":1}"#, "j", r#"{"a":1}"#),
@@ -261,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn so_is_what_is_appended() {
+    fn append_value_is_the_literal_rest_of_the_line() {
         let line = parse("append log  two  words");
         assert!(
             matches!(line, Ok(Some(LineCommand::Online(Online::Append(append)))) if append.value == "two  words")
@@ -269,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_before_the_key_and_around_the_value() {
+    fn options_may_precede_the_key_or_surround_the_value() {
         let expected = |value: &str| ("k".to_owned(), value.to_owned(), true, None);
         for line in ["put --if-absent k a b", "put k --if-absent a b", "put k a b --if-absent"] {
             assert_eq!(put(line), expected("a b"), "{line}");
@@ -290,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_known_in_any_case() {
+    fn commands_are_case_insensitive() {
         assert!(matches!(parse("GET a"), Ok(Some(LineCommand::Online(Online::Get(get)))) if get.key == "a"));
         assert!(matches!(parse("Cluster STATUS"), Ok(Some(LineCommand::Online(Online::Cluster(_))))));
         assert!(matches!(parse("ROLLBACK"), Ok(Some(LineCommand::Abort))));

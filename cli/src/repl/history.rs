@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// Lines of history kept: enough to find last week's, small enough to load without notice.
+/// Maximum lines of history: enough for about a week, and few enough to load quickly.
 const LINES_MAX: usize = 10_000;
 
 const OWNER_ONLY: u32 = 0o600;

@@ -1,8 +1,8 @@
-//! The prompt.
+//! The interactive prompt (REPL).
 //!
-//! A line is a command as on the command line, without the program's name and without a shell in between ([`words`],
-//! [`grammar`]). On a terminal it is edited, completed and remembered ([`terminal`]); else lines come from a file or a program,
-//! and many are under way at once ([`piped`]). Both run them in the same [`Session`], over one pool of connections.
+//! A line has the syntax of the command line, without the program name and without shell processing ([`words`], [`grammar`]). A terminal
+//! gets line editing, completion and history ([`terminal`]). Lines from a file or pipe run concurrently ([`piped`]). Both modes use the
+//! same [`Session`], with one connection pool.
 
 mod complete;
 mod grammar;
@@ -28,7 +28,7 @@ pub(crate) struct Args {
     history: Option<PathBuf>,
 }
 
-/// Reads and runs lines until the end.
+/// Connects, and runs lines until the input ends.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     let runtime = runtime()?;
     let client = runtime.block_on(super::connect(global))?;
@@ -40,8 +40,8 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     terminal::run(&runtime, &mut session, &format!("trandb {}", global.addr), args.history)
 }
 
-/// Runs the lines of a session that has been opened for something else, under a prompt of its own.
-pub(crate) fn converse(
+/// Runs the REPL on an existing session with a custom prompt, as the demo does.
+pub(crate) fn run_session(
     runtime: &tokio::runtime::Runtime,
     session: &mut Session,
     prompt: &str,
@@ -52,7 +52,7 @@ pub(crate) fn converse(
     }
 }
 
-/// With a thread of its own for connections, so that one that ends while a person thinks is noticed before the next request.
+/// A runtime with a worker thread, so that a connection that closes while the prompt is idle is detected before the next request.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?)
 }

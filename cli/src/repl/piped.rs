@@ -1,13 +1,13 @@
-//! Lines from a file or a program: `trandb < commands.txt`.
+//! Runs commands from a file or pipe: `trandb < commands.txt`.
 //!
-//! Many are under way at once, and their results are printed in the order of the lines.
+//! Commands run concurrently, and their results are printed in input order.
 //!
 //! ```text
 //!   put a 1        ┐
-//!   put b 2        ├ at the same time: each about a key of its own
+//!   put b 2        ├ run concurrently, because their keys differ
 //!   get c          ┘
-//!   get a            is sent when the line above that writes `a` is done; those below are not held up by it
-//!   scan             waits for all lines above, and those below wait for it; so does every line of a transaction
+//!   get a            waits for the earlier write of `a`, without blocking later lines
+//!   scan             waits for all earlier lines and blocks all later ones, as does every line of a transaction
 //! ```
 //!
 //! A line that fails does not stop the others. Each failure names its line, and the first one decides the exit code.
@@ -32,23 +32,23 @@ use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, mpsc};
 use trandb_client::Client;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 
-/// Requests under way at once: enough to keep the disks of a cluster busy. More lines wait.
+/// Maximum requests in flight: enough to keep a cluster's disks busy. Further lines wait.
 const REQUESTS_MAX: usize = 512;
 
-/// Bytes of their lines, since values may be large. One line may be longer.
+/// Maximum total size of the lines in flight, since values may be large. The last line admitted may exceed it.
 const REQUEST_BYTES_MAX: usize = 16 << 20;
 
-/// Lines that have been read and not looked at.
+/// Maximum number of lines that are read ahead.
 const LINES_WAITING_MAX: usize = 64;
 
-/// Bytes of a line: the largest value, with a backslash before every character, and room for the rest.
+/// Maximum length of a line: the largest value with every character escaped, plus a margin for the rest of the command.
 const LINE_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX + (1 << 20);
 
-/// Lines as they are read.
+/// A channel of input lines.
 pub(super) type Lines = mpsc::Receiver<io::Result<Vec<u8>>>;
 
-/// Standard input, read by a thread of its own, so that results are printed while the next line is waited for.
-#[allow(clippy::disallowed_methods, reason = "the command line is no part of the simulation")]
+/// Reads standard input on a separate thread, so that results are printed while the next line is awaited.
+#[allow(clippy::disallowed_methods, reason = "the command line is not simulated")]
 pub(super) fn standard_input() -> Lines {
     let (sender, lines) = mpsc::channel(LINES_WAITING_MAX);
     std::thread::spawn(move || {
@@ -65,7 +65,7 @@ pub(super) fn standard_input() -> Lines {
                 read => read.map(|_| line),
             };
             let ends = line.is_err();
-            // Nobody reads any more once `exit` was among the lines.
+            // The receiver is dropped after an `exit` command.
             if sender.blocking_send(line).is_err() || ends {
                 return;
             }
@@ -77,45 +77,45 @@ pub(super) fn standard_input() -> Lines {
 /// A line's result.
 struct Done {
     line: u64,
-    /// The key that it was about.
+    /// The key that the command accessed.
     key: String,
     bytes: usize,
     out: Vec<u8>,
     result: Result<ExitCode, Failure>,
 }
 
-/// Lines that are about one key each.
+/// The single-key commands in flight.
 #[derive(Default)]
-struct UnderWay {
+struct InFlight {
     requests: FuturesOrdered<Pin<Box<dyn Future<Output = Done>>>>,
     bytes: usize,
-    /// For each key how many lines are about it, and whose turn it is.
+    /// For each key, the number of commands in flight and the lock that orders them.
     keys: BTreeMap<String, (usize, Arc<RwLock<()>>)>,
 }
 
-/// A line's turn with its key: alone, if it writes. The lock is fair, so lines have it in the order in which they ask.
-enum Turn {
+/// A command's lock on its key, exclusive for writes. The lock is fair, so commands acquire it in input order.
+enum KeyGuard {
     Reads { _guard: OwnedRwLockReadGuard<()> },
     Writes { _guard: OwnedRwLockWriteGuard<()> },
 }
 
-impl UnderWay {
+impl InFlight {
     fn is_full(&self) -> bool {
         self.requests.len() >= REQUESTS_MAX || self.bytes >= REQUEST_BYTES_MAX
     }
 
     async fn add(&mut self, line: u64, bytes: usize, command: Online, client: Client, global: Arc<Global>) {
-        let (key, writes) = one_key(&command).expect("the line is about one key");
+        let (key, writes) = one_key(&command).expect("the command accesses one key");
         let key = key.to_owned();
         let (count, lock) = self.keys.entry(key.clone()).or_default();
         *count += 1;
         self.bytes += bytes;
         let lock = lock.clone();
-        let mut turn: BoxFuture<'static, Turn> = match writes {
-            true => Box::pin(async { Turn::Writes { _guard: lock.write_owned().await } }),
-            false => Box::pin(async { Turn::Reads { _guard: lock.read_owned().await } }),
+        let mut turn: BoxFuture<'static, KeyGuard> = match writes {
+            true => Box::pin(async { KeyGuard::Writes { _guard: lock.write_owned().await } }),
+            false => Box::pin(async { KeyGuard::Reads { _guard: lock.read_owned().await } }),
         };
-        // Takes its place in the queue now, before later lines can ask.
+        // Polls once to join the lock's queue ahead of later lines.
         let first = std::future::poll_fn(|context| Poll::Ready(turn.as_mut().poll(context))).await;
         self.requests.push_back(Box::pin(async move {
             let _turn = match first {
@@ -128,7 +128,7 @@ impl UnderWay {
         }));
     }
 
-    /// The next line's result; never while there is none to come.
+    /// Waits for the next result in input order. Never completes if no command is in flight.
     async fn next(&mut self) -> Done {
         let Some(done) = self.requests.next().await else { return std::future::pending().await };
         self.bytes -= done.bytes;
@@ -142,7 +142,7 @@ impl UnderWay {
     }
 }
 
-/// The key that a command is about if it is about one and nothing else, and whether it writes it.
+/// For a single-key command, returns the key and whether the command writes it.
 fn one_key(command: &Online) -> Option<(&str, bool)> {
     match command {
         Online::Get(args) if !args.for_update => Some((&args.key, false)),
@@ -155,7 +155,7 @@ fn one_key(command: &Online) -> Option<(&str, bool)> {
     }
 }
 
-/// Prints results, and remembers what failed.
+/// Prints results, and counts failures.
 struct Report {
     out: BufWriter<io::Stdout>,
     lines: u64,
@@ -168,10 +168,10 @@ impl Report {
     fn add(&mut self, line: u64, result: Result<ExitCode, Failure>) -> Result<(), Failure> {
         let code = match result {
             Ok(code) => code,
-            // Whoever reads our output has seen enough.
+            // The reader of standard output has closed the pipe.
             Err(failure) if failure.exit == 0 && failure.message.is_empty() => return Err(failure),
             Err(failure) => {
-                // In the order of the lines, also where both streams end up in one file.
+                // Flushes first, to keep the input order when stdout and stderr go to the same file.
                 self.out.flush()?;
                 Failure { message: format!("line {line}: {}", failure.message), ..failure }.report()
             }
@@ -198,20 +198,20 @@ impl Report {
 
 /// Runs all lines.
 pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitCode, Failure> {
-    let mut under_way = UnderWay::default();
+    let mut in_flight = InFlight::default();
     let mut report = Report { out: BufWriter::new(io::stdout()), lines: 0, failed: 0, first: None };
     let mut end = end()?;
     loop {
         let line = tokio::select! {
             biased;
             () = &mut end => {
-                session.leave().await;
+                session.abort_open_txn().await;
                 return Err(Failure::new(super::super::failure::INTERRUPTED, "stopped before the last line"));
             }
-            done = under_way.next() => {
+            done = in_flight.next() => {
                 report.done(done)?;
-                // Who waits for it before the next line is written must see it.
-                if under_way.requests.is_empty() {
+                // The caller may wait for this result before it writes the next line.
+                if in_flight.requests.is_empty() {
                     report.out.flush()?;
                 }
                 continue;
@@ -230,18 +230,18 @@ pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitC
         };
         let command = match command {
             Ok(LineCommand::Online(command)) if session.txn.is_none() && one_key(&command).is_some() => {
-                while under_way.is_full() {
-                    report.done(under_way.next().await)?;
+                while in_flight.is_full() {
+                    report.done(in_flight.next().await)?;
                 }
                 let bytes = line.map_or(0, |line| line.len());
                 let (client, global) = (session.client.clone(), session.global.clone());
-                under_way.add(number, bytes, command, client, global).await;
+                in_flight.add(number, bytes, command, client, global).await;
                 continue;
             }
             command => command,
         };
-        while !under_way.requests.is_empty() {
-            report.done(under_way.next().await)?;
+        while !in_flight.requests.is_empty() {
+            report.done(in_flight.next().await)?;
         }
         let result = match command {
             Ok(command) => session.run(command, &mut report.out).await,
@@ -254,17 +254,17 @@ pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitC
         }
         report.out.flush()?;
     }
-    while !under_way.requests.is_empty() {
-        report.done(under_way.next().await)?;
+    while !in_flight.requests.is_empty() {
+        report.done(in_flight.next().await)?;
     }
     report.out.flush()?;
-    let left_open = session.leave().await;
-    // What such lines wrote is not there, which a script must notice.
+    let left_open = session.abort_open_txn().await;
+    // The writes of a transaction that was left open are lost, so the script must fail.
     let code = report.end()?;
     Ok(if left_open && code == ExitCode::SUCCESS { ExitCode::from(FAILED) } else { code })
 }
 
-/// Comes when somebody wants the process to end.
+/// Completes on SIGINT, SIGTERM or SIGHUP.
 fn end() -> io::Result<BoxFuture<'static, ()>> {
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let signals = kinds.map(signal).into_iter().collect::<io::Result<Vec<Signal>>>()?;
@@ -274,7 +274,7 @@ fn end() -> io::Result<BoxFuture<'static, ()>> {
     }))
 }
 
-/// What is wrong with a line, in one.
+/// Condenses a parse error to one line.
 fn brief(error: &clap::Error) -> String {
     let text = grammar::named(error.render().to_string());
     let lines = text.lines().take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"));

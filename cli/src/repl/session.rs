@@ -1,7 +1,7 @@
-//! What lines are run in.
+//! The state of a REPL session, and the execution of its commands.
 //!
-//! Between `begin` and `commit` or `abort` data commands work within the transaction, which the prompt shows. One that
-//! has failed stays there until it is ended, so that what follows in a script is refused and not done outside of it.
+//! Between `begin` and `commit` or `abort`, data commands run in the transaction, which the prompt shows. A failed transaction stays open
+//! until it is ended explicitly, so that a script's remaining commands are rejected instead of running outside it.
 
 use super::super::args::Global;
 use super::super::failure::{Failure, USAGE};
@@ -17,18 +17,18 @@ use trandb_client::{Client, Txn};
 /// Connections, settings, and the open transaction.
 pub(crate) struct Session {
     pub(super) client: Client,
-    /// The one that is open.
+    /// The open transaction, if any.
     pub(super) txn: Option<Txn>,
     pub(super) global: Arc<Global>,
     pub(super) grammar: Grammar,
-    /// The nodes that `kill` and `start` are for, in the demo.
+    /// The demo's nodes, which `kill` and `start` control.
     nodes: Option<Playground>,
 }
 
-/// Empties a terminal, and puts its cursor at the top.
+/// The escape sequence that clears a terminal and moves the cursor to the top.
 const CLEAR: &[u8] = b"\x1b[2J\x1b[H";
 
-/// What a line came to.
+/// The outcome of a line: continue with an exit code, or end the session.
 pub(super) enum Turn {
     Next(ExitCode),
     End,
@@ -40,19 +40,19 @@ impl Session {
         Self { client, txn: None, global, grammar: Grammar::new(nodes.is_some()), nodes }
     }
 
-    /// Ends the open transaction, if there is one: whether there was.
-    pub(super) async fn leave(&mut self) -> bool {
+    /// Aborts the open transaction, and returns whether there was one.
+    pub(super) async fn abort_open_txn(&mut self) -> bool {
         let Some(txn) = self.txn.take() else { return false };
         eprintln!("trandb: transaction {} is aborted because it was not committed", txn.id());
-        // Its node ends it by itself if it cannot be told.
+        // If the request fails, the node aborts the transaction on its own.
         let _ = txn.abort().await;
         true
     }
 
-    /// Says which nodes have ended since it was last asked.
-    pub(super) fn notice(&mut self) {
+    /// Reports the nodes that have exited since the last call.
+    pub(super) fn report_exits(&mut self) {
         if let Some(nodes) = &mut self.nodes {
-            nodes.notice();
+            nodes.report_exits();
         }
     }
 

@@ -1,4 +1,4 @@
-//! Lines that a person types: edited, completed with tab, and remembered in a file of the user's.
+//! The REPL on a terminal, with line editing, tab completion and a history file.
 
 use super::super::failure::{Failure, INTERRUPTED, USAGE};
 use super::complete::Completions;
@@ -20,10 +20,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 const MENU: &str = "completions";
 
-/// Between the prompt and what is typed.
+/// The indicator between the prompt and the input.
 const MARK: &str = "> ";
 
-/// Runs what is typed until ctrl-d, `exit`, or a signal to end.
+/// Runs commands until ctrl-d, `exit`, or a termination signal.
 pub(super) fn run(
     runtime: &Runtime,
     session: &mut Session,
@@ -31,13 +31,13 @@ pub(super) fn run(
     history: Option<PathBuf>,
 ) -> Result<ExitCode, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
-    runtime.spawn(stop_when_told(stop.clone()));
+    runtime.spawn(stop_on_signal(stop.clone()));
     let mut editor = editor(runtime, session, history).with_break_signal(stop);
     loop {
-        session.notice();
+        session.report_exits();
         match editor.read_line(&Line::new(name, session))? {
             Signal::Success(line) => {
-                if let Turn::End = runtime.block_on(one(session, &line)) {
+                if let Turn::End = runtime.block_on(run_line(session, &line)) {
                     break;
                 }
             }
@@ -46,12 +46,12 @@ pub(super) fn run(
             _ => {}
         }
     }
-    runtime.block_on(session.leave());
+    runtime.block_on(session.abort_open_txn());
     Ok(ExitCode::SUCCESS)
 }
 
-/// The terminal is closed, or somebody wants the process to end: then what it holds is to be left in order.
-async fn stop_when_told(stop: Arc<AtomicBool>) {
+/// Sets `stop` on SIGHUP or SIGTERM, so that the session can abort its open transaction before the process exits.
+async fn stop_on_signal(stop: Arc<AtomicBool>) {
     let (Ok(mut hangup), Ok(mut terminate)) = (signal(SignalKind::hangup()), signal(SignalKind::terminate()))
     else {
         return;
@@ -82,8 +82,8 @@ fn editor(runtime: &Runtime, session: &Session, history: Option<PathBuf>) -> Ree
     with_history(editor, history.or_else(named), "history")
 }
 
-/// Runs a line. Ctrl-c ends the wait for it.
-async fn one(session: &mut Session, line: &str) -> Turn {
+/// Runs a line. Ctrl-c stops waiting for its result.
+async fn run_line(session: &mut Session, line: &str) -> Turn {
     let command = match session.grammar.parse(line) {
         Ok(Some(command)) => command,
         Ok(None) => return Turn::Next(ExitCode::SUCCESS),
@@ -113,7 +113,7 @@ fn has_colours() -> bool {
     std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// What stands before the line.
+/// The prompt text.
 struct Line(String);
 
 impl Line {

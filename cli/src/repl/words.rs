@@ -1,10 +1,9 @@
-//! How a line falls into words.
+//! Splits a line into words.
 //!
-//! Blanks separate them. A word is taken as it stands, backslashes, braces and all, unless the whole of it is in quotes:
-//! then it is what stands between them. Within double quotes a backslash makes `\n`, `\r`, `\t`, `\"` and `\\` one
-//! character; within single quotes it stands for itself.
+//! Whitespace separates words. A word is literal, including backslashes and braces, unless all of it is quoted; then the quotes are
+//! removed. Double quotes support the escapes `\n`, `\r`, `\t`, `\"` and `\\`. Within single quotes a backslash is literal.
 
-/// A word, and where it stands in the line.
+/// A word and its byte range in the line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Word {
     pub(super) text: String,
@@ -28,7 +27,7 @@ pub(super) fn words(line: &str) -> Vec<Word> {
 
 fn word(line: &str, start: usize) -> Word {
     let rest = &line[start..];
-    // What follows `--option=` may be in quotes, too.
+    // The value after `--option=` may also be quoted.
     let option = if rest.starts_with("--") { rest.find('=').map_or(0, |at| at + 1) } else { 0 };
     let option = if rest[..option].contains(char::is_whitespace) { 0 } else { option };
     if let Some((inner, length)) = quoted(&rest[option..]) {
@@ -39,8 +38,7 @@ fn word(line: &str, start: usize) -> Word {
     Word { text: rest[..length].to_owned(), start, end: start + length, is_quoted: false }
 }
 
-/// What is between the quotes that `text` begins with, and how many bytes it takes with them. None unless a blank or the end
-/// follows the closing one.
+/// Parses a leading quoted string into its contents and its length with the quotes. None unless whitespace or the end follows it.
 fn quoted(text: &str) -> Option<(String, usize)> {
     let quote = text.chars().next().filter(|c| matches!(c, '"' | '\''))?;
     let mut inner = String::new();
@@ -66,7 +64,7 @@ fn quoted(text: &str) -> Option<(String, usize)> {
     None
 }
 
-/// A value as it stands, or what is between the quotes around the whole of it.
+/// Returns a value literally, or unquoted if all of it is one quoted string.
 pub(super) fn value(text: &str) -> String {
     match quoted(text) {
         Some((inner, length)) if length == text.len() => inner,
@@ -74,7 +72,7 @@ pub(super) fn value(text: &str) -> String {
     }
 }
 
-/// A word that reads as `text`: in quotes only if it must be. None for what cannot be typed.
+/// Formats `text` as one word, quoted only if necessary. Returns none if it contains control characters.
 pub(super) fn typed(text: &str) -> Option<String> {
     if text.contains(char::is_control) {
         return None;
@@ -91,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_stand_as_they_are_typed_unless_quoted() {
+    fn words_are_literal_unless_quoted() {
         let cases: [(&str, &[&str]); 14] = [
             ("", &[]),
             ("  get  a ", &["get", "a"]),
@@ -117,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_typed_reads_as_it_was_meant() {
+    fn quoted_words_round_trip() {
         for text in ["", "a", "a b", r#"{"a":1}"#, r#""a""#, r"a\b c", "'", "ü ü"] {
             let line = typed(text).expect("can be typed");
             assert_eq!(words(&line)[0].text, text, "{line}");
@@ -127,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_loses_quotes_only_around_all_of_it() {
+    fn value_is_unquoted_only_if_entirely_quoted() {
         for (text, expected) in [
             ("'a b'", "a b"),
             (r#""a" "b""#, r#""a" "b""#),

@@ -71,7 +71,7 @@ enum Value {
 }
 
 impl Columns {
-    /// From the file's first record. `first_line` is its text.
+    /// Determines the columns from the file's first record. `first_line` is its text.
     pub(super) fn find(first: &ByteRecord, first_line: &[u8], args: &ColumnArgs) -> Result<Self, String> {
         let has_header = !args.no_header;
         let names: Vec<String> = match has_header {

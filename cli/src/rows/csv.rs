@@ -1,4 +1,4 @@
-//! CSV, as RFC 4180 has it: fields in quotes may hold delimiters, line breaks and doubled quotes.
+//! CSV according to RFC 4180: quoted fields may contain delimiters, line breaks and doubled quotes.
 
 use super::super::failure::{CORRUPT, IO, USAGE};
 use super::columns::{ColumnArgs, Columns, EXPIRY};
@@ -7,11 +7,10 @@ use super::{Decoded, Fault, ROW_BYTES_MAX, ReadRows, Row, expiry_ms};
 use csv::{ByteRecord, ReaderBuilder, WriterBuilder};
 use std::io::{self, Chain, Cursor, Read};
 
-/// What is read from the file at a time.
+/// The size of the read buffer.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// A row that the reader is given after the last one. If it arrives as the end of another field, a quote before it was
-/// never closed, which the parser does not report.
+/// A sentinel row appended to the input. It ends up inside a field if a quote is never closed, which the parser does not report.
 const END: &[u8] = b"\n\0trandb: end of file\0\n";
 
 /// Reads CSV.
@@ -124,7 +123,7 @@ impl CsvRows {
         Ok(None)
     }
 
-    /// An export of binary values cannot be told from a text file in another encoding that has the same header.
+    /// An export of binary values is indistinguishable from a text file in another encoding that has the same header.
     fn note_binary(&mut self) {
         let is_news = !self.has_seen_binary && !self.args.binary && self.note.is_none();
         if is_news && std::str::from_utf8(self.record.as_slice()).is_err() {
@@ -155,7 +154,7 @@ impl ReadRows for CsvRows {
     }
 }
 
-/// A file that ends with an error within a row that is too long.
+/// A reader that fails once the current row exceeds the size limit.
 struct Bounded {
     input: Chain<Chain<Cursor<Vec<u8>>, Decoded>, &'static [u8]>,
     left: u64,

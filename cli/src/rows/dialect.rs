@@ -9,7 +9,7 @@ use std::io::{self, BufRead};
 /// Bytes of the first record that are examined for a delimiter.
 const SAMPLE_BYTES_MAX: usize = 64 << 10;
 
-/// How a file is written.
+/// The detected layout of a CSV file.
 #[derive(Debug)]
 pub(super) struct Dialect {
     pub(super) delimiter: u8,
@@ -43,7 +43,7 @@ impl Dialect {
     }
 }
 
-/// One line with its end, which is LF, CRLF or CR; of a longer one, [`SAMPLE_BYTES_MAX`].
+/// Reads one line with its terminator (LF, CRLF or CR), up to [`SAMPLE_BYTES_MAX`] bytes.
 fn read_line(input: &mut Decoded) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     while line.last() != Some(&b'\n') && line.len() < SAMPLE_BYTES_MAX {

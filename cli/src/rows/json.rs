@@ -27,7 +27,7 @@ struct Object {
 }
 
 impl Object {
-    /// `text` is the object as it stands in the file.
+    /// `text` is the object's source text.
     fn into_row(self, text: &[u8]) -> Result<Row, String> {
         // Beside `key_hex`, `scan` prints an escaped form as `key`.
         let key = self.key.filter(|_| self.key_hex.is_none()).map(Bytes::from);
@@ -87,7 +87,7 @@ pub(crate) struct JsonRows {
     input: Decoded,
     /// The text of the current object.
     buffer: Vec<u8>,
-    /// Where it begins.
+    /// The line on which the current object begins.
     line: u64,
     line_ends: u64,
     bytes: u64,

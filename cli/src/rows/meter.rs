@@ -1,20 +1,20 @@
-//! What a person sees of a long transfer: a bar on a terminal, and what it did at the end.
+//! Progress display for long transfers: a bar on a terminal, and a final summary.
 
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Between two looks at a bar whose numbers stand still.
+/// The interval at which the bar is redrawn while its numbers are unchanged.
 const REDRAW: Duration = Duration::from_millis(500);
 
-/// Shows rows and bytes as they go by. Without a terminal nothing is drawn.
+/// Shows the rows and bytes transferred. Nothing is drawn without a terminal.
 pub(crate) struct Meter {
     bar: ProgressBar,
     began: Instant,
 }
 
 impl Meter {
-    /// `bytes_total` is how much there is, where that is known.
+    /// `bytes_total` is the size of the transfer, if known.
     pub(crate) fn new(bytes_total: Option<u64>) -> Self {
         let (bar, template) = match bytes_total {
             Some(total) => (ProgressBar::new(total), "{wide_bar} {bytes}/{total_bytes}, {msg}, {eta} left"),
@@ -30,7 +30,7 @@ impl Meter {
         self.bar.set_message(message);
     }
 
-    /// Writes a line for people, above the bar.
+    /// Prints a message above the bar.
     pub(crate) fn say(&self, line: &str) {
         self.bar.suspend(|| eprintln!("trandb: {line}"));
     }
@@ -39,7 +39,7 @@ impl Meter {
         self.began.elapsed()
     }
 
-    /// `rows` with how many that is a second.
+    /// Formats a row count with the elapsed time and the rate per second.
     pub(crate) fn rate(&self, rows: u64) -> String {
         let seconds = self.elapsed().as_secs_f64();
         let unit = if rows == 1 { "row" } else { "rows" };

@@ -1,4 +1,4 @@
-//! Keys and values in files: what `export` writes, `import` reads back bit for bit.
+//! File formats for keys and values. `import` restores the output of `export` bit for bit.
 //!
 //! | format | a row | bytes that are not text | expiry, in Unix milliseconds; 0 is never |
 //! |---|---|---|---|
@@ -27,11 +27,11 @@ use std::path::Path;
 use trandb_client::{Lifetime, Timestamp};
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 
-/// Bytes of one row in a file at the most: a largest value all of whose characters are escaped, and its key. Beyond it
-/// the file is not read on, since a row without an end, as after a quote that is never closed, would fill the memory.
+/// Maximum size of a row in a file: the largest value with every character escaped, plus its key. Reading stops beyond this, because an
+/// unterminated row, such as one with an unclosed quote, would exhaust memory.
 const ROW_BYTES_MAX: u64 = 6 * VALUE_BYTES_MAX as u64 + (64 << 10);
 
-/// How rows stand in a file.
+/// The file format of rows.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RowFormat {
@@ -43,7 +43,7 @@ pub(crate) enum RowFormat {
 }
 
 impl RowFormat {
-    /// The format asked for, or else the one that the file's name ends with.
+    /// The requested format, or else the one that the file extension implies.
     pub(crate) fn of(path: &Path, asked: Option<Self>) -> Result<Self, Failure> {
         let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
         match (asked, ending.to_ascii_lowercase().as_str()) {
@@ -60,7 +60,7 @@ impl RowFormat {
         }
     }
 
-    /// What stands before the first row.
+    /// The bytes that precede the first row.
     pub(crate) fn header(self, with_expiry: bool) -> Vec<u8> {
         match self {
             Self::Csv => csv::header(with_expiry),
@@ -86,7 +86,7 @@ pub(crate) struct Row {
     pub(crate) lifetime: Option<Lifetime>,
 }
 
-/// A row's expiry time as files have it.
+/// A row's expiry time in the files' representation.
 pub(crate) fn expiry_ms(row: &Row) -> Option<u64> {
     row.lifetime.map(|lifetime| lifetime.end(Timestamp::ZERO).map_or(0, Timestamp::millis))
 }
@@ -100,13 +100,13 @@ fn lifetime_of(expiry_ms: u64) -> Result<Lifetime, String> {
     }
 }
 
-/// A row that cannot be taken.
+/// An error in a row of the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
-    /// Where the row begins, from 1 on.
+    /// The line on which the row begins, starting at 1.
     pub(crate) line: u64,
     pub(crate) why: String,
-    /// The exit code if nothing after it can be read, either.
+    /// The exit code, if the error prevents further reading.
     pub(crate) fatal: Option<u8>,
 }
 
@@ -115,10 +115,10 @@ pub(crate) trait ReadRows: Send {
     /// The next row; none at the end of the file.
     fn next(&mut self) -> Option<Result<Row, Fault>>;
 
-    /// Where the row that was read last begins, from 1 on.
+    /// The line on which the last row read begins, starting at 1.
     fn line(&self) -> u64;
 
-    /// Bytes of the file up to here.
+    /// The number of bytes read so far.
     fn bytes(&self) -> u64;
 
     /// A remark for the user on how the file is being read.

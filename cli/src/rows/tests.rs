@@ -35,7 +35,7 @@ fn json(text: impl AsRef<[u8]>) -> Vec<String> {
 }
 
 #[test]
-fn the_format_is_asked_for_or_told_by_the_name() {
+fn format_is_explicit_or_inferred_from_the_extension() {
     let of = |name: &str| RowFormat::of(Path::new(name), None).map_err(|failure| failure.exit);
     for (name, format) in
         [("a.csv", RowFormat::Csv), ("b.JSONL", RowFormat::Json), ("c.ndjson", RowFormat::Json)]
@@ -47,7 +47,7 @@ fn the_format_is_asked_for_or_told_by_the_name() {
 }
 
 #[test]
-fn csv_with_a_header_quotes_a_mark_and_no_last_line_break() {
+fn csv_accepts_quotes_a_bom_and_no_final_newline() {
     let text = "\u{feff}key,value\r\na,\"x, \"\"y\"\"\r\nz\"\r\n\r\nb,\r\nc,3";
     assert_eq!(csv(text), ["a=x, \\\"y\\\"\\r\\nz", "b=", "c=3"]);
     assert_eq!(csv(""), [""; 0]);
@@ -56,7 +56,7 @@ fn csv_with_a_header_quotes_a_mark_and_no_last_line_break() {
 }
 
 #[test]
-fn csv_columns_are_found_by_name_place_or_request() {
+fn csv_columns_are_selected_by_name_position_or_option() {
     let text = "id,name,age\n7,Ann,30\n";
     assert_eq!(csv(text), [r#"7={\"name\":\"Ann\",\"age\":\"30\"}"#]);
     assert_eq!(csv("name,key,age\nAnn,7,30\n"), [r#"7={\"name\":\"Ann\",\"age\":\"30\"}"#]);
@@ -75,7 +75,7 @@ fn csv_columns_are_found_by_name_place_or_request() {
 }
 
 #[test]
-fn bad_csv_rows_are_named_by_line_and_others_are_read() {
+fn bad_csv_rows_are_reported_by_line_and_others_are_read() {
     for end in ["\n", "\r\n"] {
         let text = ["key,value", "a,\"1", "2\"", "b", "", "c,3,4", "d,5", ""].join(end);
         let rows = csv(&text);
@@ -86,7 +86,7 @@ fn bad_csv_rows_are_named_by_line_and_others_are_read() {
 }
 
 #[test]
-fn json_lines_say_what_is_wrong_with_them() {
+fn invalid_json_lines_report_the_cause() {
     assert_eq!(
         json("{\"key\":\"a\",\"value\":\"\\n\"}\r\n\n {\"value_base64\":\"/w==\",\"key\":\"b\"}"),
         ["a=\\n", "b=\\xff"]
@@ -112,7 +112,7 @@ fn json_lines_say_what_is_wrong_with_them() {
 }
 
 #[test]
-fn a_row_without_an_end_does_not_fill_the_memory() {
+fn unterminated_row_does_not_exhaust_memory() {
     let endless =
         |start: &'static str| decode(Box::new(Cursor::new(start).chain(io::repeat(b'x')))).expect("memory");
     let fault = |row: Option<Result<Row, Fault>>| row.expect("a row").expect_err("too long");
@@ -236,7 +236,7 @@ fn rows() -> impl Strategy<Value = Vec<Row>> {
 
 proptest! {
     #[test]
-    fn what_is_exported_imports_back_bit_for_bit(mut wanted in rows(), with_expiry in any::<bool>()) {
+    fn export_and_import_round_trip(mut wanted in rows(), with_expiry in any::<bool>()) {
         for row in wanted.iter_mut().filter(|_| !with_expiry) {
             row.lifetime = None;
         }

@@ -1,4 +1,4 @@
-//! Transfers between accounts over all partitions, and audits: the total holds in every snapshot. In the history an
+//! The bank workload: transfers between accounts on all partitions, and audits that check the total in a snapshot. In the history, an
 //! account is a register that holds the number of its last transfer.
 
 use super::board::Board;
@@ -13,24 +13,24 @@ const ACCOUNTS: usize = 40;
 const OPENING: i64 = 1000;
 const TOTAL: i64 = ACCOUNTS as i64 * OPENING;
 
-/// The most that one transfer moves.
+/// The maximum amount of one transfer.
 const AMOUNT_MAX: i64 = 50;
 
-/// Of how many transactions one is an audit.
+/// One in this many transactions is an audit.
 const AUDITS: u32 = 8;
 
-/// How often accounts are opened, or audited at the end, before that is given up.
+/// Maximum attempts to open the accounts, and to run the final audit.
 const TRIES: usize = 100;
 
 const PREFIX: &str = "soak/bank/";
 
 #[derive(Default)]
 pub(super) struct Bank {
-    /// Numbers of transfers given out.
+    /// The last transfer number that was allocated.
     numbers: AtomicI64,
 }
 
-/// An account: its last transfer, and what it holds.
+/// An account: the number of its last transfer, and its balance.
 #[derive(Clone, Copy)]
 struct Account {
     last: i64,
@@ -105,7 +105,7 @@ impl Bank {
             }
             if (page.entries.len(), total) != (ACCOUNTS, TOTAL) {
                 let at = page.at;
-                board.complain(format!("at {at} {} accounts hold {total}", page.entries.len()));
+                board.add_violation(format!("at {at} {} accounts hold {total}", page.entries.len()));
             }
             Ok(steps)
         };
@@ -133,7 +133,7 @@ impl Workload for Bank {
                     return;
                 }
             }
-            board.complain("no account could be opened".to_owned());
+            board.add_violation("no account could be opened".to_owned());
         })
     }
 
@@ -167,7 +167,7 @@ impl Workload for Bank {
                     return;
                 }
             }
-            board.complain("no audit at the end".to_owned());
+            board.add_violation("no audit at the end".to_owned());
         })
     }
 }

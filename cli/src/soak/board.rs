@@ -1,4 +1,4 @@
-//! What the clients of one kind of work share: the history, and whether to go on.
+//! The state that the clients of one workload share: the history and the stop flag.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,17 +7,17 @@ use tokio::time::Instant;
 use trandb_client::{Error, ErrorCode};
 use trandb_judge::{Micro, Recorder};
 
-/// How long a client rests after a failure: a cluster that is being elected needs no crowd.
+/// A client's pause after a failure, which limits the load on the cluster during an election.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Notes of what is wrong beyond the history, at most.
-const WRONG_MAX: usize = 1000;
+/// Maximum number of violations that are recorded outside the history.
+const VIOLATIONS_MAX: usize = 1000;
 
 pub(super) struct Board {
     started: Instant,
     stop: AtomicBool,
     recorder: Mutex<Recorder>,
-    wrong: Mutex<Vec<String>>,
+    violations: Mutex<Vec<String>>,
 }
 
 impl Default for Board {
@@ -26,7 +26,7 @@ impl Default for Board {
             started: Instant::now(),
             stop: AtomicBool::default(),
             recorder: Mutex::default(),
-            wrong: Mutex::default(),
+            violations: Mutex::default(),
         }
     }
 }
@@ -36,7 +36,7 @@ impl Board {
         self.stop.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn goes_on(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         !self.stop.load(Ordering::Relaxed)
     }
 
@@ -44,24 +44,23 @@ impl Board {
         self.recorder.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes something that is wrong and that no history shows.
-    pub(super) fn complain(&self, what: String) {
-        let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        if wrong.len() < WRONG_MAX {
-            wrong.push(what);
+    /// Records a violation that the history cannot show.
+    pub(super) fn add_violation(&self, what: String) {
+        let mut violations = self.violations.lock().unwrap_or_else(PoisonError::into_inner);
+        if violations.len() < VIOLATIONS_MAX {
+            violations.push(what);
         }
     }
 
-    pub(super) fn wrong(&self) -> Vec<String> {
-        self.wrong.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(super) fn violations(&self) -> Vec<String> {
+        self.violations.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn now(&self) -> u64 {
         self.started.elapsed().as_nanos() as u64
     }
 
-    /// Lets a client do a transaction of these steps, and notes what came of it: `run` returns them with what it read.
-    /// Whether it is committed.
+    /// Runs a transaction and records its outcome. `run` returns the steps with the values read. Returns whether it committed.
     pub(super) async fn record(
         &self,
         client: usize,
@@ -84,11 +83,11 @@ impl Board {
                 recorder.committed(client, now, steps);
                 return true;
             }
-            // What an error means is in its code alone.
+            // The outcome is classified by the error code alone.
             Err(error) if error.code == ErrorCode::Unknown => recorder.unknown(client, now, steps),
             Err(error) if error.code == ErrorCode::Internal => {
                 recorder.unknown(client, now, steps);
-                self.complain(error.to_string());
+                self.add_violation(error.to_string());
             }
             Err(_) => recorder.failed(client, now, steps),
         }

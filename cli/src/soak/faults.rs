@@ -1,5 +1,4 @@
-//! What happens to nodes meanwhile: they are killed and come back, stand still for a while or, where they have a network of
-//! their own, are cut off from the others.
+//! Fault injection: nodes are killed and restarted, paused, or, with network namespaces, partitioned from their peers.
 
 use super::super::failure::{FAILED, Failure};
 use super::super::processes::{Cluster, Nodes, all_ready};
@@ -10,19 +9,19 @@ use std::fmt;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// From a node's return to the next fault.
+/// The time from a node's recovery to the next fault.
 const CALM_MS: std::ops::Range<u64> = 1000..4000;
 
-/// How long a killed node stays away.
-const AWAY_MS: std::ops::Range<u64> = 200..2500;
+/// How long a killed node stays down.
+const DOWN_MS: std::ops::Range<u64> = 200..2500;
 
-/// How long a node stands still: past its leases, or not.
-const STILL_MS: std::ops::Range<u64> = 200..3000;
+/// How long a node is paused. The range includes pauses shorter and longer than its leases.
+const PAUSE_MS: std::ops::Range<u64> = 200..3000;
 
-/// How long a node is cut off: until the others have another leader, or not.
+/// How long a node is partitioned. The range includes partitions that do and do not cause an election.
 const CUT_MS: std::ops::Range<u64> = 200..5000;
 
-/// How many of them there were.
+/// The number of injected faults of each type.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     kills: u32,
@@ -37,7 +36,7 @@ impl fmt::Display for Faults {
     }
 }
 
-/// Does so for that long; all nodes are ready again afterwards.
+/// Injects faults for the given time, then waits until all nodes are ready.
 pub(super) async fn inject(
     cluster: &Cluster,
     nodes: &mut Nodes,
@@ -64,7 +63,7 @@ pub(super) async fn inject(
             }
             (2, _) => {
                 node.signal(Signal::STOP);
-                rest(STILL_MS, random).await;
+                rest(PAUSE_MS, random).await;
                 node.signal(Signal::CONT);
                 faults.pauses += 1;
             }
@@ -72,7 +71,7 @@ pub(super) async fn inject(
                 node.signal(Signal::KILL);
                 node.process.wait()?;
                 node.exited = true;
-                rest(AWAY_MS, random).await;
+                rest(DOWN_MS, random).await;
                 *node = cluster.start_node(at)?;
                 all_ready(&mut nodes.0).await?;
                 faults.kills += 1;

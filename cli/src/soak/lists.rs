@@ -1,4 +1,4 @@
-//! Transactions that read lists and add to them: what tells most about isolation.
+//! The list-append workload, which reveals the most about isolation: transactions read lists and append to them.
 
 use super::board::Board;
 use super::table::Table;
@@ -12,13 +12,13 @@ use trandb_judge::{Lists, Micro, Seen, list_from_value, list_to_value};
 /// Keys in use at a time.
 const KEYS: usize = 6;
 
-/// Numbers in a list.
+/// The maximum length of a list.
 const LENGTH_MAX: i64 = 100;
 
-/// How often the reading of everything at the end is tried.
+/// Maximum attempts for each of the final reads of all lists.
 const LAST_TRIES: usize = 100;
 
-/// Where the lists are.
+/// Where the lists are stored.
 pub(super) enum Place {
     /// In keys.
     Keys(Isolation),
@@ -78,7 +78,7 @@ impl Workload for ListsWork {
             if let Place::Rows(table) = &self.place
                 && let Err(error) = table.create().await
             {
-                board.complain(format!("cannot create the table: {error}"));
+                board.add_violation(format!("cannot create the table: {error}"));
             }
         })
     }
@@ -105,7 +105,7 @@ impl Workload for ListsWork {
                 while !board.record(usize::MAX, &steps, self.transaction(client, steps.clone())).await {
                     tries += 1;
                     if tries == LAST_TRIES {
-                        board.complain("lists cannot be read at the end".to_owned());
+                        board.add_violation("lists cannot be read at the end".to_owned());
                         return;
                     }
                 }

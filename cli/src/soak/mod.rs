@@ -1,7 +1,7 @@
-//! `soak`: a cluster of real processes under real faults, judged by what its clients were told.
+//! `soak`: runs a cluster of real processes under injected faults, and checks the results that clients received.
 //!
-//! Five kinds of work go on at once, each with a history of its own; the judges of [`trandb_judge`] look at them in
-//! the end, as `trandb check` does with the files that are left. Exit 1 if anything is wrong.
+//! Five workloads run concurrently, each with its own history. At the end [`trandb_judge`] checks the histories, which are also saved for
+//! `trandb check`. The exit code is 1 if there is any violation.
 
 mod bank;
 mod board;
@@ -65,7 +65,7 @@ pub(crate) struct Args {
     node_options: Vec<String>,
 }
 
-/// When nodes have network namespaces of their own.
+/// When to run nodes in their own network namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum When {
     /// If this machine permits it.
@@ -76,10 +76,10 @@ enum When {
     Never,
 }
 
-/// How long a client tries before a request of it fails.
+/// The clients' request timeout, including retries.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One kind of work, its history, and what must hold of that.
+/// A running workload, its history, and the isolation level that the history must satisfy.
 struct Running {
     name: &'static str,
     board: Arc<Board>,
@@ -88,11 +88,11 @@ struct Running {
     kind: Arc<dyn Workload>,
 }
 
-/// What a client of some kind of work does.
+/// The operations of a workload's clients.
 trait Workload: Send + Sync {
-    /// Before all others, by one.
+    /// Sets up the data. Runs once, before the clients start.
     fn open<'a>(&'a self, client: &'a Client, board: &'a Board) -> Step<'a>;
-    /// Again and again.
+    /// Performs one operation. Each client calls this repeatedly.
     fn work<'a>(
         &'a self,
         client: &'a Client,
@@ -100,7 +100,7 @@ trait Workload: Send + Sync {
         at: usize,
         random: &'a mut StdRng,
     ) -> Step<'a>;
-    /// When all have ended, by one.
+    /// Performs the final reads. Runs once, after all clients have stopped.
     fn close<'a>(&'a self, client: &'a Client, board: &'a Board) -> Step<'a>;
 }
 
@@ -168,7 +168,7 @@ async fn soak(args: &Args, cluster: &Cluster, seed: u64) -> Result<ExitCode, Fai
         work.kind.open(&client(&addresses, 0)?, &work.board).await;
         for at in 0..usize::from(args.clients) {
             let (client, random) = (client(&addresses, at)?, StdRng::seed_from_u64(random.next_u64()));
-            work.clients.push(tokio::spawn(go_on(work.kind.clone(), client, work.board.clone(), at, random)));
+            work.clients.push(tokio::spawn(drive(work.kind.clone(), client, work.board.clone(), at, random)));
         }
     }
     let time = Duration::from_millis(args.time_ms);
@@ -216,13 +216,13 @@ fn works(addresses: &[String]) -> Vec<Running> {
     ]
 }
 
-async fn go_on(kind: Arc<dyn Workload>, client: Client, board: Arc<Board>, at: usize, mut random: StdRng) {
-    while board.goes_on() {
+async fn drive(kind: Arc<dyn Workload>, client: Client, board: Arc<Board>, at: usize, mut random: StdRng) {
+    while board.is_running() {
         kind.work(&client, &board, at, &mut random).await;
     }
 }
 
-/// A client that knows the nodes in another order than others do.
+/// Creates a client whose address list is rotated by `first`, so that clients start with different nodes.
 fn client(addresses: &[String], first: usize) -> Result<Client, Failure> {
     let mut addresses = addresses.to_vec();
     let first = first % addresses.len();
@@ -230,7 +230,7 @@ fn client(addresses: &[String], first: usize) -> Result<Client, Failure> {
     Ok(Client::builder().name("soak").connections_per_node(1).timeout(CLIENT_TIMEOUT).build(addresses)?)
 }
 
-/// Judges, says what is wrong, and leaves the histories in files.
+/// Checks the histories, saves them to files, and prints the violations.
 fn report(
     works: &[Running],
     cluster: &Cluster,
@@ -245,7 +245,7 @@ fn report(
         let path = cluster.folder.join(format!("{}.jsonl", work.name));
         history.write(BufWriter::new(File::create(&path)?))?;
         let anomalies = judge(history, work.level).into_iter().map(|anomaly| anomaly.to_string());
-        let found: Vec<String> = anomalies.chain(work.board.wrong()).collect();
+        let found: Vec<String> = anomalies.chain(work.board.violations()).collect();
         for what in found.iter().take(3) {
             eprintln!("trandb: {}: {what}", path.display());
         }
@@ -266,7 +266,7 @@ fn report(
     eprintln!("trandb: {faults}");
     if wrong == 0 {
         for Node { name, .. } in &nodes.0 {
-            // What was right needs no autopsy. A node may still be writing: then something stays.
+            // The data of a passing run is not needed for debugging. Removal may be incomplete if a node is still writing.
             let _ = std::fs::remove_dir_all(cluster.folder.join(name));
         }
     }

@@ -1,4 +1,4 @@
-//! Single keys that are written and read outside of transactions: they are linearizable.
+//! The register workload: reads and writes of single keys outside transactions, which must be linearizable.
 
 use super::board::Board;
 use super::{Step, Workload};
@@ -32,7 +32,7 @@ async fn operation(client: &Client, mut step: Micro) -> Result<Vec<Micro>, Error
                 }
             };
         }
-        Micro::Append(..) => unreachable!("registers are no lists"),
+        Micro::Append(..) => unreachable!("registers are not lists"),
     }
     Ok(vec![step])
 }

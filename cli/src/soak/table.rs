@@ -1,4 +1,4 @@
-//! Lists in a table, by way of SQL: each row has a list, and a unique index finds it.
+//! The list-append workload over SQL: each row holds one list, which is found through a unique index.
 
 use super::super::sql::connect::PORT_OFFSET;
 use super::CLIENT_TIMEOUT;
@@ -10,7 +10,7 @@ use tokio_postgres::{Client, Config, NoTls};
 use trandb_client::Error;
 use trandb_judge::{Micro, Seen};
 
-/// How often it is tried to make the table.
+/// Maximum attempts to create the table.
 const TRIES: usize = 100;
 
 pub(super) struct Table {
@@ -18,12 +18,12 @@ pub(super) struct Table {
     nodes: Vec<(String, u16)>,
     /// How many connections were opened.
     opened: AtomicUsize,
-    /// Connections that nobody uses now.
+    /// The pool of idle connections.
     idle: Mutex<Vec<Client>>,
 }
 
 impl Table {
-    /// A table of the nodes with these native addresses.
+    /// Creates the table's client for the nodes with these native addresses.
     pub(super) fn new(addresses: &[String]) -> Self {
         let nodes = addresses.iter().filter_map(|address| {
             let (host, port) = address.rsplit_once(':')?;
@@ -36,7 +36,7 @@ impl Table {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An open connection: to each node in turn, if none is left.
+    /// Takes an idle connection, or opens a new one to the next node in round-robin order.
     async fn client(&self) -> Result<Client, Error> {
         if let Some(client) = self.idle().pop() {
             return Ok(client);
@@ -112,7 +112,7 @@ async fn run(client: &Client, mut steps: Vec<Micro>) -> Result<Vec<Micro>, tokio
     Ok(steps)
 }
 
-/// Whether the transaction failed, or may have been committed, by the node's error.
+/// Classifies a node's error as a definite failure or an unknown outcome.
 fn failed(error: &tokio_postgres::Error) -> Error {
     match error.code() {
         Some(&SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN) => Error::unknown(error.to_string()),

@@ -1,4 +1,4 @@
-//! A connection to a node's listener for SQL, encrypted where the command line names certificates.
+//! Connects to a node's SQL listener, with TLS if the command line names certificates.
 
 use super::super::args::Global;
 use super::super::failure::{FAILED, Failure, UNAVAILABLE, USAGE};
@@ -16,36 +16,36 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use trandb_client::Credentials;
 use trandb_tls::ClientTls;
 
-/// A node's native port, unless it was told otherwise.
+/// A node's default native port.
 const NATIVE_PORT: u16 = 7400;
 
-/// From there to its port for SQL.
+/// The offset from a node's native port to its SQL port.
 pub(crate) const PORT_OFFSET: u16 = 5;
 
-/// The user as long as there are no users.
-const ANYBODY: &str = "trandb";
+/// The user name for a cluster that has no users.
+const USER_DEFAULT: &str = "trandb";
 
 /// The certificates for encrypted connections; none if connections are not encrypted.
 #[derive(Clone)]
 pub(crate) struct Tls(pub(crate) Option<ClientTls>);
 
-/// One connection's part of it.
-pub(crate) struct Opening(Option<ClientTls>, String);
+/// The TLS configuration and host name for one connection.
+pub(crate) struct Handshake(Option<ClientTls>, String);
 
 /// An encrypted connection.
 pub(crate) struct Encrypted(trandb_tls::TlsStream);
 
 impl MakeTlsConnect<Socket> for Tls {
     type Stream = Encrypted;
-    type TlsConnect = Opening;
+    type TlsConnect = Handshake;
     type Error = io::Error;
 
-    fn make_tls_connect(&mut self, host: &str) -> io::Result<Opening> {
-        Ok(Opening(self.0.clone(), host.to_owned()))
+    fn make_tls_connect(&mut self, host: &str) -> io::Result<Handshake> {
+        Ok(Handshake(self.0.clone(), host.to_owned()))
     }
 }
 
-impl TlsConnect<Socket> for Opening {
+impl TlsConnect<Socket> for Handshake {
     type Stream = Encrypted;
     type Error = io::Error;
     type Future = Ready<io::Result<Encrypted>>;
@@ -86,7 +86,7 @@ impl AsyncWrite for Encrypted {
     }
 }
 
-/// What PostgreSQL's clients show of an error.
+/// Converts an error to a failure with the fields that PostgreSQL's clients show.
 pub(crate) fn failure(error: &postgres::Error) -> Failure {
     let Some(error) = error.as_db_error() else {
         return Failure::new(UNAVAILABLE, why(error));
@@ -100,7 +100,7 @@ pub(crate) fn failure(error: &postgres::Error) -> Failure {
     Failure::new(FAILED, message)
 }
 
-/// What an error comes from, in one line.
+/// Formats an error and its causes on one line.
 fn why(error: &postgres::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -167,7 +167,7 @@ pub(crate) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Resu
         .connect_timeout(Duration::from_millis(global.timeout_ms))
         .ssl_mode(if tls.0.is_some() { SslMode::Require } else { SslMode::Disable });
     match super::super::credentials(global)? {
-        None => config.user(ANYBODY),
+        None => config.user(USER_DEFAULT),
         Some(Credentials::Password { user, password }) => config.user(&user).password(password.0),
         Some(Credentials::Token(_)) => {
             return Err(Failure::new(USAGE, "SQL requires a user and password, not a token: use --user"));
@@ -183,7 +183,7 @@ pub(crate) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Resu
 /// Runs statements in a new session on a local node that has neither users nor certificates.
 pub(crate) async fn simple_query(port: u16, text: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
     let mut config = tokio_postgres::Config::new();
-    config.hostaddr(Ipv4Addr::LOCALHOST.into()).port(port).user(ANYBODY).dbname("trandb");
+    config.hostaddr(Ipv4Addr::LOCALHOST.into()).port(port).user(USER_DEFAULT).dbname("trandb");
     let (client, connection) = config.connect(NoTls).await.map_err(|error| failure(&error))?;
     // The connection ends with its client, which also receives its errors.
     let (answers, _) = tokio::join!(async move { client.simple_query(text).await }, connection);

@@ -1,6 +1,6 @@
 //! `trandb sql`: statements from a prompt, from files, or from the command line.
 //!
-//! They travel over PostgreSQL's protocol, as those of every other client. All of a file are one transaction, unless it says otherwise.
+//! Statements are sent over the PostgreSQL protocol, like those of any other client. By default each file runs as one transaction.
 
 pub(super) mod connect;
 mod prompt;
@@ -52,7 +52,7 @@ pub(crate) struct Args {
     history: Option<PathBuf>,
 }
 
-/// Runs statements, or lets a person type them.
+/// Runs the given statements, or starts the interactive prompt.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     if global.keyspace.is_some() {
         eprintln!("warning: --keyspace does not apply to SQL, whose tables have keyspaces of their own");

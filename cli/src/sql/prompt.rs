@@ -1,4 +1,4 @@
-//! Statements that a person types.
+//! The interactive SQL prompt.
 
 use super::super::failure::Failure;
 use super::super::repl::with_history;
@@ -30,7 +30,7 @@ const TABLES: &str = "\
 SELECT table_schema AS schema, table_name AS name, table_type AS type FROM information_schema.tables
 WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1, 2";
 
-/// Words that are offered besides names.
+/// Keywords that tab completion suggests in addition to names.
 const KEYWORDS: &str = "\
 ALTER AND ANALYZE AS ASC BEGIN BETWEEN BY CASE CHECK COLUMN COMMIT CONSTRAINT COPY CREATE CROSS DEFAULT DELETE DESC DISTINCT DROP ELSE END
 EXISTS EXPLAIN FALSE FOREIGN FROM FULL GRANT GROUP HAVING IN INDEX INNER INSERT INTO IS JOIN KEY LEFT LIKE LIMIT NOT NULL OFFSET ON OR ORDER
@@ -45,8 +45,8 @@ impl Names {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks for them. Without them there is less to complete, and nothing else missing.
-    fn renew(&self, client: &mut Client) {
+    /// Reloads the names from the catalog. Errors are ignored, since they affect only completion.
+    fn reload(&self, client: &mut Client) {
         let query = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema NOT IN ('information_schema', 'pg_catalog')";
         let Ok(answers) = client.simple_query(query) else { return };
         let mut names: BTreeSet<String> = KEYWORDS.split_whitespace().map(str::to_owned).collect();
@@ -78,7 +78,7 @@ impl Completer for Names {
     }
 }
 
-/// Whether a text is to be run, or goes on in the next line.
+/// Decides whether the input is complete or continues on the next line.
 struct Ends;
 
 impl Validator for Ends {
@@ -132,24 +132,24 @@ fn editor(names: &Names, history: Option<PathBuf>) -> Reedline {
     with_history(editor, history, "sql-history")
 }
 
-/// Ends the running statement whenever ctrl-c is pressed.
-#[allow(clippy::disallowed_methods, reason = "the command line is no part of the simulation")]
+/// Cancels the running statement whenever ctrl-c is pressed.
+#[allow(clippy::disallowed_methods, reason = "the command line is not simulated")]
 fn cancel_on_ctrl_c(client: &Client, tls: Tls) -> Result<(), Failure> {
     let (token, runtime) = (client.cancel_token(), super::super::runtime()?);
     std::thread::spawn(move || {
         while runtime.block_on(tokio::signal::ctrl_c()).is_ok() {
-            // If it does not arrive, the statement goes on, and can be cancelled again.
+            // If the request fails, the statement keeps running and can be canceled again.
             let _ = token.cancel_query(tls.clone());
         }
     });
     Ok(())
 }
 
-/// Runs what is typed until ctrl-d.
+/// Runs the entered statements until ctrl-d.
 pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> Result<ExitCode, Failure> {
     cancel_on_ctrl_c(&session.client, tls)?;
     let names = Names::default();
-    names.renew(&mut session.client);
+    names.reload(&mut session.client);
     let mut editor = editor(&names, history);
     let mut shows_time = false;
     eprintln!("statements end with a semicolon; \\? shows help, tab completes names, ctrl-d exits");
@@ -190,7 +190,7 @@ pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> R
             }
             let first = text.split_whitespace().next().unwrap_or_default().to_uppercase();
             if ["CREATE", "ALTER", "DROP"].contains(&first.as_str()) {
-                names.renew(&mut session.client);
+                names.reload(&mut session.client);
             }
         }
     }

@@ -4,7 +4,7 @@
 
 use std::io::{self, BufRead, Read, Write};
 
-/// Bytes of one statement or row at the most, as in the server. A quote that is never closed ends here.
+/// Maximum size of a statement or row, as in the server. It also bounds an unclosed quote.
 const STATEMENT_BYTES_MAX: usize = 64 << 20;
 
 /// Words that are kept of each statement: enough to classify it.
@@ -14,7 +14,7 @@ const WORDS_MAX: usize = 16;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Statement {
     pub(crate) text: String,
-    /// Where it begins, from 1.
+    /// The line on which it begins, starting at 1.
     pub(crate) line: u64,
     /// Its first keywords, names and commas outside of parentheses; in upper case unless quoted.
     pub(crate) words: Vec<String>,
@@ -28,7 +28,7 @@ struct AtomicBody {
 }
 
 impl AtomicBody {
-    /// Takes the next token outside of parentheses. Unlike that of `CASE`, the body's `END` stands where a statement could begin.
+    /// Processes the next token outside of parentheses. Unlike the `END` of a `CASE`, the body's appears where a statement could begin.
     fn follow(&mut self, token: &[u8]) {
         let token = token.to_ascii_uppercase();
         match (&self.previous[..], &token[..]) {
@@ -48,7 +48,7 @@ fn defines_routine(words: &[String]) -> bool {
     words.next() == Some("CREATE") && matches!(words.next(), Some("FUNCTION" | "PROCEDURE"))
 }
 
-/// See the module.
+/// Reads statements incrementally from SQL text.
 pub(crate) struct Script<R> {
     input: R,
     /// The current line, from 1.
@@ -153,7 +153,7 @@ impl<R: BufRead> Script<R> {
         }
     }
 
-    /// Appends the next byte to the text if it is a wanted one.
+    /// Consumes the next byte and appends it to the text, if it satisfies `is_wanted`.
     fn take_if(&mut self, is_wanted: impl Fn(u8) -> bool) -> io::Result<Option<u8>> {
         let Some(byte) = self.input.fill_buf()?.first().copied().filter(|&byte| is_wanted(byte)) else {
             return Ok(None);
@@ -173,7 +173,7 @@ impl<R: BufRead> Script<R> {
         Ok(self.take_if(|byte| byte == wanted)?.is_some())
     }
 
-    /// The next byte of something that began on `line` and must be closed.
+    /// Consumes the next byte of a quote or comment that began on `line`. Fails at the end of the input.
     fn within(&mut self, what: &str, line: u64) -> io::Result<u8> {
         self.take_if(|_| true)?.ok_or_else(|| invalid(&format!("the {what} on line {line} is never closed")))
     }
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_know_their_lines_with_any_line_end() {
+    fn line_numbers_are_correct_with_any_line_ending() {
         for end in ["\n", "\r\n", "\r"] {
             let text =
                 ["-- it's;", "\\restrict x", "SELECT -- ;", "1;", "", "/* */ SELECT 2; -- end"].join(end);

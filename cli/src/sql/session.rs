@@ -1,9 +1,8 @@
 //! Runs scripts statement by statement, and tracks the state of the transaction.
 //!
 //! A script of several statements is one transaction unless it has its own `BEGIN` and `COMMIT`. Statements about roles are not
-//! transactional below cluster version 6, so those at the start run before the transaction.
-//! If the script then fails, the roles that it created are dropped, and the
-//! other changes are named.
+//! transactional below cluster version 6, so those at the start run before the transaction. If the script then fails, the roles that it
+//! created are dropped, and the other changes are reported.
 
 use super::super::args::Format;
 use super::super::failure::{CORRUPT, FAILED, Failure, IO, USAGE};
@@ -25,7 +24,7 @@ pub(super) enum Origin<'a> {
     Prompt,
 }
 
-/// What a statement means for the client.
+/// The class of a statement, which determines how the client handles it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Begin,
@@ -119,7 +118,7 @@ impl Session {
         Err(failure)
     }
 
-    /// Undoes as much of a failed script as possible, and adds to the message what was done.
+    /// Undoes as much of a failed script as possible, and appends the outcome to the failure's message.
     pub(super) fn roll_back(&mut self, failure: &mut Failure) {
         // Without a connection the server rolls back by itself.
         if std::mem::replace(&mut self.transaction, Transaction::None) != Transaction::None {
@@ -359,7 +358,7 @@ pub(crate) fn print(answers: Vec<SimpleQueryMessage>, format: Format, out: &mut 
     Ok(())
 }
 
-/// Discards output that nobody reads any more, so that `| head` does not stop a script halfway.
+/// Discards output after the pipe is closed, so that `| head` does not stop a script halfway.
 struct Output<'a>(&'a mut dyn Write);
 
 impl Write for Output<'_> {
