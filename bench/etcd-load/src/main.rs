@@ -1,8 +1,8 @@
-//! Load against etcd, for `bench/race`. It does not ship.
+//! A load generator for etcd, used by `bench/race`. It is not part of a release.
 //!
-//! Debian packages no load generator for etcd, and its JSON gateway costs the server extra. So this one speaks gRPC as
-//! etcd's own clients do: each simulated client has one HTTP/2 connection with one request in flight. The few bytes of
-//! protobuf are written by hand. It prints the columns of `trandb bench --output csv`.
+//! Debian packages no load generator for etcd, and etcd's JSON gateway adds server overhead. This program therefore uses gRPC, as etcd's
+//! own clients do: each simulated client has one HTTP/2 connection with one request in flight. The protobuf messages are encoded by hand.
+//! The output has the columns of `trandb bench --output csv`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clap::Parser;
@@ -15,10 +15,10 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-/// After that long without an answer the run fails.
+/// The run fails if a response takes longer than this.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest latency told apart, in microseconds.
+/// Upper bound of the latency histogram, in microseconds.
 const LATENCY_US_MAX: u64 = 60_000_000;
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -77,7 +77,7 @@ async fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Connects all clients, has each do its part, and adds up the latencies.
+/// Connects all clients, runs `work` on each, and merges their latency histograms.
 async fn all<F, W>(args: &Args, work: W) -> Result<Histogram<u64>, Failure>
 where
     F: Future<Output = Result<Histogram<u64>, Failure>> + Send + 'static,
@@ -109,12 +109,12 @@ impl Client {
         let stream = TcpStream::connect(addr).await?;
         stream.set_nodelay(true)?;
         let (requests, connection) = h2::client::handshake(stream).await?;
-        // It ends with the client. What breaks it fails the request in flight.
+        // The task ends when the client is dropped. A connection error fails the request in flight.
         tokio::spawn(connection);
         Ok(Self { requests, authority: addr.to_owned(), number })
     }
 
-    /// Writes its share of the keys.
+    /// Writes this client's share of the keys.
     async fn fill(mut self, args: Args) -> Result<Histogram<u64>, Failure> {
         let put = self.uri(Kind::Put)?;
         for key in (self.number..args.keys).step_by(args.connections as usize) {
@@ -127,7 +127,7 @@ impl Client {
         let uri = self.uri(args.kind)?;
         let end = start + Duration::from_secs(args.seconds);
         let mut latencies_us = histogram();
-        // SplitMix64, as `trandb bench` chooses its keys.
+        // SplitMix64, the generator that `trandb bench` uses to choose keys.
         let mut state = self.number.wrapping_mul(0xD134_2543_DE82_EF95);
         loop {
             state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
@@ -154,7 +154,7 @@ impl Client {
         Ok(format!("http://{}/etcdserverpb.KV/{method}", self.authority).parse()?)
     }
 
-    /// One call; answers how many bytes came back.
+    /// Makes one call and returns the size of the response in bytes.
     async fn call(&mut self, uri: &Uri, message: Bytes) -> Result<usize, Failure> {
         timeout(ANSWER_TIMEOUT, self.call_untimed(uri, message)).await?
     }
@@ -182,7 +182,7 @@ impl Client {
     }
 }
 
-/// A `PutRequest` or a `RangeRequest` behind gRPC's five bytes: whether it is compressed, and its length.
+/// Encodes a `PutRequest` or a `RangeRequest` with gRPC's five-byte prefix (compression flag and length).
 fn message(kind: Kind, key: u64, value_bytes: usize) -> Bytes {
     let key = format!("bench:{key:010}");
     let mut body = BytesMut::with_capacity(32 + value_bytes);
@@ -199,7 +199,7 @@ fn message(kind: Kind, key: u64, value_bytes: usize) -> Bytes {
     body.freeze()
 }
 
-/// A field of bytes: its number and type, its length as a varint, itself.
+/// Appends a length-delimited field: its tag, its length as a varint, and its contents.
 fn field(body: &mut BytesMut, number: u8, bytes: &[u8]) {
     body.put_u8(number << 3 | 2);
     let mut rest = bytes.len();

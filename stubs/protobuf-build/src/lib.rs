@@ -1,6 +1,8 @@
 //! The part of `protobuf-build` that raft-proto's build script calls, with a parser written in Rust.
 //!
-//! The original runs a bundled `protoc`. It has none for Apple Silicon, and refuses current versions that are installed.
+//! The original runs a bundled `protoc`. It has none for Apple Silicon, and rejects current versions that are installed.
+//!
+//! [`Builder`] is the only type: it collects the `.proto` files and generates one Rust module for each.
 
 use protobuf_codegen_pure::Codegen;
 use std::fs;

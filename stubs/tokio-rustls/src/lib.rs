@@ -1,36 +1,36 @@
-//! Stands in for the crate `tokio-rustls`.
+//! A stub that replaces the crate `tokio-rustls`.
 //!
-//! `ractor_cluster` can encrypt its links itself, and compiles a whole TLS library for that, a minute of C included. TranDB
-//! hands it streams of its own (`runtime::peer::stream`) and never calls that code. So `Cargo.toml` puts these types in the
-//! place of the real ones: they have no values, which the compiler holds them to.
+//! `ractor_cluster` can encrypt its links, and for that it compiles a whole TLS library, including a minute of C compilation. TranDB passes
+//! it its own streams (`runtime::peer::stream`) and never calls that code. `Cargo.toml` therefore substitutes [`TlsAcceptor`],
+//! [`TlsConnector`] and [`TlsStream`] for the real types. They are uninhabited, so the compiler proves that they are never constructed.
 //!
-//! TranDB's own TLS (`tls/`) encrypts these streams below ractor_cluster, with `futures-rustls`: the real `tokio-rustls` could not be
-//! named beside this one, and its default features bring that C.
+//! TranDB's own TLS (`tls/`) encrypts these streams below `ractor_cluster`, with `futures-rustls`: the real `tokio-rustls` cannot be a
+//! dependency alongside this stub, and its default features include that C code.
 
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Nothing is one of these.
+/// An uninhabited type.
 #[derive(Debug, Clone, Copy)]
 enum Never {}
 
-/// What is named by its path in the real crate.
+/// The `rustls` items that the real crate re-exports.
 pub mod rustls {
-    /// Of certificates.
+    /// Certificate types.
     pub mod pki_types {
-        /// The name of a server, as a certificate has it.
+        /// A server name, as it appears in a certificate.
         #[derive(Debug, Clone)]
         pub struct ServerName<'a>(crate::Never, std::marker::PhantomData<&'a str>);
     }
 
-    /// Settings of a server.
+    /// The TLS configuration of a server.
     #[derive(Debug)]
     pub struct ServerConfig(#[allow(dead_code, reason = "there is no value")] crate::Never);
 }
 
-/// What a server accepts encrypted connections with.
+/// Accepts TLS connections on a server.
 #[derive(Clone)]
 pub struct TlsAcceptor(Never);
 
@@ -43,13 +43,13 @@ impl TlsAcceptor {
         match self.0 {}
     }
 
-    /// Its settings.
+    /// The server configuration.
     pub fn config(&self) -> &rustls::ServerConfig {
         match self.0 {}
     }
 }
 
-/// What a client opens encrypted connections with.
+/// Opens TLS connections from a client.
 #[derive(Clone)]
 pub struct TlsConnector(Never);
 
@@ -71,12 +71,12 @@ impl TlsConnector {
 #[derive(Debug)]
 pub struct TlsStream<IO>(Never, std::marker::PhantomData<IO>);
 
-/// Connections of clients.
+/// Client-side connections.
 pub mod client {
     pub use super::TlsStream;
 }
 
-/// Connections of servers.
+/// Server-side connections.
 pub mod server {
     pub use super::TlsStream;
 }
