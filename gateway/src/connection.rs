@@ -1,4 +1,4 @@
-//! One connection's belongings: its place among the listener's connections, and the order to close.
+//! An accepted connection, with its slot in the listener's connection limit and its close signal.
 
 use super::listen::{BoxedStream, CertifiedUser};
 use metrics::Gauge;
@@ -15,18 +15,18 @@ pub(crate) use trandb_sql_service::connection::Closed;
 /// The connections above the limit that can reload the configuration. Further ones are refused.
 const RESERVED_SLOTS: usize = 4;
 
-/// A connection on its way to whoever serves it.
+/// An accepted connection, as passed to a protocol.
 pub(crate) struct Connection {
     pub(crate) stream: BoxedStream,
-    /// Where it comes from.
+    /// The client's address.
     pub(crate) from: IpAddr,
     /// The client's port.
     pub(crate) port: u16,
     /// The user that its certificate names; none without TLS.
     pub(crate) certified: Option<CertifiedUser>,
-    /// Gets the reason when the connection is to end: answer what is in flight, then go.
+    /// Receives the reason when the connection must close. Requests in flight are answered first.
     pub(crate) close: oneshot::Receiver<Error>,
-    /// Held as long as the connection counts.
+    /// Held for as long as the connection counts against the limit.
     pub(crate) slot: Slot,
 }
 
@@ -48,7 +48,7 @@ impl Slots {
         })
     }
 
-    /// A place for one more connection, if fewer than `max` are taken.
+    /// Takes a slot for one more connection, if fewer than `max` are in use.
     pub(crate) fn take(self: &Arc<Self>, max: usize) -> Option<Slot> {
         let descriptor = Descriptor::for_connection()?;
         self.used
@@ -71,7 +71,7 @@ impl Slots {
     }
 }
 
-/// One connection's place; free again when dropped.
+/// One connection's slot, which is released when dropped.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_limited_and_come_back() {
+    fn slots_are_limited_and_released_on_drop() {
         let slots = Slots::new(Gauge::noop());
         let first = slots.take(2).expect("free");
         let _second = slots.take(2).expect("free");

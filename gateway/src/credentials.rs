@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ways_to_sign_in_are_read() {
+    fn parses_basic_and_bearer_credentials() {
         let token = Credentials::Token(Hidden("abc".to_owned()));
         assert_eq!(parse_authorization(b"Bearer abc"), Ok(token.clone()));
         assert_eq!(parse_authorization(b"bearer  abc "), Ok(token));

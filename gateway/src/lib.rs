@@ -1,8 +1,10 @@
-//! The listeners that clients come in through.
+//! The listeners that serve clients: the native protocol, HTTP, gRPC, the PostgreSQL protocol and health probes.
 //!
-//! Each listener is an actor above one listener, and each of its connections a session actor below it: the
-//! actors own how connections begin and end, one task per connection moves its bytes. All listeners check,
-//! execute and answer through the same few functions, so that a bad key is the same bad key everywhere.
+//! [`serve_native`], [`serve_http`], [`serve_grpc`] and [`serve_postgres`] each run a listener actor, which supervises one session actor
+//! per connection. The actors manage the lifecycle of connections, and one task per connection does the I/O. All protocols share the
+//! functions that validate and execute requests, so an invalid key gets the same error everywhere. [`GatewayOptions`] holds the limits.
+//!
+//! Read `listener` first, and then the module of a protocol: `native`, `http`, `grpc` or `postgres`.
 
 #![recursion_limit = "256"]
 

@@ -1,3 +1,3 @@
-//! Where connections come from: the network's listener, so that a simulated network can stand in for the real one.
+//! The runtime's listener abstraction, which lets a simulated network replace the real one.
 
 pub use trandb_runtime::net::{Accepted, BoxedStream, ByteStream, CertifiedUser, Listener};

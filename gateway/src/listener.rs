@@ -1,13 +1,13 @@
-//! A listener: the actor above one listener and the sessions that came in through it.
+//! The listener actor, which accepts connections and supervises their sessions.
 //!
 //! ```text
-//! listener ── accept task ── Accepted ──▶ Door ── spawns, supervises ──▶ Session ── owns ──▶ pump task
+//! listener ── accept task ── Accepted ──▶ ListenerActor ── spawns, supervises ──▶ Session ── owns ──▶ pump task
 //!                 │                        ▲
 //!                 └── shutdown ── Drain ───┘
 //! ```
 //!
-//! Stopping: the listener is closed, every session is told to finish what is in flight, and after
-//! `drain_ms` those left are cut. A session that dies takes nothing with it.
+//! On shutdown the socket is closed, every session is asked to finish its requests in flight, and the sessions that remain after `drain_ms`
+//! are aborted. The failure of a session affects no other.
 
 use super::connection::{Closed, Connection, Slot, Slots};
 use super::listen::{Accepted, BoxedStream, Listener};
@@ -27,14 +27,13 @@ use trandb_sql_service::connection::{Session, SessionArguments, SessionMessage};
 /// The released name of this module in logs and `RUST_LOG`.
 const LOG_TARGET: &str = "trandb_gateway::door";
 
-/// Pause after a failed accept: at the end of the file descriptors it fails at once and for as long as no
-/// connection goes.
+/// The pause after a failed accept. Without free file descriptors, accept fails immediately until a connection closes.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Connections over the limit that are being told so; beyond it they are closed without a word.
+/// The limit of connections that are being sent a refusal. Further ones are closed without a response.
 const REFUSALS_MAX: usize = 64;
 
-/// What is spoken through a listener.
+/// The protocol that a listener serves.
 pub(crate) trait Protocol: Send + Sync + 'static {
     /// The listener's name in logs and metrics.
     fn name(&self) -> &'static str;
@@ -44,26 +43,26 @@ pub(crate) trait Protocol: Send + Sync + 'static {
     fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
         Box::pin(std::future::ready((stream, false)))
     }
-    /// Tells a connection that it cannot come in, and closes it.
+    /// Sends an error to a refused connection, and closes it.
     fn refuse(&self, stream: BoxedStream, error: Error) -> BoxFuture<'static, ()>;
 }
 
 /// See the module.
 pub(crate) struct ListenerActor;
 
-/// What a listener is told.
+/// The messages of the listener actor.
 pub(crate) enum ListenerMessage {
-    /// By the accept task: a connection that has a slot.
+    /// From the accept task: a connection that has a slot.
     Accepted { client: Accepted, slot: Slot },
-    /// By the accept task: the node stops.
+    /// From the accept task: the node is stopping.
     Drain,
-    /// By its timer: the time to drain is up.
+    /// From its timer: the drain timeout has expired.
     DrainExpired,
 }
 
 impl ractor::Message for ListenerMessage {}
 
-/// What a listener starts with.
+/// The startup arguments of the listener actor.
 pub(crate) struct ListenerArguments {
     pub(crate) listener: Box<dyn Listener>,
     pub(crate) protocol: Arc<dyn Protocol>,
@@ -116,7 +115,7 @@ impl Actor for ListenerActor {
                 let pump = Box::new(move |actor| protocol.serve(connection, actor));
                 let arguments =
                     SessionArguments { pump, close, protocol: state.protocol.name(), peer: peer.to_string() };
-                // A session has no way to fail its start; were it so, its connection ends here and others go on.
+                // A session's startup cannot fail. If it did, only this connection would close.
                 if let Err(error) = Actor::spawn_linked(None, Session, arguments, myself.get_cell()).await {
                     tracing::error!(target: LOG_TARGET, door = state.protocol.name(), %error, "session did not start");
                 }
@@ -124,7 +123,7 @@ impl Actor for ListenerActor {
             ListenerMessage::Drain => {
                 state.draining = true;
                 for session in myself.get_cell().get_children() {
-                    // One that has just ended needs no telling.
+                    // Sending fails only if the session has just ended.
                     let _ = session
                         .send_message(SessionMessage::Close(Error::unavailable("the node is stopping")));
                 }
@@ -162,14 +161,14 @@ impl Actor for ListenerActor {
     }
 }
 
-/// A pump gives its place back before its session ends, so the last session's end finds none taken.
+/// A pump releases its slot before its session ends, so no slot is in use when the last session has ended.
 fn stop_if_drained(myself: &ActorRef<ListenerMessage>, state: &ListenerState) {
     if state.draining && state.slots.used() == 0 {
         myself.stop(None);
     }
 }
 
-/// Accepts until the node stops; the listener closes with it.
+/// Accepts connections until the node stops, and then closes the socket.
 async fn accept(
     listener: Box<dyn Listener>,
     actor: ActorRef<ListenerMessage>,
@@ -198,7 +197,7 @@ async fn accept(
                     over_limit(client, reached, &protocol, &actor, &slots, &refusals);
                 }
             },
-            // One client that went too soon says nothing about the next.
+            // A client that disconnected early does not affect the next accept.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -210,7 +209,7 @@ async fn accept(
             }
         }
     }
-    // Closed before the listener is told, so that nobody comes in behind it.
+    // Close the socket first, so that no connection is accepted after the drain has begun.
     drop(listener);
     let _ = actor.cast(ListenerMessage::Drain);
 }
@@ -257,7 +256,7 @@ fn over_limit(
     });
 }
 
-/// Runs a listener until `shutdown` and the drain after it. Dropping the future cuts everything off at once.
+/// Runs a listener until `shutdown`, and then drains it. Dropping the future aborts all connections at once.
 pub(crate) async fn run(arguments: ListenerArguments) {
     struct StopOnDrop(ActorRef<ListenerMessage>);
     impl Drop for StopOnDrop {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use trandb_cluster::ErrorCode;
 use trandb_cluster::txn::TxnRequest;
 
-/// What a request is about, as the label `kind`.
+/// The kind of a request, as the label `kind`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Get,
@@ -70,7 +70,7 @@ impl Kind {
         Self::Other,
     ];
 
-    /// The kind of what is asked of transactions.
+    /// The kind of a transaction request.
     pub(crate) const fn of_txn(request: &TxnRequest) -> Self {
         match request {
             TxnRequest::Begin { .. } => Self::TxnBegin,
@@ -122,8 +122,8 @@ impl Kind {
     }
 }
 
-/// What came of a request, as the label `outcome`: `ok` or an error's code. Asking for a key that is not
-/// there is `not_found` through every listener, so that hit rates can be read off.
+/// The result of a request, as the label `outcome`: `ok` or an error code. Reading a missing key counts as `not_found` in every protocol,
+/// so that hit rates can be computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Ok,
@@ -150,7 +150,7 @@ impl Outcome {
 
 const OUTCOMES: usize = 1 + ErrorCode::ALL.len();
 
-/// One listener's counters. Doors share the series: a request is one wherever it came in.
+/// One listener's counters. All listeners share the same series, whatever their protocol.
 pub(crate) struct RequestMetrics {
     counters: [[OnceLock<Counter>; OUTCOMES]; Kind::ALL.len()],
     seconds: [Histogram; Kind::ALL.len()],
@@ -163,8 +163,7 @@ impl RequestMetrics {
             seconds: Kind::ALL
                 .map(|kind| metrics::histogram!("trandb_request_seconds", "kind" => kind.name())),
         };
-        // Seen from the start, so that a rate over them is right from the first request on. The others
-        // appear when they happen.
+        // These series exist from the start, so that their rates include the first request. The others are created on first use.
         for kind in Kind::ALL {
             metrics.counter(kind, Outcome::Ok).increment(0);
         }
@@ -186,7 +185,7 @@ impl RequestMetrics {
         self.counter(kind, outcome).increment(count);
     }
 
-    /// Notes how long `count` requests of one kind took each.
+    /// Records the duration of each of `count` requests of one kind.
     pub(crate) fn took(&self, kind: Kind, elapsed: Duration, count: usize) {
         self.seconds[kind as usize].record_many(elapsed.as_secs_f64(), count);
     }
@@ -197,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_and_outcome_has_a_place_of_its_own() {
+    fn every_kind_and_outcome_has_a_distinct_index() {
         for (index, kind) in Kind::ALL.into_iter().enumerate() {
             assert_eq!(kind as usize, index, "{}", kind.name());
         }

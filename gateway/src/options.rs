@@ -1,29 +1,28 @@
-//! What a gateway is allowed to take.
+//! The resource limits of the gateway.
 
 use std::time::Duration;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_runtime::config::LiveConfig;
 use trandb_runtime::strangers::Places;
 
-/// Limits of one listener. Each field says what happens at it.
+/// The limits of one listener. Each field describes what happens at its limit.
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
     /// The node's current settings.
     pub config: LiveConfig,
-    /// Bytes of requests in flight that came in frames or bodies of up to [`trandb_backend::LARGE_BYTES`], over all
-    /// connections of the listener. At it the native listener stops reading, and HTTP waits before it answers `overloaded`.
+    /// The total bytes of requests in flight whose frames or bodies have up to [`trandb_backend::LARGE_BYTES`], over all connections of the
+    /// listener. At the limit, the native listener stops reading, and HTTP waits before it responds with `overloaded`.
     pub small_bytes_max: usize,
-    /// The same for larger ones. Separate, so that slow senders of large values hold up only each other.
+    /// The same for larger requests. It is separate, so that slow senders of large values delay only each other.
     pub large_bytes_max: usize,
-    /// Where clients are sent that come to the wrong listener.
+    /// The addresses to which clients of the wrong listener are directed.
     pub places: Places,
 }
 
-/// Longest deadline that a client may ask for, in milliseconds; a longer one is cut to this, so that no
-/// request can hold its memory for ever.
+/// The longest timeout that a client may request, in milliseconds. Longer ones are clamped, so that no request holds memory forever.
 pub const REQUEST_TIMEOUT_MAX_MS: u32 = 60_000;
 
-/// Small requests in flight on one listener take at most one part in so many of the memory limit.
+/// The small requests in flight on one listener use at most the memory limit divided by this.
 const SMALL_SHARE: u64 = 64;
 
 /// How long a request waits for memory before it fails with `overloaded`.
@@ -49,18 +48,18 @@ impl GatewayOptions {
         Self { config: LiveConfig::new(config), ..Self::default() }
     }
 
-    /// Requests in flight on a new connection; beyond it the connection is not read from.
+    /// The limit of requests in flight on a new connection. At the limit, the connection is not read.
     pub(crate) fn in_flight_max(&self) -> u32 {
         self.config.get().limits.in_flight_per_connection
     }
 
-    /// How long a request may take: what its client asked for within the bounds; zero means the default.
+    /// The timeout of a request: the requested one, clamped to the limits. Zero selects the default.
     pub(crate) fn timeout(&self, asked_ms: u32) -> Duration {
         let ms = if asked_ms == 0 { self.config.get().limits.request_timeout_ms as u32 } else { asked_ms };
         Duration::from_millis(u64::from(ms.clamp(1, REQUEST_TIMEOUT_MAX_MS)))
     }
 
-    /// The budget of large requests: at least one largest frame fits, else none could ever be received.
+    /// The budget of large requests. It holds at least one frame of the maximum size, which could otherwise never be received.
     pub(crate) fn large_permits(&self) -> usize {
         self.large_bytes_max.max(CLIENT_FRAME_BYTES_MAX)
     }
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_is_the_asked_one_within_bounds() {
+    fn requested_timeout_is_clamped() {
         let options = GatewayOptions::default();
         assert_eq!(options.timeout(0), Duration::from_secs(10));
         assert_eq!(options.timeout(7), Duration::from_millis(7));

@@ -1,4 +1,4 @@
-//! What a request holds from before it is received until it is answered.
+//! The resources that a request holds from before it is received until it is answered.
 
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;

@@ -5,7 +5,7 @@ use trandb_cluster::wire::TraceContext;
 /// Length of a version 00 header: `00-` 32 digits `-` 16 digits `-` 2 digits.
 const TRACEPARENT_BYTES: usize = 55;
 
-/// Reads a `traceparent` header; what is not one is as if it were absent, as the standard asks.
+/// Parses a `traceparent` header. A malformed one is treated as absent, as the standard requires.
 pub(crate) fn parse_traceparent(header: &str) -> Option<TraceContext> {
     let mut parts = header.split('-');
     let version = hexadecimal(parts.next()?, 2)?;
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_standards_example_is_read() {
+    fn parses_the_example_of_the_standard() {
         let context = parse_traceparent("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
         assert_eq!(
             context,
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_one_is_ignored() {
+    fn malformed_headers_are_ignored() {
         for header in [
             "",
             "00",

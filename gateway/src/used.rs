@@ -1,18 +1,18 @@
-//! Which transactions a connection leaves behind when it ends.
+//! Tracks the transactions that a connection leaves open when it closes.
 
 use std::collections::BTreeSet;
 use trandb_cluster::TxnId;
 use trandb_cluster::txn::TxnRequest;
 
-/// Transactions of one connection that are known to be open; of more only the idle timeout tells.
+/// The limit of tracked transactions per connection. Further ones are ended only by the idle timeout.
 const USED_MAX: usize = 1024;
 
-/// The transactions that one connection has asked something of and not ended.
+/// The transactions that one connection has used and not ended.
 #[derive(Debug, Default)]
-pub(crate) struct Used(BTreeSet<TxnId>);
+pub(crate) struct OpenTransactions(BTreeSet<TxnId>);
 
-impl Used {
-    /// Takes note of a request.
+impl OpenTransactions {
+    /// Records a request.
     pub(crate) fn note(&mut self, request: &TxnRequest) {
         match request {
             TxnRequest::Op { txn, .. } if self.0.len() < USED_MAX => drop(self.0.insert(*txn)),
@@ -21,7 +21,7 @@ impl Used {
         }
     }
 
-    /// All of them, once.
+    /// Removes and returns all of them.
     pub(crate) fn take(&mut self) -> Vec<TxnId> {
         std::mem::take(&mut self.0).into_iter().collect()
     }
@@ -34,10 +34,10 @@ mod tests {
     use trandb_cluster::{NodeId, Timestamp};
 
     #[test]
-    fn what_a_connection_has_ended_it_does_not_leave() {
+    fn ended_transactions_are_not_tracked() {
         let txn = |number| TxnId { begin: Timestamp(number), node: NodeId(1) };
         let lock = |number| TxnRequest::Op { txn: txn(number), op: TxnOp::Lock(TxnKey::default()) };
-        let mut used = Used::default();
+        let mut used = OpenTransactions::default();
         (1..=3).for_each(|number| used.note(&lock(number)));
         used.note(&TxnRequest::Commit { txn: txn(1) });
         used.note(&TxnRequest::Abort { txn: txn(2) });

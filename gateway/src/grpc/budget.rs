@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use trandb_cluster::Error;
 
-/// Room for two of the largest values.
+/// Enough for two values of the maximum size.
 const ALLOWANCE_BYTES: usize = 9 << 20;
 
 /// The budget of one connection.

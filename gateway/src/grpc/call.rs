@@ -29,7 +29,7 @@ use trandb_sql_service::SqlEngine;
 /// How long after a deadline the database's own, more precise error is waited for.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// The most of a client's deadline that is kept for the response's way back.
+/// The maximum part of a client's deadline that is reserved for returning the response.
 const RETURN_TIME: Duration = Duration::from_millis(200);
 
 /// Smaller responses are bounded by the number of calls, so the acknowledgement of a write is never refused.

@@ -38,7 +38,7 @@ impl Quota {
         limit.saturating_mul(STREAM_NAMES.len() as u32 + 1)
     }
 
-    /// Waits for the turn of a unary call. Its request must have been read, or it would block the connection's flow control.
+    /// Waits until a unary call may run. Its request must have been read, or it would block the connection's flow control.
     pub(super) async fn admit_unary(&self, deadline: Instant) -> Result<SemaphorePermit<'_>, Error> {
         let permit = timeout_at(deadline, self.unary.acquire()).await.ok().and_then(Result::ok);
         permit.ok_or_else(|| self.reached("calls"))

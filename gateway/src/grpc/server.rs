@@ -51,10 +51,10 @@ const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A silent client is pinged after this time, and disconnected if it does not answer within twice as much.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a connection over the limit is told so.
+/// How long a connection over the limit stays open to receive its error.
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
 
-/// The flow control window of a stream. That of a connection has room for 16 streams that are not being read.
+/// The flow control window of a stream. That of a connection covers 16 streams that are not being read.
 const WINDOW_BYTES: u32 = 256 << 10;
 
 type Responding = BoxFuture<'static, Result<Response<Body>, Infallible>>;

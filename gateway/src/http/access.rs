@@ -1,4 +1,4 @@
-//! `/admin/users`, `/admin/roles` and `/admin/tokens`: who may do what.
+//! `/admin/users`, `/admin/roles` and `/admin/tokens`: access control.
 
 use super::body::{self, Purpose};
 use super::problem::Failure;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::access::{AccessRequest, AccessResponse, Grant, Hidden, UserLimits};
 
-/// Whether a path is one of these.
-pub(super) fn is_about(path: &str) -> bool {
+/// Whether a path belongs to these endpoints.
+pub(super) fn is_access_path(path: &str) -> bool {
     ["/admin/users", "/admin/roles", "/admin/tokens"].iter().any(|prefix| path.starts_with(prefix))
 }
 
@@ -95,7 +95,7 @@ pub(super) async fn drop_token(State(http): State<Arc<Http>>, request: Request) 
     done(&http, RequestInfo::of(&request), AccessRequest::DropToken { id }).await
 }
 
-/// What the path names.
+/// The name or ID at the end of the path.
 fn name(request: &Request) -> Result<String, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let name = request.uri().path().rsplit('/').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What operators and their tools ask: health, metrics, the cluster.
+//! Endpoints for operators and their tools: health, metrics and cluster administration.
 
 use super::problem::Failure;
 use super::query::{Query, percent_decode};
@@ -20,13 +20,13 @@ use trandb_cluster::{Error, NodeId};
 /// The document at `/openapi.json`.
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
 
-/// Paths of nodes begin with it.
+/// The prefix of a node's path.
 pub(super) const NODES: &str = "/admin/nodes/";
 
 /// The Prometheus text format.
 const PROMETHEUS_TEXT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 
-/// The process is there; whether it can serve is `/readyz`.
+/// Reports that the process is alive. `/readyz` reports whether it can serve requests.
 pub(super) async fn healthz(request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     Ok(json(StatusCode::OK, &json!({ "status": "ok" })))
@@ -181,7 +181,7 @@ async fn upgrade(http: &Arc<Http>, request: Request, step: UpgradeRequest) -> Re
     Ok(json(StatusCode::OK, &status))
 }
 
-/// Removes the member that the path names, which is gone for good.
+/// Removes the permanently lost member that the path names.
 pub(super) async fn remove_node(
     State(http): State<Arc<Http>>,
     request: Request,

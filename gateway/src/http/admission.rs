@@ -1,13 +1,13 @@
-//! Which requests come in: those that name this node, and that no other site's page has sent.
+//! Admits only requests that name this node and were not sent by another site's page.
 //!
-//! A browser runs what any web page tells it to, and reaches nodes that nobody outside does, those on loopback above all. Headers that a
-//! page cannot forge tell such requests from others:
+//! A browser sends requests for any web page, and can reach nodes that are unreachable from outside, especially on loopback. Such requests
+//! are recognized by headers that a page cannot forge:
 //!
-//! - `Host` is what the browser believes it talks to. The owner of `evil.example` can have that name resolve to 127.0.0.1 once his page is
-//!   loaded (DNS rebinding); the page then reads this node as if it were its own site. A literal address was never resolved, so it passes.
-//! - `Sec-Fetch-Site` and `Origin` say which site a request comes from. Browsers send a POST of plain text anywhere without asking first.
+//! - `Host` is the name that the browser has resolved. The owner of `evil.example` can point that name at 127.0.0.1 once the page is loaded
+//!   (DNS rebinding), and the page can then read this node as its own origin. An IP address is never resolved, so it is accepted.
+//! - `Sec-Fetch-Site` and `Origin` identify the requesting site. Browsers send a plain-text POST to any site without a preflight request.
 //!
-//! Programs that are no browsers send a `Host` that names the node, and neither of the others.
+//! Clients other than browsers send a `Host` that names the node, and neither of the other headers.
 
 use super::problem::Failure;
 use axum::http::uri::{Authority, Scheme};
@@ -26,12 +26,12 @@ const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 pub struct Admission {
     /// The names that need no configuration, in lower case.
     own: Vec<String>,
-    /// Those of `http.hosts`: names, `*.suffix`, `<local>` for names without a dot, or `*` for all.
+    /// The entries of `http.hosts`: names, `*.suffix`, `<local>` for names without a dot, or `*` for all.
     more: Vec<String>,
 }
 
 impl Admission {
-    /// Lets in what names one of a node's listeners, what it advertises, the machine that it runs on, or what is configured.
+    /// Accepts the hosts of the node's listeners, its advertised name, the machine's name, and the configured hosts.
     pub fn new(config: &Config, machine: &str) -> Self {
         let mut own = vec![normal(&config.node.advertise)];
         own.extend(
@@ -47,9 +47,9 @@ impl Admission {
         Self { own, more: config.http.hosts.iter().map(|name| normal(name)).collect() }
     }
 
-    /// Judges a request by its head.
+    /// Checks a request's target and headers.
     pub(super) fn check<B>(&self, request: &Request<B>) -> Result<(), Failure> {
-        let Some(host) = asked_for(request)? else { return Ok(()) };
+        let Some(host) = requested_host(request)? else { return Ok(()) };
         if !self.is_ours(host.host()) {
             let error = Error::denied(format!(
                 "this node is not known as {:?}; to allow the name, add it to the setting http.hosts",
@@ -70,7 +70,7 @@ impl Admission {
             || self.is_configured(&name)
     }
 
-    /// Whether `http.hosts` names it, other than by `*`: that says that somebody else looks at hosts, not that all sites are friends.
+    /// Whether `http.hosts` lists the name. `*` does not count: it means that hosts are checked elsewhere, not that all sites are trusted.
     fn is_configured(&self, name: &str) -> bool {
         self.more.iter().any(|known| match known.strip_prefix("*.") {
             Some(suffix) => {
@@ -80,20 +80,20 @@ impl Admission {
         })
     }
 
-    /// Whether no other site's page has sent it.
+    /// Refuses a request that an untrusted site's page has sent.
     fn check_sender(&self, method: &Method, headers: &HeaderMap, host: &Authority) -> Result<(), Failure> {
         let text = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
         let origin = text(header::ORIGIN);
-        let is_friend = match (text(SEC_FETCH_SITE), origin) {
+        let is_trusted = match (text(SEC_FETCH_SITE), origin) {
             (Some("same-origin" | "none"), _) | (None, None) => true,
             (Some(_), None) => false,
             (site, Some(origin)) => self.is_own_origin(origin, host, site.is_none()),
         };
-        // Somebody has followed a link: the page that it was on sees nothing of the answer.
-        let is_visit = matches!(*method, Method::GET | Method::HEAD)
+        // A user has followed a link, and the linking page cannot see the response.
+        let is_navigation = matches!(*method, Method::GET | Method::HEAD)
             && text(SEC_FETCH_MODE) == Some("navigate")
             && text(SEC_FETCH_DEST) == Some("document");
-        if is_friend || is_visit {
+        if is_trusted || is_navigation {
             return Ok(());
         }
         let page = origin.filter(|origin| *origin != "null").unwrap_or("another site");
@@ -103,7 +103,7 @@ impl Admission {
         .into())
     }
 
-    /// Whether an origin is the one that was asked for, if that can be told from it alone, or is configured.
+    /// Whether an origin is configured, or equals the requested host. The latter counts only if `may_be_same`.
     fn is_own_origin(&self, origin: &str, host: &Authority, may_be_same: bool) -> bool {
         let Ok(origin) = origin.parse::<Uri>() else { return false };
         let (Some(scheme), Some(authority)) = (origin.scheme(), origin.authority()) else { return false };
@@ -114,18 +114,18 @@ impl Admission {
     }
 }
 
-/// The page of another site that asks, if one does.
-pub(super) fn friend<B>(request: &Request<B>) -> Option<HeaderValue> {
+/// The origin of a cross-origin request; none for any other request.
+pub(super) fn cross_origin<B>(request: &Request<B>) -> Option<HeaderValue> {
     let origin = request.headers().get(header::ORIGIN)?;
-    let host = asked_for(request).ok()??;
+    let host = requested_host(request).ok()??;
     let uri: Uri = origin.to_str().ok()?.parse().ok()?;
     let is_same =
         uri.authority().is_some_and(|authority| normal(authority.as_str()) == normal(host.as_str()));
     (!is_same).then(|| origin.clone())
 }
 
-/// Lets the page of a friendly site read an answer.
-pub(super) fn share(headers: &mut HeaderMap, origin: HeaderValue) {
+/// Adds the CORS headers that let a trusted origin read a response.
+pub(super) fn allow_origin(headers: &mut HeaderMap, origin: HeaderValue) {
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(
         header::ACCESS_CONTROL_EXPOSE_HEADERS,
@@ -134,12 +134,12 @@ pub(super) fn share(headers: &mut HeaderMap, origin: HeaderValue) {
     headers.append(header::VARY, HeaderValue::from_static("origin"));
 }
 
-/// Answers a browser that asks whether a page of a friendly site may send what it wants to.
+/// Responds to the CORS preflight request of a trusted origin.
 pub(super) fn preflight(origin: Option<HeaderValue>) -> Response {
     let mut response = StatusCode::NO_CONTENT.into_response();
     let headers = response.headers_mut();
     if let Some(origin) = origin {
-        share(headers, origin);
+        allow_origin(headers, origin);
     }
     for (name, value) in [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, PUT, POST, PATCH, DELETE"),
@@ -154,9 +154,8 @@ pub(super) fn preflight(origin: Option<HeaderValue>) -> Response {
     response
 }
 
-/// The host that a request is for, by the rules of RFC 9112: the target's if it has one, else that of the one `Host` header, which only
-/// HTTP/1.0 may leave out.
-fn asked_for<B>(request: &Request<B>) -> Result<Option<Authority>, Error> {
+/// The requested host, per RFC 9112: the target's authority if it has one, or else the single `Host` header, which only HTTP/1.0 may omit.
+fn requested_host<B>(request: &Request<B>) -> Result<Option<Authority>, Error> {
     let mut hosts = request.headers().get_all(header::HOST).iter();
     let (host, another) = (hosts.next(), hosts.next());
     if another.is_some() {
@@ -183,7 +182,7 @@ fn host(addr: &str) -> &str {
     addr.rsplit_once(':').map_or(addr, |(host, _)| host)
 }
 
-/// In lower case and without the dot that ends a complete name.
+/// Converts a host to lower case, and removes the trailing dot of a fully qualified name.
 fn normal(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
 }
@@ -207,7 +206,7 @@ mod tests {
         Admission::new(&config, "rack7.example.org")
     }
 
-    /// The status that a request with this head gets; 200 for one that comes in.
+    /// The status for a request with this head; 200 if it is admitted.
     fn status(admission: &Admission, head: &str) -> u16 {
         let mut lines = head.split('|').map(str::trim);
         let mut first = lines.next().expect("a request line").split(' ');
@@ -262,7 +261,7 @@ mod tests {
             ("GET /healthz | host: rack7.evil.example", 421),
             ("GET /keys/k | host: 127.0.0.1.evil.example", 421),
             ("GET /keys/k | host: localhost.evil.example", 421),
-            // The target counts more than the header.
+            // The target takes precedence over the header.
             ("GET http://evil.example/keys/k | host: localhost", 421),
             ("GET http://localhost/keys/k | host: evil.example", 200),
             ("GET /keys/k", 400),
@@ -292,14 +291,14 @@ mod tests {
             ("POST /batch | host: localhost:7402 | origin: null", 403),
             ("GET /keys/k | host: localhost:7402 | origin: http://evil.example", 403),
             ("OPTIONS /keys/k | host: localhost:7402 | origin: http://evil.example", 403),
-            // A proxy that puts another host in place of its own.
+            // A proxy that rewrites the `Host` header.
             ("PUT /keys/k | host: 127.0.0.1:7402 | origin: https://db.test:8443", 200),
             ("PUT /keys/k | host: 127.0.0.1:7402 | origin: https://x | sec-fetch-site: same-origin", 200),
             ("GET /keys/k | host: localhost:7402 | sec-fetch-site: none", 200),
             ("GET /keys/k | host: localhost:7402 | sec-fetch-site: cross-site", 403),
             ("GET /keys/k | host: localhost:7402 | sec-fetch-site: same-site", 403),
             ("POST /batch | host: h | origin: http://h | sec-fetch-site: cross-site", 403),
-            // Somebody follows a link, which a form or a frame is not.
+            // Following a link is allowed, but a form or a frame is not.
             (
                 "GET / | host: h | sec-fetch-site: cross-site | sec-fetch-mode: navigate | sec-fetch-dest: document",
                 200,

@@ -1,5 +1,4 @@
-//! The outermost layer: what every request gets, whatever it asks for. Its id, its deadline, its place in a
-//! trace, its place in the metrics, and a body for its refusal.
+//! The outermost layer, common to all requests: admission, authentication, request IDs, tracing, metrics and error bodies.
 
 use super::problem::Failure;
 use super::server::Client;
@@ -19,7 +18,7 @@ use tracing::Instrument;
 use trandb_backend::request_span;
 use trandb_cluster::ErrorCode;
 
-/// Carries a request's id, both ways.
+/// Carries the request ID, in both requests and responses.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
@@ -28,7 +27,7 @@ const FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 
-/// Longest request id that is taken over from a client: it is repeated in logs.
+/// The longest request ID that is accepted from a client. It is repeated in logs.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
 /// Answers one request.
@@ -45,17 +44,17 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     span.record("request_id", id.as_str());
     let client = request.extensions().get::<Client>().cloned();
     let from = client.as_ref().map(|client| client.from);
-    let friend = admission::friend(&request);
+    let cross_origin = admission::cross_origin(&request);
     let is_script = request.headers().get(FETCH_DEST).is_some_and(|dest| dest == "empty");
     let is_data = ["/keys", "/txn/"].iter().any(|prefix| request.uri().path().starts_with(prefix));
     let is_remote_write = request.uri().path() == prometheus::WRITE_PATH;
     let checked = http.options.admission.check(&request);
-    let is_friendly = checked.is_ok();
-    if is_friendly && friend.is_some() && *request.method() == Method::OPTIONS {
-        return admission::preflight(friend);
+    let is_admitted = checked.is_ok();
+    if is_admitted && cross_origin.is_some() && *request.method() == Method::OPTIONS {
+        return admission::preflight(cross_origin);
     }
-    let user = match checked.and_then(|()| sign_in::shown(&request)) {
-        Ok(shown) => sign_in::user_of(http, shown, client.as_ref()).await,
+    let user = match checked.and_then(|()| sign_in::presented(&request)) {
+        Ok(presented) => sign_in::user_of(http, presented, client.as_ref()).await,
         Err(failure) => Err(failure),
     };
     let mut response = match user {
@@ -89,16 +88,16 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     http.metrics.took(kind, started.elapsed(), 1);
     let headers = response.headers_mut();
     if is_data {
-        // Also on a 404, which a cache would otherwise keep for a time of its own choosing.
+        // Also on a 404, which a cache would otherwise keep for a heuristic time.
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
         headers.append(header::VARY, keys::KEYSPACE_HEADER.into());
     }
     if is_script {
-        // The page asks its user itself; the browser's own question would come before it.
+        // The page prompts for credentials itself, and the browser's own dialog would appear first.
         headers.remove(header::WWW_AUTHENTICATE);
     }
-    if let Some(origin) = friend.filter(|_| is_friendly) {
-        admission::share(headers, origin);
+    if let Some(origin) = cross_origin.filter(|_| is_admitted) {
+        admission::allow_origin(headers, origin);
     }
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, id);
@@ -109,7 +108,7 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     response
 }
 
-/// Whether a header of the empty response is true of the rendered one as well.
+/// Whether a header of the empty response also applies to the rendered one.
 fn is_kept(name: &HeaderName) -> bool {
     *name != header::CONTENT_LENGTH
 }
@@ -151,7 +150,7 @@ fn kind(method: &Method, path: &str) -> Kind {
             Kind::Invitations
         }
         _ if path.starts_with(keyspaces::PATH) => Kind::Keyspaces,
-        _ if access::is_about(path) => Kind::Access,
+        _ if access::is_access_path(path) => Kind::Access,
         _ if path.starts_with(admin::NODES) && method == Method::DELETE => Kind::RemoveNode,
         _ => Kind::Other,
     }
@@ -184,7 +183,7 @@ fn span_name(kind: Kind) -> &'static str {
     }
 }
 
-/// The client's id if it is presentable, else the node's number and a counter.
+/// The client's request ID if it is valid, or else the node's ID and a counter.
 fn request_id(headers: &HeaderMap, http: &Http) -> String {
     let given = headers.get(REQUEST_ID).and_then(|value| value.to_str().ok()).filter(|id| {
         (1..=REQUEST_ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
@@ -200,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_counted_by_what_they_ask_for() {
+    fn request_kind_follows_method_and_path() {
         for (method, path, expected) in [
             (Method::GET, "/keys/k", Kind::Get),
             (Method::HEAD, "/keys/txn/1-1/commit", Kind::Exists),

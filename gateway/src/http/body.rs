@@ -1,4 +1,4 @@
-//! Request bodies: bounded in bytes, in time, and in what all of them together take.
+//! Reads request bodies, with limits on their size, their duration and their total memory.
 
 use super::Http;
 use super::problem::Failure;
@@ -16,23 +16,23 @@ use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 
-/// How long a body may take from head to end: a largest one at 140 kB/s.
+/// The time limit for receiving a body. It allows a body of the maximum size at 140 kB/s.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Largest body of a batch: a largest value in base64 has 5.4 MiB. At the limit: `too_large`.
+/// A larger batch body is refused as `too_large`. A value of the maximum size takes 5.4 MiB in base64.
 pub(super) const BATCH_BYTES_MAX: usize = 6 << 20;
 
 /// Largest body of a request that carries no data.
 const OPTIONS_BYTES_MAX: usize = 4 << 10;
 
-/// What a body is, which says how large it may be.
+/// The kind of a body, which determines its size limit.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose {
     /// A key's value.
     Value,
     /// The operations of a batch.
     Batch,
-    /// How something is to be done.
+    /// The options of a request.
     Options,
 }
 
@@ -69,7 +69,7 @@ pub(super) struct Value {
     pub(super) permit: Share,
 }
 
-/// Reads a body. One whose length says that it is too large is refused unread.
+/// Reads a body. If its declared length exceeds the limit, it is refused without being read.
 pub(super) async fn read(body: Body, purpose: Purpose, http: &Http) -> Result<Value, Failure> {
     let announced = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
     announced.map_or(Ok(()), |bytes| purpose.check(bytes))?;
@@ -89,7 +89,7 @@ async fn collect(
     http: &Http,
 ) -> Result<Value, Failure> {
     let mut permit = claim(http, announced.unwrap_or(LARGE_BYTES)).await?;
-    // Copied out of the read buffers as it comes: keeping slices of those would keep all of them.
+    // The data is copied as it arrives, because slices would keep the whole read buffers alive.
     let mut bytes: Vec<u8> = Vec::with_capacity(announced.unwrap_or_default());
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| Error::invalid(format!("the body is incomplete: {error}")))?;
@@ -103,7 +103,7 @@ async fn collect(
             .into());
         }
         if total > permit.bytes() {
-            // Of unknown length and no longer small: from here on it may become a largest one.
+            // A body of unknown length has outgrown the small budget, so reserve the maximum size.
             permit = claim(http, bytes_max).await?;
         }
         bytes.reserve(data.remaining());
@@ -114,7 +114,7 @@ async fn collect(
             data.advance(length);
         }
     }
-    // A body of unknown length has grown its buffer by doubling; the value shall not keep the rest.
+    // The buffer of a body of unknown length has grown by doubling. Release its spare capacity.
     Ok(Value { bytes: Bytes::from(bytes.into_boxed_slice()), permit })
 }
 
@@ -127,7 +127,7 @@ async fn claim(http: &Http, bytes: usize) -> Result<Share, Error> {
         let permit = timeout(MEMORY_WAIT, Arc::clone(&http.small).acquire_many_owned(permits)).await;
         return permit.ok().and_then(Result::ok).map(Share::small).ok_or_else(full);
     }
-    // Slow senders can hold this budget for long. A client that is told can go elsewhere.
+    // Slow senders can hold this budget for a long time. Failing at once lets the client try another node.
     let permit = Arc::clone(&http.large).try_acquire_many_owned(permits).map_err(|_| full())?;
     Share::large(permit, &*http.backend, Instant::now() + MEMORY_WAIT).await
 }

@@ -1,4 +1,4 @@
-//! `POST /keys/{key}`: makes a key's new value from the old one.
+//! `POST /keys/{key}`: atomic read-modify-write operations.
 
 use super::body::{self, Purpose};
 use super::problem::Failure;
@@ -17,7 +17,7 @@ use trandb_cluster::change::{Append, Change, Increment, Overwrite};
 use trandb_cluster::command::WriteOutcome;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 
-/// What is asked for.
+/// The requested operation.
 #[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 enum ChangeBody {
@@ -70,7 +70,7 @@ pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
         _ => None,
     };
     let version = keys::written(answer)?;
-    // As text, both: JSON's readers round numbers above 2^53.
+    // Both are strings, because JSON parsers round numbers above 2^53.
     let mut response = json(StatusCode::OK, &json!({ "version": version.to_string(), "result": result }));
     response.headers_mut().insert(header::ETAG, conditions::etag(version));
     Ok(response)

@@ -1,4 +1,4 @@
-//! Versions as entity tags, and the conditions that requests make with them.
+//! Versions as entity tags, and conditional requests.
 
 use super::problem::Failure;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
@@ -13,7 +13,7 @@ pub(super) fn etag(version: Timestamp) -> HeaderValue {
 
 /// The condition of a write: `If-Match` with one version or `*`, or `If-None-Match: *`.
 ///
-/// A condition that cannot be kept is refused, never ignored: its writer relies on it. So is `Content-Range`, since the part would replace
+/// An unsupported condition is refused, never ignored, because the client relies on it. So is `Content-Range`, since the part would replace
 /// the whole value (RFC 9110, section 14.5).
 pub(super) fn of_write(headers: &HeaderMap) -> Result<Condition, Failure> {
     if headers.contains_key(header::CONTENT_RANGE) {
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_take_the_conditions_that_can_be_kept() {
+    fn writes_accept_only_supported_conditions() {
         let of = |pairs: &[(HeaderName, &'static str)]| of_write(&headers(pairs));
         assert_eq!(of(&[]).expect("none"), Condition::Any);
         assert_eq!(of(&[(header::IF_MATCH, "\"12\"")]).expect("one"), Condition::Version(Timestamp(12)));

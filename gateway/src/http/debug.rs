@@ -1,4 +1,4 @@
-//! `/admin/debug`: faults that tests cause in a whole node. Debug builds only, and no part of the documented interface.
+//! `/admin/debug`: fault injection for tests of a whole node. Debug builds only, and not part of the documented interface.
 
 use super::Http;
 use super::problem::Failure;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use trandb_cluster::{EncodedKey, Error, KeyspaceId};
 use trandb_runtime::fault::{Happens, STEPS, choose, hold_nobody};
 
-/// Longest time that anybody stands still.
+/// The longest pause that `hold` can inject.
 const HOLD_MS_MAX: u64 = 10_000;
 
-/// `POST panic`: the next of this node's partitions whose actor has a message panics.
+/// `POST panic`: the next of this node's partition actors to handle a message panics.
 pub(super) async fn panic(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
     Query::parse(request.uri().query(), &[])?;
     choose(Some(http.backend.node()), "partition", Happens::Panic);
@@ -30,8 +30,8 @@ pub(super) async fn kill(State(http): State<Arc<Http>>, request: Request) -> Res
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// `POST flip?key=KEY&digest=BOOL`: a byte of the key's value changes in the memory of this node's replica, and nowhere else; its digest
-/// changes along, or not (the default).
+/// `POST flip?key=KEY&digest=BOOL`: corrupts a byte of the key's value, only in the memory of this node's replica. With `digest=true`, the
+/// digest is updated to match; by default it is not.
 pub(super) async fn flip(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
     let wanted = "a key of the default keyspace";
     let query = Query::parse(request.uri().query(), &["key", "digest"])?;
@@ -43,13 +43,13 @@ pub(super) async fn flip(State(http): State<Arc<Http>>, request: Request) -> Res
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// `POST end?at=STEP`: the node ends when it comes to that step.
+/// `POST end?at=STEP`: the node exits when it reaches that step.
 pub(super) async fn end(request: Request) -> Result<StatusCode, Failure> {
     choose(None, step(&Query::parse(request.uri().query(), &["at"])?)?, Happens::End);
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// `POST hold?at=STEP&ms=N`: who comes to that step next stands still for so long; for no time, nobody does at any step.
+/// `POST hold?at=STEP&ms=N`: pauses the next task that reaches the step for N milliseconds. Zero cancels the pauses at all steps.
 pub(super) async fn hold(request: Request) -> Result<StatusCode, Failure> {
     let query = Query::parse(request.uri().query(), &["at", "ms"])?;
     let (step, ms) = (step(&query)?, query.parsed("ms", "milliseconds")?.unwrap_or_default());

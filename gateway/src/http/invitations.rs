@@ -1,4 +1,4 @@
-//! `/admin/invitations`: who may become a member of the cluster.
+//! `/admin/invitations`: authorizes nodes to join the cluster.
 
 use super::body::{self, Purpose};
 use super::problem::Failure;

@@ -17,13 +17,13 @@ use trandb_cluster::times::parse_ms;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
 
-/// The path in front of a key.
+/// The path prefix before a key.
 pub(super) const PREFIX: &str = "/keys/";
 
 /// Names the keyspace when the query does not.
 pub(super) const KEYSPACE_HEADER: HeaderName = HeaderName::from_static("x-trandb-keyspace");
 
-/// When the value ends by itself, in milliseconds since 1970.
+/// The value's expiry time, in milliseconds since 1970.
 const ENDS_HEADER: HeaderName = HeaderName::from_static("x-trandb-ends");
 
 const OCTETS: HeaderValue = HeaderValue::from_static("application/octet-stream");
@@ -55,7 +55,7 @@ pub(super) async fn get(State(http): State<Arc<Http>>, request: Request) -> Resu
     }
 }
 
-/// The headers of a GET, which only the value itself can tell. The router removes the body.
+/// Returns the headers of a GET, which requires reading the value. The router removes the body.
 pub(super) async fn head(state: State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     get(state, request).await
 }
@@ -71,7 +71,7 @@ pub(super) async fn put(State(http): State<Arc<Http>>, request: Request) -> Resu
     let result = run(&http, info, KeyOp::Write(write)).await;
     drop(value.permit);
     let version = written(result?)?;
-    // As text: JSON's readers round numbers above 2^53.
+    // A string, because JSON parsers round numbers above 2^53.
     let mut response = json(StatusCode::OK, &json!({ "version": version.to_string() }));
     response.headers_mut().insert(header::ETAG, conditions::etag(version));
     Ok(response)
@@ -119,15 +119,15 @@ pub(super) fn key(http: &Http, request: &Request, query: &Query) -> Result<Encod
     Ok(rules::key(keyspace, decode_key(encoded)?)?)
 }
 
-/// A key as it stands in a path.
+/// Decodes a percent-encoded key from a path.
 pub(super) fn decode_key(encoded: &str) -> Result<Bytes, Error> {
     let key = percent_decode(encoded)
         .map_err(|error| Error::invalid(format!("the key has a {}", error.message)))?;
     Ok(Bytes::from(key))
 }
 
-/// A value with its version and expiry time, or that the client has it. What a transaction has written itself
-/// has version 0, and no entity tag: it gets its version when the transaction commits.
+/// Responds with a value, its version and its expiry time, or with 304 if the client has it. A transaction's own write has version 0 and no
+/// entity tag, because it gets its version at commit.
 pub(super) fn found_value(headers: &HeaderMap, found: Versioned) -> Result<Response, Failure> {
     let Versioned { value, version, ends } = found;
     let is_committed = version != Timestamp::ZERO;
@@ -149,7 +149,7 @@ pub(super) fn absent() -> Failure {
     Error::not_found("the key has no value").into()
 }
 
-/// The new version that a write was answered with.
+/// The new version from the result of a write.
 pub(super) fn written(result: KeyResult) -> Result<Timestamp, Failure> {
     match result {
         KeyResult::Write(WriteOutcome::Done { version, .. } | WriteOutcome::Changed { version, .. }) => {

@@ -1,4 +1,4 @@
-//! `/admin/keyspaces`: which keyspaces there are, and where their keys lie.
+//! `/admin/keyspaces`: manages keyspaces and the placement of their keys.
 
 use super::body::{self, Purpose};
 use super::problem::Failure;
@@ -29,7 +29,7 @@ struct MakeBody {
     separator: Option<char>,
     keys: KeyKind,
     compression: Compression,
-    /// The first keys of its partitions but the first.
+    /// The first key of each partition except the first.
     bounds: Vec<String>,
     replicas: Option<u32>,
     history_ms: Option<u64>,
@@ -103,13 +103,13 @@ pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Res
             audit,
         },
     };
-    is(&http, info, KeyspaceRequest::Make(new)).await
+    respond(&http, info, KeyspaceRequest::Make(new)).await
 }
 
 pub(super) async fn alter(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let (name, info) = (name(&request)?, RequestInfo::of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
-    is(&http, info, KeyspaceRequest::Alter { name, settings: parse(&body.bytes)? }).await
+    respond(&http, info, KeyspaceRequest::Alter { name, settings: parse(&body.bytes)? }).await
 }
 
 pub(super) async fn remove(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
@@ -164,8 +164,8 @@ fn view(keyspace: KeyspaceView) -> Value {
     view
 }
 
-/// Answers with the keyspace as it is then.
-async fn is(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<Response, Failure> {
+/// Runs a request, and responds with the resulting keyspace.
+async fn respond(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<Response, Failure> {
     match ask(http, info, request).await? {
         KeyspaceResponse::Is(keyspace) => Ok(json(StatusCode::OK, &view(keyspace))),
         _ => Err(mismatch()),

@@ -1,9 +1,8 @@
-//! HTTP/1.1: keys as resources, and what operators ask.
+//! HTTP/1.1: keys as resources, and the administrative endpoints.
 //!
-//! hyper runs each connection ([`server`]) below an axum router ([`routes`]); the layer between the two
-//! ([`answer`]) gives every request its id, deadline and place in the metrics. Handlers return a
-//! [`problem::Failure`], which that layer writes out. The contract is `openapi.json`, which a test holds
-//! equal to the routes.
+//! hyper runs each connection ([`server`]) and passes its requests to an axum router ([`routes`]). The layer between the two ([`answer`])
+//! assigns request IDs and records metrics. Handlers return a [`problem::Failure`], which that layer renders. The contract is
+//! `openapi.json`, which a test checks against the routes.
 
 mod access;
 mod admin;
@@ -66,16 +65,15 @@ use trandb_cluster::wire::TraceContext;
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
 
-/// How much longer than a request's deadline its answer is waited for; the database answers by the deadline
-/// itself, and knows better what became of the request.
+/// How long after a request's deadline the response is still awaited. The database responds by then, with a more precise error.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// What the HTTP listener is made of.
+/// The options of the HTTP listener.
 #[derive(Clone)]
 pub struct HttpOptions {
     /// Its limits.
     pub gateway: GatewayOptions,
-    /// Which requests are meant for this node.
+    /// The host names and origins that this node accepts.
     pub admission: Admission,
     /// Renders `/metrics` in the Prometheus text format.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
@@ -95,12 +93,12 @@ impl fmt::Debug for HttpOptions {
     }
 }
 
-/// What all requests of the listener share.
+/// The state shared by all requests of the listener.
 struct Http {
     backend: Arc<dyn Backend>,
     options: HttpOptions,
     metrics: RequestMetrics,
-    /// Numbers requests and refusals whose clients did not.
+    /// The counter for generated request IDs.
     requests: AtomicU64,
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
@@ -129,13 +127,13 @@ impl Http {
         }
     }
 
-    /// A name for a request without one: unique while the node runs.
+    /// Generates an ID for a request that has none. It is unique until the node restarts.
     fn next_request_id(&self) -> String {
         format!("{}-{:x}", self.backend.node(), self.requests.fetch_add(1, Ordering::Relaxed))
     }
 }
 
-/// What the outermost layer tells handlers about their request.
+/// The request's context, which the outermost layer passes to handlers.
 #[derive(Debug, Clone, Copy)]
 struct RequestInfo {
     trace: Option<TraceContext>,
@@ -148,8 +146,7 @@ impl RequestInfo {
         *request.extensions().get::<Self>().expect("set by the outermost layer")
     }
 
-    /// What the database says, or that it did not in time. The time begins here, when the body is there:
-    /// a slow sender has a timeout of its own.
+    /// Calls the database with the default timeout. It starts here, after the body has arrived: a slow sender has a separate timeout.
     async fn run<T, F: Future<Output = T>>(
         &self,
         http: &Http,
@@ -159,7 +156,7 @@ impl RequestInfo {
         self.run_within(http.options.gateway.timeout(0), is_write, ask).await
     }
 
-    /// The same with a time of its own.
+    /// Like [`Self::run`], with an explicit timeout.
     async fn run_within<T, F: Future<Output = T>>(
         &self,
         timeout: Duration,
@@ -175,14 +172,14 @@ impl RequestInfo {
 /// A JSON response.
 fn json(status: StatusCode, body: &impl Serialize) -> Response {
     let mut body = serde_json::to_vec(body).expect("plain data always encodes");
-    // So that the next prompt of a terminal stands on a line of its own.
+    // In a terminal, the next prompt then starts on a new line.
     body.push(b'\n');
     let mut response = (status, body).into_response();
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
 }
 
-/// HTTP as a listener speaks it.
+/// The listener's [`Protocol`] for HTTP.
 struct HttpProtocol {
     http: Arc<Http>,
     router: Router,
@@ -207,8 +204,8 @@ impl Protocol for HttpProtocol {
     }
 }
 
-/// Serves HTTP until `shutdown`, then drains: requests in flight are answered, idle connections closed, and
-/// what is left after `shutdown.drain_ms` is cut.
+/// Serves HTTP until `shutdown`, then drains: requests in flight are answered, idle connections are closed, and any connections that remain
+/// after `shutdown.drain_ms` are aborted.
 #[inline(never)]
 pub fn serve_http(
     listener: Box<dyn Listener>,
@@ -220,7 +217,7 @@ pub fn serve_http(
     Box::pin(serve(listener, Http { sql: Some(sql), ..Http::new(backend, options) }, shutdown))
 }
 
-/// The same while there is no database: `/readyz` and all that is asked of keys say why.
+/// Like [`serve_http`], before the database is available. `/readyz` and all key requests report the reason.
 #[inline(never)]
 pub fn serve_waiting(
     listener: Box<dyn Listener>,

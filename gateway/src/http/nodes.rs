@@ -57,7 +57,7 @@ pub(super) async fn ask_node<T: Message>(
     decode(&response.await??)
 }
 
-/// Asks the nodes concurrently. Fails as a whole only if the user lacks the right.
+/// Sends the request to the nodes concurrently. Fails as a whole only if the user lacks the right.
 pub(super) async fn ask_nodes<T: Message>(
     http: &Http,
     info: RequestInfo,

@@ -1,7 +1,7 @@
-//! A stream that knows what it is waiting for, so that a slow client is told from an idle one.
+//! A stream with timeouts that distinguish a slow client from an idle one.
 //!
-//! hyper's own header timeout also ends connections that are idle between requests; ours starts with the
-//! first byte of a head. A response that the client does not take ends the connection as well.
+//! hyper's own header timeout also closes connections that are idle between requests. This one starts at the first byte of a request head.
+//! The connection is also closed if the client stops reading a response.
 
 use crate::listen::BoxedStream;
 use std::io;
@@ -17,17 +17,16 @@ use trandb_runtime::strangers::{Opening, Protocol, recognise};
 /// How long a head may take from its first byte to its last.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a client may take nothing of a response.
+/// How long a client may go without reading any of a response.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Where a connection is between its requests; shared by the stream and the service above it. Counts the
-/// beginnings and ends of requests, so it is odd while one is being answered. Reading is on the service's
-/// clock then, not on the stream's.
+/// Counts the starts and ends of a connection's requests, so it is odd while one is being handled. During that time the service's read
+/// timeout applies instead of the stream's. Shared by the stream and the service.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Turn(Arc<AtomicU64>);
+pub(super) struct RequestPhase(Arc<AtomicU64>);
 
-impl Turn {
-    /// A request begins or ends.
+impl RequestPhase {
+    /// Records the start or the end of a request.
     pub(super) fn advance(&self) {
         self.0.fetch_add(1, Ordering::AcqRel);
     }
@@ -40,41 +39,41 @@ impl Turn {
 /// See the module.
 pub(super) struct PacedStream {
     inner: BoxedStream,
-    turn: Turn,
-    /// The turn that `head` belongs to.
+    phase: RequestPhase,
+    /// The phase that `head` belongs to.
     seen: u64,
     /// Running while a head has begun and is not complete.
     head: Option<Pin<Box<Sleep>>>,
-    /// Running while the client takes nothing.
+    /// Running while the client is not reading.
     write: Option<Pin<Box<Sleep>>>,
     is_opened: bool,
-    /// How a client began that does not speak HTTP/1; it gets no further.
-    stranger: Option<Vec<u8>>,
+    /// The first bytes of a client that does not speak HTTP/1. Nothing more is read from it.
+    foreign_bytes: Option<Vec<u8>>,
 }
 
 impl PacedStream {
-    pub(super) fn new(inner: BoxedStream, turn: Turn) -> Self {
-        Self { inner, turn, seen: 0, head: None, write: None, is_opened: false, stranger: None }
+    pub(super) fn new(inner: BoxedStream, phase: RequestPhase) -> Self {
+        Self { inner, phase, seen: 0, head: None, write: None, is_opened: false, foreign_bytes: None }
     }
 
-    /// The stream, and how the client began if it speaks another protocol.
+    /// The stream, and the client's first bytes if it speaks another protocol.
     pub(super) fn into_parts(self) -> (BoxedStream, Option<Vec<u8>>) {
-        (self.inner, self.stranger)
+        (self.inner, self.foreign_bytes)
     }
 
-    /// Looks at the first bytes.
+    /// Detects the protocol from the first bytes.
     fn open(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.is_opened = true;
         match recognise(bytes) {
             Opening::Of(Protocol::Http | Protocol::Text) | Opening::Unfinished | Opening::Unknown => Ok(()),
             Opening::Of(protocol) => {
-                self.stranger = Some(bytes.to_vec());
+                self.foreign_bytes = Some(bytes.to_vec());
                 Err(io::Error::other(format!("the client speaks {}", protocol.name())))
             }
         }
     }
 
-    /// Ready with an error when the client has taken nothing for too long.
+    /// Ready with an error when the client has not read for too long.
     fn poll_stalled(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         let timer = self.write.get_or_insert_with(|| sleep(WRITE_TIMEOUT));
         ready!(timer.as_mut().poll(cx));
@@ -101,12 +100,12 @@ impl AsyncRead for PacedStream {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let filled = buffer.filled().len();
-        let turn = this.turn.get();
-        if turn != this.seen {
-            this.seen = turn;
+        let phase = this.phase.get();
+        if phase != this.seen {
+            this.seen = phase;
             this.head = None;
         }
-        if turn % 2 == 1 {
+        if phase % 2 == 1 {
             return Pin::new(&mut this.inner).poll_read(cx, buffer);
         }
         match Pin::new(&mut this.inner).poll_read(cx, buffer) {

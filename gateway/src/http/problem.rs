@@ -1,5 +1,4 @@
-//! Refusals as RFC 9457 problem details. A handler says what is wrong; the outermost layer, which knows the
-//! request's id, writes it out.
+//! Errors as RFC 9457 problem details. A handler returns the error, and the outermost layer, which knows the request ID, renders it.
 
 use super::conditions::etag;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -10,30 +9,29 @@ use trandb_cluster::{Error, Timestamp};
 /// Media type of problem details.
 const PROBLEM_JSON: HeaderValue = HeaderValue::from_static("application/problem+json");
 
-/// When to try again after `unavailable` and `overloaded`, in seconds: elections and full queues are over
-/// within it.
+/// The retry delay after `unavailable` and `overloaded`, in seconds. Elections finish and full queues drain within it.
 const RETRY_AFTER: HeaderValue = HeaderValue::from_static("1");
 
-/// How to sign in: browsers ask their user then.
+/// The authentication challenge, which makes browsers prompt for credentials.
 const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"TranDB\", charset=\"UTF-8\"");
 
-/// A refused request, on its way to becoming a response.
+/// The error of a request, before it is rendered as a response.
 #[derive(Debug, Clone)]
 pub(super) struct Failure {
     error: Error,
     status: StatusCode,
-    /// The version that stood in the way, for the entity tag.
+    /// The version that failed a condition, for the entity tag.
     current: Option<Timestamp>,
 }
 
 impl Failure {
-    /// With a status that is the protocol's own rather than the error's.
+    /// Overrides the error's default status with an HTTP-specific one.
     pub(super) fn with_status(mut self, status: StatusCode) -> Self {
         self.status = status;
         self
     }
 
-    /// With the version that the key has.
+    /// Sets the key's current version.
     pub(super) fn with_current(mut self, version: Option<Timestamp>) -> Self {
         self.current = version;
         self
@@ -47,7 +45,7 @@ impl Failure {
         self.status
     }
 
-    /// The response, all of it.
+    /// Builds the complete response.
     pub(super) fn render(self, request_id: &str) -> Response {
         let body = self.body(request_id);
         let mut response = (self.status, body).into_response();
@@ -144,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lack_of_memory_is_overload_of_another_status() {
+    fn out_of_memory_is_overloaded_with_status_507() {
         let response = Failure::from(Error::out_of_memory("n1 is full")).render("n1-7");
         assert_eq!(response.status(), StatusCode::INSUFFICIENT_STORAGE);
         assert!(response.headers().contains_key(header::RETRY_AFTER));

@@ -1,5 +1,5 @@
-//! Query strings and percent-encoding. Strict: what a handler does not know or cannot read is an error that
-//! names it, because a misspelt parameter silently ignored answers another question.
+//! Query strings and percent-encoding. An unknown or malformed parameter is an error that names it, because ignoring a misspelled parameter
+//! would silently change the meaning of the request.
 
 use super::problem::Failure;
 use bytes::Bytes;
@@ -72,12 +72,12 @@ impl Query {
 }
 
 impl Query {
-    /// How long a value is to stay: `ttl`, a length of time; zero is for ever.
+    /// The parameter `ttl`, a duration. Zero means that the value never expires.
     pub(super) fn lifetime(&self) -> Result<Option<Lifetime>, Failure> {
         Ok(self.duration_ms("ttl")?.map(Lifetime::of_ms))
     }
 
-    /// A length of time, such as `15m`.
+    /// A duration, such as `15m`.
     pub(super) fn duration_ms(&self, name: &str) -> Result<Option<u64>, Failure> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let wrong = |why| Error::invalid(format!("query parameter {name:?}: {why}"));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_known_and_single() {
+    fn unknown_and_repeated_parameters_are_refused() {
         let query =
             Query::parse(Some("prefix=a%2Bb+c&limit=7&flag"), &["prefix", "limit", "flag"]).expect("valid");
         assert_eq!(query.bytes("prefix").expect("there"), "a+b c");

@@ -14,12 +14,12 @@ use axum::routing::{MethodRouter, delete, get, post, put};
 use std::sync::Arc;
 use trandb_cluster::Error;
 
-/// One path and what answers.
+/// A path and its handlers.
 struct Route {
     /// More than one where the router's patterns leave a gap.
     patterns: &'static [&'static str],
-    /// As OpenAPI writes it, which knows no catch-all; more than one where a catch-all takes in several.
-    #[cfg_attr(not(test), expect(dead_code, reason = "tests hold the document to it"))]
+    /// The paths in OpenAPI notation, which has no catch-all. There are several if a catch-all covers more than one.
+    #[cfg_attr(not(test), expect(dead_code, reason = "tests check the OpenAPI document against it"))]
     documented: &'static [&'static str],
     methods: MethodRouter<Arc<Http>>,
 }
@@ -32,7 +32,7 @@ fn routes() -> Vec<Route> {
         route(&["/keys"], get(scan::page)),
         Route {
             documented: &["/keys/{key}"],
-            // A catch-all needs one byte; the empty key comes here to be refused by name.
+            // A catch-all needs at least one byte. The second pattern gives the empty key a specific error.
             ..route(
                 &["/keys/{*key}", "/keys/"],
                 MethodRouter::new()
@@ -61,7 +61,7 @@ fn routes() -> Vec<Route> {
             )
         },
         route(&["/batch"], post(txn::batch::run)),
-        route(&["/batch/id"], post(txn::batch::name)),
+        route(&["/batch/id"], post(txn::batch::reserve_id)),
         route(&["/sql"], post(sql::run)),
         route(&[prometheus::WRITE_PATH], post(prometheus::write)),
         route(&["/prometheus/read"], post(prometheus::read)),
@@ -103,7 +103,7 @@ fn routes() -> Vec<Route> {
     ]
 }
 
-/// Every path as OpenAPI writes it, those of one route together.
+/// All paths in OpenAPI notation, grouped by route.
 #[cfg(test)]
 pub(super) fn documented() -> Vec<&'static [&'static str]> {
     routes().iter().map(|route| route.documented).collect()

@@ -22,7 +22,7 @@ pub(super) const PARAMETERS: [&str; 10] =
     ["prefix", "start", "end", "limit", "cursor", "at", "keys_only", "reverse", "keyspace", "staleness"];
 
 pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let scan = asked(&request, &PARAMETERS)?;
+    let scan = parse_scan(&request, &PARAMETERS)?;
     let staleness_ms = Query::parse(request.uri().query(), &PARAMETERS)?.duration_ms("staleness")?;
     if staleness_ms.is_some() && scan.at.is_some() {
         return Err(Error::invalid("at and staleness cannot be combined").into());
@@ -36,8 +36,8 @@ pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
     Ok(json(StatusCode::OK, &PageBody::new(&page, keys_only)))
 }
 
-/// What a request's query, in which only `known` may occur, wants.
-pub(super) fn asked(request: &Request, known: &[&str]) -> Result<ScanRequest, Failure> {
+/// Parses a scan from a request's query, which may contain only the parameters in `known`.
+pub(super) fn parse_scan(request: &Request, known: &[&str]) -> Result<ScanRequest, Failure> {
     let query = Query::parse(request.uri().query(), known)?;
     let scan = ScanRequest {
         prefix: query.bytes("prefix").unwrap_or_default(),
@@ -80,7 +80,7 @@ fn decode_cursor(text: &str) -> Result<Bytes, Failure> {
     cursor(text).ok_or_else(|| Error::invalid("query parameter \"cursor\" is not a valid cursor").into())
 }
 
-/// A cursor as pages write it.
+/// Decodes the cursor of a page.
 pub(super) fn cursor(text: &str) -> Option<Bytes> {
     URL_SAFE_NO_PAD.decode(text).ok().map(Bytes::from)
 }
@@ -90,7 +90,7 @@ pub(super) fn cursor(text: &str) -> Option<Bytes> {
 pub(super) struct PageBody<'a> {
     entries: Vec<EntryBody<'a>>,
     cursor: Option<String>,
-    /// As text: JSON's readers round numbers above 2^53.
+    /// A string, because JSON parsers round numbers above 2^53.
     at: String,
 }
 
@@ -130,8 +130,7 @@ impl<'a> ValueBody<'a> {
     }
 }
 
-/// A version in JSON; none of what a transaction has written and not yet committed. As text: JSON's readers round
-/// numbers above 2^53.
+/// A version in JSON; none for a transaction's uncommitted write. It is a string, because JSON parsers round numbers above 2^53.
 pub(super) fn version_body(version: Timestamp) -> Option<String> {
     (version != Timestamp::ZERO).then(|| version.to_string())
 }

@@ -1,8 +1,8 @@
-//! One connection: hyper's HTTP/1 under our timeouts, drained and closed by our rules.
+//! Serves one connection with hyper's HTTP/1, adding timeouts, draining and an orderly close.
 
 use super::Http;
 use super::answer::answer;
-use super::paced::{PacedStream, Turn};
+use super::paced::{PacedStream, RequestPhase};
 use crate::connection::{Closed, Connection, farewell};
 use crate::listen::{BoxedStream, CertifiedUser};
 use axum::Router;
@@ -26,22 +26,22 @@ use std::task::Poll;
 use trandb_cluster::Error;
 use trandb_runtime::strangers::{ListenerKind, Protocol, turn_away};
 
-/// Largest head, and the most that is buffered of a body: room for a key of the largest size, percent-encoded,
-/// several times over. A larger head is answered 431.
+/// The limit of a request head, and of the buffered part of a body. It holds a percent-encoded key of the maximum size several times over.
+/// A larger head gets status 431.
 const BUFFER_BYTES_MAX: usize = 32 << 10;
 
-/// What is sent to a client whose head did not come in time: hyper has no request to answer then.
+/// The response when a request head times out. It is written directly, because hyper has no request to respond to.
 const SLOW_HEAD: &[u8] = b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
 /// The service of one connection.
-struct OnConnection {
+struct ConnectionService {
     http: Arc<Http>,
     router: Router,
-    turn: Turn,
+    phase: RequestPhase,
     client: Client,
 }
 
-/// Who is at the other end, as far as the connection tells.
+/// The client's identity, as far as the connection determines it.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) from: IpAddr,
@@ -51,27 +51,27 @@ pub(super) struct Client {
     pub(super) actor: Option<ActorCell>,
 }
 
-impl Service<Request<Incoming>> for OnConnection {
+impl Service<Request<Incoming>> for ConnectionService {
     type Response = Response;
     type Error = Infallible;
     type Future = BoxFuture<'static, Result<Response, Infallible>>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        /// Ends the turn also when the answer is given up half-way.
-        struct EndTurn(Turn);
-        impl Drop for EndTurn {
+        /// Records the end of the request, even if it is cancelled.
+        struct EndRequest(RequestPhase);
+        impl Drop for EndRequest {
             fn drop(&mut self) {
                 self.0.advance();
             }
         }
-        self.turn.advance();
-        let turn = EndTurn(self.turn.clone());
+        self.phase.advance();
+        let phase = EndRequest(self.phase.clone());
         let (http, router) = (Arc::clone(&self.http), self.router.clone());
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(self.client.clone());
         Box::pin(async move {
             let response = answer(&http, router, request).await;
-            drop(turn);
+            drop(phase);
             Ok(response)
         })
     }
@@ -86,12 +86,12 @@ pub(super) async fn serve(
 ) -> Closed {
     let Connection { stream, from, certified, mut close, slot, .. } = connection;
     let client = Client { from, certified, actor };
-    let turn = Turn::default();
-    let stream = TokioIo::new(PacedStream::new(stream, turn.clone()));
+    let phase = RequestPhase::default();
+    let stream = TokioIo::new(PacedStream::new(stream, phase.clone()));
     let mut served = http1::Builder::new()
         .header_read_timeout(None)
         .max_buf_size(BUFFER_BYTES_MAX)
-        .serve_connection(stream, OnConnection { http: Arc::clone(&http), router, turn, client });
+        .serve_connection(stream, ConnectionService { http: Arc::clone(&http), router, phase, client });
 
     let mut ordered = None;
     let result = poll_fn(|cx| {
@@ -99,29 +99,29 @@ pub(super) async fn serve(
             && let Poll::Ready(order) = Pin::new(&mut close).poll(cx)
         {
             ordered = Some(order.unwrap_or_else(|_| Error::unavailable("the session has ended")));
-            // Finishes the request in flight, if there is one, and takes no other.
+            // Finishes the request in flight, if any, and accepts no more.
             Pin::new(&mut served).graceful_shutdown();
         }
         served.poll_without_shutdown(cx)
     })
     .await;
 
-    let (mut stream, stranger) = served.into_parts().io.into_inner().into_parts();
-    if let Some(first) = stranger {
+    let (mut stream, foreign_bytes) = served.into_parts().io.into_inner().into_parts();
+    if let Some(first) = foreign_bytes {
         let protocol = turn_away(&mut stream, &first, ListenerKind::Http, &http.options.gateway.places).await;
         let name = protocol.map_or("another protocol", Protocol::name);
         return Closed::Fault(Error::invalid(format!("the client speaks {name}")));
     }
-    let (closed, last_words) = match result {
+    let (closed, final_response) = match result {
         Ok(()) => (ordered.map_or(Closed::ByClient, Closed::Ordered), &b""[..]),
         Err(error) => reason(error),
     };
-    farewell(&mut stream, last_words).await;
+    farewell(&mut stream, final_response).await;
     drop(slot);
     closed
 }
 
-/// Why hyper gave up, and what the client is told about it. What is not HTTP is answered by hyper itself.
+/// Converts hyper's error to a close reason and a final response. hyper itself responds to malformed HTTP.
 fn reason(error: hyper::Error) -> (Closed, &'static [u8]) {
     if error.is_parse() || error.is_parse_too_large() {
         return (Closed::Fault(Error::invalid(format!("not HTTP: {error}"))), b"");
@@ -138,7 +138,7 @@ fn reason(error: hyper::Error) -> (Closed, &'static [u8]) {
     }
 }
 
-/// Tells a connection that it cannot come in, and closes it.
+/// Sends an error response to a refused connection, and closes it.
 pub(super) async fn refuse(mut stream: BoxedStream, error: Error, request_id: String) {
     let failure = super::problem::Failure::from(error);
     let status = failure.status();

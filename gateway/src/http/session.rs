@@ -24,12 +24,12 @@ use trandb_runtime::random::Random;
 pub(super) const PATH: &str = "/session";
 
 /// How long a browser stays signed in.
-const LASTS: Duration = Duration::from_secs(12 * 3600);
+const SESSION_TTL: Duration = Duration::from_secs(12 * 3600);
 
-/// Browsers that are signed in at a node. At the limit the one goes that has been so for longest.
+/// The limit of browser sessions on a node. At the limit, the oldest one is evicted.
 const SESSIONS_MAX: usize = 10_000;
 
-/// Who has signed in with a browser at this node.
+/// The browser sessions of this node.
 #[derive(Default)]
 pub(super) struct Sessions(Mutex<BTreeMap<TokenDigest, (SignedIn, Instant)>>);
 
@@ -38,7 +38,7 @@ impl Sessions {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whose session it is, if it has not ended.
+    /// The user of a session, unless it has expired.
     pub(super) fn user(&self, id: &str) -> Option<SignedIn> {
         let sessions = self.lock();
         let (user, ends) = sessions.get(&Token::new(id).digest())?;
@@ -54,7 +54,7 @@ impl Sessions {
         {
             sessions.remove(&oldest);
         }
-        sessions.insert(id.digest(), (user, now + LASTS));
+        sessions.insert(id.digest(), (user, now + SESSION_TTL));
         id
     }
 
@@ -63,7 +63,7 @@ impl Sessions {
     }
 }
 
-/// The cookie's name. Nodes on one machine have cookies of their own, though browsers do not tell ports apart.
+/// The cookie's name. It includes the port, because browsers would otherwise share one cookie among the nodes on a machine.
 fn cookie(headers: &HeaderMap) -> String {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let port = host.rsplit_once(':').map_or("", |(_, port)| port);
@@ -78,8 +78,8 @@ pub(super) fn of<B>(request: &http::Request<B>) -> Option<String> {
     pairs.find(|(found, _)| *found == name).map(|(_, id)| id.to_owned())
 }
 
-/// An answer that has a browser keep a session, or forget it.
-fn keep(name: &str, id: &str, lasts: Duration, is_encrypted: bool) -> Result<Response, Error> {
+/// A response that sets or clears the session cookie.
+fn set_cookie(name: &str, id: &str, lasts: Duration, is_encrypted: bool) -> Result<Response, Error> {
     let secure = if is_encrypted { "; Secure" } else { "" };
     let lasts = lasts.as_secs();
     let cookie = format!("{name}={id}; Path=/; Max-Age={lasts}; HttpOnly; SameSite=Strict{secure}");
@@ -108,7 +108,7 @@ pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Re
     let SignIn { user, password } = parse(&body.bytes)?;
     let user = http.backend.sign_in(Some(Credentials::Password { user, password }), from).await?;
     Ok(match user {
-        Some(user) => keep(&name, http.sessions.begin(user).expose(), LASTS, is_encrypted)?,
+        Some(user) => set_cookie(&name, http.sessions.begin(user).expose(), SESSION_TTL, is_encrypted)?,
         // There are no users.
         None => StatusCode::NO_CONTENT.into_response(),
     })
@@ -119,7 +119,7 @@ pub(super) async fn end(State(http): State<Arc<Http>>, request: Request) -> Resu
     if let Some(id) = of(&request) {
         http.sessions.end(&id);
     }
-    Ok(keep(&cookie(request.headers()), "", Duration::ZERO, is_encrypted(&request))?)
+    Ok(set_cookie(&cookie(request.headers()), "", Duration::ZERO, is_encrypted(&request))?)
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
     use trandb_cluster::access::{Proof, UserId};
 
     #[tokio::test(start_paused = true)]
-    async fn sessions_end_by_themselves_and_are_bounded() {
+    async fn sessions_expire_and_are_bounded() {
         let sessions = Sessions::default();
         let user = |id| SignedIn { user: UserId(id), proof: Proof::Password([0; 8]) };
         let first = sessions.begin(user(1));
@@ -139,7 +139,7 @@ mod tests {
             sessions.begin(user(3));
         }
         assert_eq!([&first, &second].map(|id| sessions.user(id.expose())), [None, Some(user(2))]);
-        tokio::time::advance(LASTS).await;
+        tokio::time::advance(SESSION_TTL).await;
         assert_eq!(sessions.user(second.expose()), None);
         sessions.begin(user(1));
         assert_eq!(sessions.lock().len(), 1);

@@ -1,5 +1,5 @@
-//! Who asks: by the header `Authorization`, a user with a password (Basic) or a token (Bearer); by the cookie of a browser that has signed
-//! in; or by the certificate of the connection.
+//! Authenticates a request by its `Authorization` header (Basic with a user and password, or Bearer with a token), by a browser's session
+//! cookie, or by the connection's certificate.
 
 use super::problem::Failure;
 use super::server::Client;
@@ -8,30 +8,30 @@ use crate::credentials::parse_authorization;
 use axum::http::{Request, header};
 use trandb_cluster::access::{Credentials, SignedIn};
 
-/// What is asked by programs that look whether the node lives, which have nothing to sign in with; and by browsers before they sign in.
-const OPEN: [&str; 4] = ["/healthz", "/readyz", "/", session::PATH];
+/// The paths that need no authentication: health probes have no credentials, and browsers need the others to sign in.
+const PUBLIC_PATHS: [&str; 4] = ["/healthz", "/readyz", "/", session::PATH];
 
-/// What a request shows.
-pub(super) enum Shown {
-    /// It is for anybody.
-    NotAsked,
-    /// What its header says.
-    Said(Credentials),
+/// The credentials that a request presents.
+pub(super) enum Presented {
+    /// The path needs no authentication.
+    NotRequired,
+    /// The credentials in its `Authorization` header.
+    Header(Credentials),
     /// The session that its cookie names, if it has one.
     Session(Option<String>),
 }
 
-/// What a request shows.
+/// Extracts the credentials of a request.
 ///
 /// # Errors
 /// `invalid` for a header that cannot be read.
-pub(super) fn shown<B>(request: &Request<B>) -> Result<Shown, Failure> {
-    if OPEN.contains(&request.uri().path()) {
-        return Ok(Shown::NotAsked);
+pub(super) fn presented<B>(request: &Request<B>) -> Result<Presented, Failure> {
+    if PUBLIC_PATHS.contains(&request.uri().path()) {
+        return Ok(Presented::NotRequired);
     }
     Ok(match request.headers().get(header::AUTHORIZATION) {
-        Some(header) => Shown::Said(parse_authorization(header.as_bytes())?),
-        None => Shown::Session(session::of(request)),
+        Some(header) => Presented::Header(parse_authorization(header.as_bytes())?),
+        None => Presented::Session(session::of(request)),
     })
 }
 
@@ -41,14 +41,14 @@ pub(super) fn shown<B>(request: &Request<B>) -> Result<Shown, Failure> {
 /// Those of `super::Backend::sign_in`.
 pub(super) async fn user_of(
     http: &Http,
-    shown: Shown,
+    presented: Presented,
     client: Option<&Client>,
 ) -> Result<Option<SignedIn>, Failure> {
     let from = client.map(|client| client.from);
-    let credentials = match shown {
-        Shown::NotAsked => return Ok(None),
-        Shown::Said(credentials) => Some(credentials),
-        Shown::Session(id) => {
+    let credentials = match presented {
+        Presented::NotRequired => return Ok(None),
+        Presented::Header(credentials) => Some(credentials),
+        Presented::Session(id) => {
             let named = client.and_then(|client| client.certified.as_ref()?.get());
             let is_good = |user: &SignedIn| http.backend.may_look(Some(*user)).is_ok();
             let user = id.and_then(|id| http.sessions.user(&id)).filter(is_good);

@@ -258,7 +258,7 @@ impl Reply {
         }
     }
 
-    /// Returns false if the response has no room for so many bytes.
+    /// Returns false if the bytes would exceed the response's limit.
     fn reserve(&mut self, bytes: usize) -> bool {
         let fits = self.bytes + bytes <= RESPONSE_BYTES_MAX;
         self.bytes += if fits { bytes } else { 0 };

@@ -1,4 +1,4 @@
-//! The HTTP listener over real sockets, in front of a map.
+//! Tests of the HTTP listener over real sockets, with an in-memory database.
 
 use super::*;
 use crate::testing::{FakeDatabase, filled};
@@ -61,7 +61,7 @@ impl Answer {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The problem's code, and that it is a whole problem.
+    /// Checks that the problem details are complete, and returns their code.
     fn problem(&self) -> String {
         let json = self.json();
         assert_eq!(self.headers["content-type"], "application/problem+json");
@@ -77,7 +77,7 @@ impl Answer {
 /// Sends raw bytes on a connection of their own and reads until the node closes it.
 async fn raw(addr: SocketAddr, request: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(addr).await.expect("connects");
-    // The node may have said enough before it has read everything.
+    // The node may respond and close before it has read everything.
     let _ = stream.write_all(request).await;
     let mut answer = Vec::new();
     let read = stream.read_to_end(&mut answer);
@@ -97,73 +97,79 @@ fn parse(answer: &[u8]) -> Answer {
     Answer { status: status.expect("a status"), headers, body: answer[end + 4..].to_vec() }
 }
 
-async fn send(door: &TestServer, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+async fn send(
+    listener: &TestServer,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> Answer {
     let mut request = format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n");
     for (name, value) in headers {
         request.push_str(&format!("{name}: {value}\r\n"));
     }
     request.push_str(&format!("content-length: {}\r\n\r\n", body.len()));
-    parse(&raw(door.addr, &[request.as_bytes(), body].concat()).await)
+    parse(&raw(listener.addr, &[request.as_bytes(), body].concat()).await)
 }
 
-async fn get(door: &TestServer, path: &str) -> Answer {
-    send(door, "GET", path, &[], b"").await
+async fn get(listener: &TestServer, path: &str) -> Answer {
+    send(listener, "GET", path, &[], b"").await
 }
 
 #[tokio::test]
 async fn a_key_is_written_read_and_removed() {
-    let door = open().await;
-    let put = send(&door, "PUT", "/keys/a%2Fb", &[], b"\x00\xffvalue").await;
+    let listener = open().await;
+    let put = send(&listener, "PUT", "/keys/a%2Fb", &[], b"\x00\xffvalue").await;
     assert_eq!(put.status, 200);
     let etag = put.headers["etag"].clone();
     assert_eq!(etag, format!("\"{}\"", put.json()["version"].as_str().expect("text")));
 
-    let answer = get(&door, "/keys/a/b").await;
+    let answer = get(&listener, "/keys/a/b").await;
     assert_eq!((answer.status, &answer.body[..]), (200, &b"\x00\xffvalue"[..]));
     assert_eq!(answer.headers["etag"], etag);
     assert_eq!(answer.headers["content-type"], "application/octet-stream");
 
-    let head = send(&door, "HEAD", "/keys/a/b", &[], b"").await;
+    let head = send(&listener, "HEAD", "/keys/a/b", &[], b"").await;
     assert_eq!((head.status, head.body.len()), (200, 0));
     assert_eq!(head.headers["etag"], etag);
     assert_ne!(head.headers.get("content-length").map(String::as_str), Some("0"), "the value is not empty");
 
-    let same = send(&door, "GET", "/keys/a/b", &[("if-none-match", &etag)], b"").await;
+    let same = send(&listener, "GET", "/keys/a/b", &[("if-none-match", &etag)], b"").await;
     assert_eq!((same.status, same.body.len()), (304, 0));
 
-    assert_eq!(send(&door, "DELETE", "/keys/a/b", &[], b"").await.status, 204);
-    assert_eq!(send(&door, "DELETE", "/keys/a/b", &[], b"").await.status, 204);
-    let gone = get(&door, "/keys/a/b").await;
+    assert_eq!(send(&listener, "DELETE", "/keys/a/b", &[], b"").await.status, 204);
+    assert_eq!(send(&listener, "DELETE", "/keys/a/b", &[], b"").await.status, 204);
+    let gone = get(&listener, "/keys/a/b").await;
     assert_eq!((gone.status, gone.problem()), (404, "not_found".to_owned()));
-    let gone = send(&door, "HEAD", "/keys/a/b", &[], b"").await;
+    let gone = send(&listener, "HEAD", "/keys/a/b", &[], b"").await;
     assert_eq!((gone.status, gone.body.len()), (404, 0));
 }
 
 #[tokio::test]
-async fn conditions_are_kept() {
-    let door = open().await;
+async fn write_conditions_are_enforced() {
+    let listener = open().await;
     let absent = [("if-none-match", "*")];
-    let created = send(&door, "PUT", "/keys/k", &absent, b"1").await;
+    let created = send(&listener, "PUT", "/keys/k", &absent, b"1").await;
     assert_eq!(created.status, 200);
-    let lost = send(&door, "PUT", "/keys/k", &absent, b"2").await;
+    let lost = send(&listener, "PUT", "/keys/k", &absent, b"2").await;
     assert_eq!((lost.status, lost.problem()), (412, "condition_failed".to_owned()));
     assert_eq!(lost.headers["etag"], created.headers["etag"]);
 
     let stale = [("if-match", "\"1\"")];
-    assert_eq!(send(&door, "PUT", "/keys/k", &stale, b"2").await.status, 412);
-    assert_eq!(send(&door, "DELETE", "/keys/k", &stale, b"").await.status, 412);
+    assert_eq!(send(&listener, "PUT", "/keys/k", &stale, b"2").await.status, 412);
+    assert_eq!(send(&listener, "DELETE", "/keys/k", &stale, b"").await.status, 412);
     let current = [("if-match", created.headers["etag"].as_str())];
-    assert_eq!(send(&door, "PUT", "/keys/k", &current, b"2").await.status, 200);
-    assert_eq!(get(&door, "/keys/k").await.body, b"2");
-    assert_eq!(send(&door, "DELETE", "/keys/absent", &[("if-match", "*")], b"").await.status, 412);
-    assert_eq!(send(&door, "PUT", "/keys/k", &[("if-match", "nonsense")], b"3").await.status, 400);
+    assert_eq!(send(&listener, "PUT", "/keys/k", &current, b"2").await.status, 200);
+    assert_eq!(get(&listener, "/keys/k").await.body, b"2");
+    assert_eq!(send(&listener, "DELETE", "/keys/absent", &[("if-match", "*")], b"").await.status, 412);
+    assert_eq!(send(&listener, "PUT", "/keys/k", &[("if-match", "nonsense")], b"3").await.status, 400);
 }
 
 #[tokio::test]
 async fn sizes_are_exact() {
-    let door = open().await;
+    let listener = open().await;
     let longest = format!("/keys/{}", "k".repeat(KEY_BYTES_MAX));
-    assert_eq!(send(&door, "PUT", &longest, &[], b"v").await.status, 200);
+    assert_eq!(send(&listener, "PUT", &longest, &[], b"v").await.status, 200);
     for (path, detail) in [
         (format!("{longest}k"), "the key has 1025 bytes, the limit is 1024"),
         ("/keys/".to_owned(), "the key is empty"),
@@ -171,24 +177,24 @@ async fn sizes_are_exact() {
         ("/keys/a%2".to_owned(), "the key has a bad percent-encoding at byte 1"),
     ] {
         for (method, body) in [("GET", &b""[..]), ("PUT", b"v"), ("DELETE", b"")] {
-            let answer = send(&door, method, &path, &[], body).await;
+            let answer = send(&listener, method, &path, &[], body).await;
             assert_eq!((answer.status, answer.problem()), (400, "invalid".to_owned()), "{method} {path}");
             assert_eq!(answer.json()["detail"], detail);
         }
     }
 
     let largest = filled(VALUE_BYTES_MAX);
-    assert_eq!(send(&door, "PUT", "/keys/large", &[], &largest).await.status, 200);
-    assert_eq!(get(&door, "/keys/large").await.body, largest);
-    let answer = send(&door, "PUT", "/keys/large", &[], &filled(VALUE_BYTES_MAX + 1)).await;
+    assert_eq!(send(&listener, "PUT", "/keys/large", &[], &largest).await.status, 200);
+    assert_eq!(get(&listener, "/keys/large").await.body, largest);
+    let answer = send(&listener, "PUT", "/keys/large", &[], &filled(VALUE_BYTES_MAX + 1)).await;
     assert_eq!((answer.status, answer.problem()), (413, "too_large".to_owned()));
 }
 
 #[tokio::test]
 async fn a_length_over_the_limit_is_refused_without_the_body() {
-    let door = open().await;
+    let listener = open().await;
     let head = "PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 4194305\r\n\r\n";
-    let answer = parse(&raw(door.addr, head.as_bytes()).await);
+    let answer = parse(&raw(listener.addr, head.as_bytes()).await);
     assert_eq!((answer.status, answer.problem()), (413, "too_large".to_owned()));
 }
 
@@ -207,28 +213,28 @@ fn chunked(body: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn chunked_bodies_have_the_same_limit() {
-    let door = open().await;
+    let listener = open().await;
     let largest = filled(VALUE_BYTES_MAX);
-    assert_eq!(parse(&raw(door.addr, &chunked(&largest)).await).status, 200);
-    assert_eq!(get(&door, "/keys/k").await.body, largest);
-    let answer = parse(&raw(door.addr, &chunked(&filled(VALUE_BYTES_MAX + 1))).await);
+    assert_eq!(parse(&raw(listener.addr, &chunked(&largest)).await).status, 200);
+    assert_eq!(get(&listener, "/keys/k").await.body, largest);
+    let answer = parse(&raw(listener.addr, &chunked(&filled(VALUE_BYTES_MAX + 1))).await);
     assert_eq!((answer.status, answer.problem()), (413, "too_large".to_owned()));
 }
 
 #[tokio::test]
 async fn pages_follow_their_cursor() {
-    let door = open().await;
+    let listener = open().await;
     for key in ["a1", "a2", "a3", "b1"] {
-        assert_eq!(send(&door, "PUT", &format!("/keys/{key}"), &[], b"v").await.status, 200);
+        assert_eq!(send(&listener, "PUT", &format!("/keys/{key}"), &[], b"v").await.status, 200);
     }
-    let first = get(&door, "/keys?prefix=a&limit=2").await.json();
+    let first = get(&listener, "/keys?prefix=a&limit=2").await.json();
     let keys = |page: &Value| -> Vec<String> {
         let entries = page["entries"].as_array().expect("entries");
         entries.iter().map(|entry| entry["key"].as_str().expect("text").to_owned()).collect()
     };
     assert_eq!(keys(&first), ["a1", "a2"]);
     let cursor = first["cursor"].as_str().expect("more");
-    let second = get(&door, &format!("/keys?prefix=a&limit=2&cursor={cursor}")).await.json();
+    let second = get(&listener, &format!("/keys?prefix=a&limit=2&cursor={cursor}")).await.json();
     assert_eq!(keys(&second), ["a3"]);
     assert_eq!(second["cursor"], Value::Null);
     for (path, detail) in [
@@ -238,21 +244,21 @@ async fn pages_follow_their_cursor() {
         ("/keys/k?tll=3", "unknown query parameter \"tll\"; known here: at, keyspace, staleness"),
         ("/healthz?x=", "unknown query parameter \"x\"; known here: none"),
     ] {
-        let answer = get(&door, path).await;
+        let answer = get(&listener, path).await;
         assert_eq!((answer.status, answer.problem()), (400, "invalid".to_owned()), "{path}");
         assert_eq!(answer.json()["detail"], detail);
     }
-    let bad = send(&door, "PUT", "/keys/k?ttl=soon", &[], b"v").await;
+    let bad = send(&listener, "PUT", "/keys/k?ttl=soon", &[], b"v").await;
     assert_eq!(bad.json()["detail"], "query parameter \"ttl\": not a duration: \"soon\"");
 }
 
 #[tokio::test]
-async fn a_value_says_when_it_ends() {
-    let door = open().await;
+async fn get_reports_the_expiry_time() {
+    let listener = open().await;
     for (ttl, ends) in [("?ttl=1.5s", Some("1500")), ("?ttl=0", None), ("", None)] {
-        assert_eq!(send(&door, "PUT", &format!("/keys/k{ttl}"), &[], b"v").await.status, 200);
+        assert_eq!(send(&listener, "PUT", &format!("/keys/k{ttl}"), &[], b"v").await.status, 200);
         assert_eq!(
-            get(&door, "/keys/k").await.headers.get("x-trandb-ends").map(String::as_str),
+            get(&listener, "/keys/k").await.headers.get("x-trandb-ends").map(String::as_str),
             ends,
             "{ttl}"
         );
@@ -260,68 +266,70 @@ async fn a_value_says_when_it_ends() {
 }
 
 #[tokio::test]
-async fn keyspaces_are_apart() {
-    let door = open().await;
-    assert_eq!(send(&door, "PUT", "/keys/k?keyspace=other", &[], b"v").await.status, 200);
-    assert_eq!(get(&door, "/keys/k").await.status, 404);
-    assert_eq!(send(&door, "GET", "/keys/k", &[("x-trandb-keyspace", "other")], b"").await.status, 200);
-    assert_eq!(get(&door, "/keys/k?keyspace=nowhere").await.problem(), "not_found");
-    let both = send(&door, "GET", "/keys/k?keyspace=other", &[("x-trandb-keyspace", "default")], b"").await;
+async fn keyspaces_are_isolated() {
+    let listener = open().await;
+    assert_eq!(send(&listener, "PUT", "/keys/k?keyspace=other", &[], b"v").await.status, 200);
+    assert_eq!(get(&listener, "/keys/k").await.status, 404);
+    assert_eq!(send(&listener, "GET", "/keys/k", &[("x-trandb-keyspace", "other")], b"").await.status, 200);
+    assert_eq!(get(&listener, "/keys/k?keyspace=nowhere").await.problem(), "not_found");
+    let both =
+        send(&listener, "GET", "/keys/k?keyspace=other", &[("x-trandb-keyspace", "default")], b"").await;
     assert_eq!(both.status, 400);
 }
 
 #[tokio::test]
-async fn paths_and_methods_that_are_not_there_are_problems() {
-    let door = open().await;
-    let answer = get(&door, "/nowhere").await;
+async fn unknown_paths_and_methods_return_problem_details() {
+    let listener = open().await;
+    let answer = get(&listener, "/nowhere").await;
     assert_eq!((answer.status, answer.problem()), (404, "not_found".to_owned()));
-    let answer = send(&door, "PATCH", "/keys/k", &[], b"").await;
+    let answer = send(&listener, "PATCH", "/keys/k", &[], b"").await;
     assert_eq!((answer.status, answer.problem()), (405, "invalid".to_owned()));
     let allowed: BTreeSet<&str> = answer.headers["allow"].split(',').map(str::trim).collect();
     assert_eq!(allowed, BTreeSet::from(["GET", "HEAD", "PUT", "POST", "DELETE"]));
 }
 
 #[tokio::test]
-async fn failures_say_when_to_try_again() {
-    let door = open().await;
-    let set = |error| *door.database.failure.lock().expect("no panic") = Some(error);
+async fn retryable_errors_have_retry_after() {
+    let listener = open().await;
+    let set = |error| *listener.database.failure.lock().expect("no panic") = Some(error);
     set(Error::unavailable("partition p3 has no leader"));
-    let answer = get(&door, "/keys/k").await;
+    let answer = get(&listener, "/keys/k").await;
     assert_eq!((answer.status, answer.problem()), (503, "unavailable".to_owned()));
     assert_eq!(answer.headers["retry-after"], "1");
-    let answer = get(&door, "/readyz").await;
+    let answer = get(&listener, "/readyz").await;
     assert_eq!(answer.status, 503);
     assert_eq!(answer.json()["reasons"][0], "partition p3 has no leader");
     set(Error::overloaded("full"));
-    let answer = get(&door, "/keys/k").await;
+    let answer = get(&listener, "/keys/k").await;
     assert_eq!((answer.status, answer.headers["retry-after"].as_str()), (429, "1"));
     set(Error::unknown("no answer"));
-    assert_eq!(send(&door, "PUT", "/keys/k", &[], b"v").await.status, 504);
+    assert_eq!(send(&listener, "PUT", "/keys/k", &[], b"v").await.status, 504);
 }
 
 #[tokio::test]
 async fn requests_have_ids_and_traces() {
-    let door = open().await;
-    let first = get(&door, "/healthz").await.headers["x-request-id"].clone();
-    let second = get(&door, "/healthz").await.headers["x-request-id"].clone();
+    let listener = open().await;
+    let first = get(&listener, "/healthz").await.headers["x-request-id"].clone();
+    let second = get(&listener, "/healthz").await.headers["x-request-id"].clone();
     assert!(first.starts_with("n1-") && first != second, "{first} {second}");
     let headers = [
         ("x-request-id", "mine-7"),
         ("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"),
     ];
-    let answer = send(&door, "GET", "/keys/k", &headers, b"").await;
+    let answer = send(&listener, "GET", "/keys/k", &headers, b"").await;
     assert_eq!(answer.headers["x-request-id"], "mine-7");
     assert_eq!(answer.json()["request_id"], "mine-7");
-    let trace = door.database.last_trace.lock().expect("no panic").expect("passed on");
+    let trace = listener.database.last_trace.lock().expect("no panic").expect("passed on");
     assert_eq!(trace.span_id, 0x00f0_67aa_0ba9_02b7);
-    let answer = send(&door, "GET", "/healthz", &[("x-request-id", "two words")], b"").await;
+    let answer = send(&listener, "GET", "/healthz", &[("x-request-id", "two words")], b"").await;
     assert!(answer.headers["x-request-id"].starts_with("n1-"));
 }
 
 #[tokio::test]
 async fn a_member_is_removed_by_its_id() {
-    let door = open().await;
-    let remove = async |node: &str| send(&door, "DELETE", &format!("/admin/nodes/{node}"), &[], b"").await;
+    let listener = open().await;
+    let remove =
+        async |node: &str| send(&listener, "DELETE", &format!("/admin/nodes/{node}"), &[], b"").await;
     assert_eq!((remove("n3").await.status, remove("3").await.status), (204, 204));
     let refused = remove("n2").await;
     assert_eq!((refused.status, refused.problem()), (412, "condition_failed".to_owned()));
@@ -332,16 +340,19 @@ async fn a_member_is_removed_by_its_id() {
 }
 
 #[tokio::test]
-async fn operators_are_answered() {
-    let door = open().await;
-    assert_eq!(get(&door, "/healthz").await.json()["status"], "ok");
-    assert_eq!(get(&door, "/readyz").await.json()["ready"], true);
-    assert_eq!(get(&door, "/metrics").await.body, b"trandb_up 1\n");
-    assert_eq!(get(&door, "/version").await.json(), serde_json::json!({"version": "1.2.3", "commit": "abc"}));
-    let cluster = get(&door, "/admin/cluster").await.json();
+async fn admin_endpoints_respond() {
+    let listener = open().await;
+    assert_eq!(get(&listener, "/healthz").await.json()["status"], "ok");
+    assert_eq!(get(&listener, "/readyz").await.json()["ready"], true);
+    assert_eq!(get(&listener, "/metrics").await.body, b"trandb_up 1\n");
+    assert_eq!(
+        get(&listener, "/version").await.json(),
+        serde_json::json!({"version": "1.2.3", "commit": "abc"})
+    );
+    let cluster = get(&listener, "/admin/cluster").await.json();
     assert_eq!(cluster["cluster_id"], "0000000000000000000000000000000a");
     assert_eq!(cluster["nodes"][0]["id"], 1);
-    let verified = get(&door, "/admin/verify").await.json();
+    let verified = get(&listener, "/admin/verify").await.json();
     assert_eq!(
         verified["partitions"][0]["replicas"],
         serde_json::json!([{"node": 1, "digest": "00ff"}, {"node": 2, "error": "down"}])
@@ -349,28 +360,28 @@ async fn operators_are_answered() {
 }
 
 #[tokio::test]
-async fn checkpoints_are_asked_for_and_not_read() {
-    let door = open().await;
-    let report = send(&door, "POST", "/admin/checkpoint", &[], b"").await.json();
+async fn checkpoint_requires_post() {
+    let listener = open().await;
+    let report = send(&listener, "POST", "/admin/checkpoint", &[], b"").await.json();
     assert_eq!(
         report,
         serde_json::json!({"complete": false, "replicas": [
             {"partition": 1, "node": 1, "index": 7}, {"partition": 1, "node": 2, "error": "down"}
         ]})
     );
-    assert_eq!(get(&door, "/admin/checkpoint").await.status, 405);
+    assert_eq!(get(&listener, "/admin/checkpoint").await.status, 405);
 }
 
 #[tokio::test]
-async fn the_document_names_every_route_and_no_other() {
-    let door = open().await;
-    let document = get(&door, "/openapi.json").await.json();
+async fn openapi_document_matches_the_routes() {
+    let listener = open().await;
+    let document = get(&listener, "/openapi.json").await.json();
     let paths = document["paths"].as_object().expect("paths");
     let documented: BTreeSet<String> = paths.keys().cloned().collect();
     let routes = routes::documented();
     assert_eq!(documented, routes.iter().copied().flatten().map(|path| (*path).to_owned()).collect());
     for route in routes {
-        let answer = send(&door, "TRACE", &route[0].replace("{key}", "k"), &[], b"").await;
+        let answer = send(&listener, "TRACE", &route[0].replace("{key}", "k"), &[], b"").await;
         assert_eq!(answer.status, 405, "{route:?}");
         let allowed: BTreeSet<String> =
             answer.headers["allow"].split(',').map(|method| method.trim().to_lowercase()).collect();
@@ -418,69 +429,69 @@ fn references<'a>(value: &'a Value, found: &mut Vec<&'a str>) {
 }
 
 #[tokio::test]
-async fn garbage_and_cut_requests_end_their_connection_only() {
-    let door = open().await;
-    let answer = raw(door.addr, b"\x16\x03\x01\x02\x00 not http\r\n\r\n").await;
+async fn malformed_and_truncated_requests_end_only_their_connection() {
+    let listener = open().await;
+    let answer = raw(listener.addr, b"\x16\x03\x01\x02\x00 not http\r\n\r\n").await;
     assert!(answer.starts_with(b"HTTP/1.1 400"), "{}", answer.escape_ascii());
     let long = format!("GET /keys/{} HTTP/1.1\r\n\r\n", "k".repeat(100_000));
-    let answer = raw(door.addr, long.as_bytes()).await;
+    let answer = raw(listener.addr, long.as_bytes()).await;
     assert!(answer.starts_with(b"HTTP/1.1 4"), "{}", answer.escape_ascii());
-    let mut cut = TcpStream::connect(door.addr).await.expect("connects");
+    let mut cut = TcpStream::connect(listener.addr).await.expect("connects");
     cut.write_all(b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nhalf")
         .await
         .expect("writes");
     drop(cut);
-    assert_eq!(get(&door, "/healthz").await.status, 200);
-    assert_eq!(get(&door, "/keys/k").await.status, 404, "half a body is no value");
+    assert_eq!(get(&listener, "/healthz").await.status, 200);
+    assert_eq!(get(&listener, "/keys/k").await.status, 404, "half a body is no value");
 }
 
 #[tokio::test]
-async fn one_connection_too_many_is_told_so() {
-    let door = open_with(GatewayOptions::with(|config| config.limits.connections = 1)).await;
-    let mut first = TcpStream::connect(door.addr).await.expect("connects");
+async fn connection_over_the_limit_gets_an_error() {
+    let listener = open_with(GatewayOptions::with(|config| config.limits.connections = 1)).await;
+    let mut first = TcpStream::connect(listener.addr).await.expect("connects");
     first.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
     let mut byte = [0];
     first.read_exact(&mut byte).await.expect("served");
-    let answer = parse(&raw(door.addr, b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n").await);
+    let answer = parse(&raw(listener.addr, b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n").await);
     assert_eq!((answer.status, answer.problem()), (429, "overloaded".to_owned()));
     assert_eq!(answer.json()["detail"], "connection limit of 1 reached");
 }
 
 #[tokio::test]
-async fn stopping_answers_what_is_in_flight() {
-    let door = open().await;
-    door.database.gate.send_replace(false);
-    let mut idle = TcpStream::connect(door.addr).await.expect("connects");
-    let mut busy = TcpStream::connect(door.addr).await.expect("connects");
+async fn shutdown_answers_requests_in_flight() {
+    let listener = open().await;
+    listener.database.gate.send_replace(false);
+    let mut idle = TcpStream::connect(listener.addr).await.expect("connects");
+    let mut busy = TcpStream::connect(listener.addr).await.expect("connects");
     busy.write_all(b"GET /keys/k HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
-    door.database.called(1).await;
-    door.shutdown.cancel();
+    listener.database.called(1).await;
+    listener.shutdown.cancel();
     let mut rest = Vec::new();
     let closed = tokio::time::timeout(Duration::from_secs(5), idle.read_to_end(&mut rest)).await;
     closed.expect("closed at once").expect("not reset");
-    assert!(!door.ended.is_finished());
-    door.database.gate.send_replace(true);
+    assert!(!listener.ended.is_finished());
+    listener.database.gate.send_replace(true);
     busy.read_to_end(&mut rest).await.expect("answered");
     assert_eq!(parse(&rest).status, 404);
-    tokio::time::timeout(Duration::from_secs(5), door.ended).await.expect("in time").expect("no panic");
-    assert!(TcpStream::connect(door.addr).await.is_err(), "nobody listens");
+    tokio::time::timeout(Duration::from_secs(5), listener.ended).await.expect("in time").expect("no panic");
+    assert!(TcpStream::connect(listener.addr).await.is_err(), "nobody listens");
 }
 
 #[tokio::test]
-async fn stopping_cuts_what_does_not_end() {
-    let door = open_with(GatewayOptions::with(|config| config.shutdown.drain_ms = 50)).await;
-    door.database.gate.send_replace(false);
-    let mut busy = TcpStream::connect(door.addr).await.expect("connects");
+async fn shutdown_aborts_requests_after_the_drain_timeout() {
+    let listener = open_with(GatewayOptions::with(|config| config.shutdown.drain_ms = 50)).await;
+    listener.database.gate.send_replace(false);
+    let mut busy = TcpStream::connect(listener.addr).await.expect("connects");
     busy.write_all(b"GET /keys/k HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
-    door.database.called(1).await;
-    door.shutdown.cancel();
-    tokio::time::timeout(Duration::from_secs(5), door.ended).await.expect("in time").expect("no panic");
+    listener.database.called(1).await;
+    listener.shutdown.cancel();
+    tokio::time::timeout(Duration::from_secs(5), listener.ended).await.expect("in time").expect("no panic");
     let mut rest = Vec::new();
     let _ = busy.read_to_end(&mut rest).await;
     assert!(rest.is_empty(), "{}", rest.escape_ascii());
 }
 
-/// One end of a connection in memory, so that time can be paused, and its server's task.
+/// Returns the client's end of an in-memory connection, which allows pausing time, and the server's task.
 fn served() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
     let options = HttpOptions {
         admission: Admission::default(),
@@ -514,7 +525,7 @@ fn served() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
     (ours, task)
 }
 
-/// Reads one response without a body of its own length; enough for `/healthz`.
+/// Reads once, without regard to the content length. That is enough for the response of `/healthz`.
 async fn read_some(stream: &mut tokio::io::DuplexStream) -> String {
     let mut bytes = vec![0; 4096];
     let read = stream.read(&mut bytes).await.expect("reads");
@@ -522,7 +533,7 @@ async fn read_some(stream: &mut tokio::io::DuplexStream) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_client_may_stay_and_a_slow_head_may_not() {
+async fn slow_head_times_out_but_idle_connection_does_not() {
     let (mut stream, task) = served();
     for _ in 0..2 {
         tokio::time::sleep(Duration::from_secs(3600)).await;
@@ -544,7 +555,7 @@ async fn an_idle_client_may_stay_and_a_slow_head_may_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn time_to_answer_begins_when_the_body_is_there() {
+async fn request_timeout_starts_after_the_body() {
     let (mut stream, _task) = served();
     stream
         .write_all(b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n1")

@@ -1,4 +1,4 @@
-//! `GET /watch`: a change feed as server-sent events. The next page is read only when the client has taken the previous one.
+//! `GET /watch`: a change feed as server-sent events. The next page is read only when the client has consumed the previous one.
 
 use super::keys::keyspace_name;
 use super::problem::Failure;

@@ -1,4 +1,4 @@
-//! The first frames: a client says which protocol it speaks, the node whether it can come in.
+//! The handshake: the client names its protocol version, and the node accepts or refuses the connection.
 
 use super::Native;
 use super::input::HEADER_BYTES;
@@ -13,7 +13,7 @@ use trandb_runtime::tls::replayed;
 /// How long a connection may take to send its Hello. After it a connection may be idle for ever.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Largest Hello in bytes: whoever has not said it yet gets no memory.
+/// The size limit of a Hello, so that a client cannot consume memory before the handshake.
 pub(super) const HELLO_BYTES_MAX: usize = 4 << 10;
 
 /// How long a connection over the limit may take to send its Hello. After it the connection is refused.
@@ -29,7 +29,7 @@ pub(super) async fn is_reload(mut stream: BoxedStream) -> (BoxedStream, bool) {
             }
         }
     };
-    // An incomplete frame is no Hello.
+    // An incomplete frame does not count as a Hello.
     let _ = tokio::time::timeout(SCREEN_TIMEOUT, read).await;
     let hello = first_frame(&first).and_then(|payload| decode::<Hello>(payload).ok());
     (replayed(first, stream), hello.is_some_and(|hello| hello.client == RELOAD_CLIENT))
@@ -44,7 +44,7 @@ fn first_frame(bytes: &[u8]) -> Option<&[u8]> {
 /// Answers a Hello.
 ///
 /// # Errors
-/// `invalid` when it is none, or of another protocol.
+/// `invalid` if the payload is not a Hello, or names another protocol version.
 pub(super) fn greet(payload: &[u8], native: &Native) -> Result<Welcome, Error> {
     let hello: Hello =
         decode(payload).map_err(|error| Error::invalid(format!("not a hello: {}", error.message)))?;

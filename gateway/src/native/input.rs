@@ -1,8 +1,7 @@
-//! Frames out of a stream of bytes: each a 32-bit big-endian length and that many bytes.
+//! Splits a byte stream into frames, each a 32-bit big-endian length followed by that many bytes.
 //!
-//! An idle connection holds no buffer: the first bytes of a frame are read onto the stack, and a buffer that
-//! is used up is given back. A frame that is small comes in with its neighbours; a large one is read into a
-//! buffer of its size, which its caller has budgeted for first.
+//! An idle connection holds no buffer: the first bytes of a frame are read onto the stack, and an emptied buffer is freed. Small frames are
+//! read several at a time. A large one is read into a buffer of its size, for which the caller must first reserve budget.
 
 use super::super::listen::BoxedStream;
 use bytes::{Buf, BytesMut};
@@ -18,23 +17,22 @@ use trandb_cluster::Error;
 /// Bytes of a frame's length.
 pub(super) const HEADER_BYTES: usize = 4;
 
-/// What one read takes at the most, unless it continues a large frame. Small enough for the stack, large
-/// enough that a pipelining client's requests come in tens.
+/// The size limit of a read, except within a large frame. It fits on the stack, and holds tens of pipelined requests.
 const READ_BYTES: usize = 16 << 10;
 
-/// Bytes of frames after which a run ends: bounds one step of decoding and one claim on the budget.
+/// The size limit of a run of frames. It bounds one decoding step and one reservation from the budget.
 const RUN_BYTES_MAX: usize = 256 << 10;
 
-/// What stands at the front of the input.
+/// The contents of the front of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Front {
     /// Nothing.
     Empty,
     /// The beginning of a small frame.
     Partial,
-    /// The beginning of a large frame of so many bytes, header included.
+    /// The beginning of a large frame of this size, including the header.
     PartialLarge { bytes: usize },
-    /// Whole frames: so many, of so many bytes together. A large frame comes alone.
+    /// Complete frames: their number and total size. A large frame is always reported alone.
     Whole { frames: usize, bytes: usize },
 }
 
@@ -45,12 +43,12 @@ pub(super) struct Input {
 }
 
 impl Input {
-    /// Takes frames of up to `frame_bytes_max` bytes.
+    /// Accepts frames of up to `frame_bytes_max` bytes.
     pub(super) fn new(frame_bytes_max: usize) -> Self {
         Self { buffer: BytesMut::new(), frame_bytes_max }
     }
 
-    /// Changes the largest frame that is taken.
+    /// Changes the frame size limit.
     pub(super) fn set_frame_bytes_max(&mut self, bytes: usize) {
         self.frame_bytes_max = bytes;
     }
@@ -64,10 +62,10 @@ impl Input {
         self.buffer.is_empty()
     }
 
-    /// What has been received, as far as it matters: at most `frames_max` frames are counted.
+    /// Describes the front of the input, counting at most `frames_max` frames.
     ///
     /// # Errors
-    /// `too_large` when a frame claims more than the limit; `invalid` when it claims nothing.
+    /// `too_large` if a frame's length exceeds the limit; `invalid` if it is zero.
     pub(super) fn front(&self, frames_max: usize) -> Result<Front, Error> {
         let mut frames = 0;
         let mut end = 0;
@@ -75,7 +73,7 @@ impl Input {
             let Some(header) = self.buffer.get(end..end + HEADER_BYTES) else { break };
             let length = u32::from_be_bytes(header.try_into().expect("sliced to four bytes")) as usize;
             if length > self.frame_bytes_max || length == 0 {
-                // Frames in front of it are whole and are answered first.
+                // The complete frames before it are answered first.
                 if frames > 0 {
                     break;
                 }
@@ -122,7 +120,7 @@ impl Input {
         })
     }
 
-    /// Forgets the first `bytes`.
+    /// Discards the first `bytes`.
     pub(super) fn consume(&mut self, bytes: usize) {
         self.buffer.advance(bytes);
         if self.buffer.is_empty() {
@@ -130,7 +128,7 @@ impl Input {
         }
     }
 
-    /// Makes room for a frame of `bytes` at the front, which has been budgeted for.
+    /// Allocates space for a frame of `bytes` at the front, whose budget has been reserved.
     pub(super) fn reserve_large(&mut self, bytes: usize) {
         self.buffer.reserve(bytes.saturating_sub(self.buffer.len()));
     }
@@ -185,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_frame_comes_alone() {
+    fn a_large_frame_is_reported_alone() {
         let large = frame(LARGE_BYTES);
         let bytes = [frame(1), large.clone(), frame(1)].concat();
         let mut input = input(&bytes);
@@ -197,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_claim_is_known_before_its_bytes_are_there() {
+    fn a_large_frame_is_detected_from_its_header() {
         assert_eq!(
             input(&frame(LARGE_BYTES)[..HEADER_BYTES]).front(1),
             Ok(Front::PartialLarge { bytes: HEADER_BYTES + LARGE_BYTES })
@@ -205,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_over_the_limit_is_a_fault_after_the_frames_before_it() {
+    fn an_oversized_frame_fails_after_the_preceding_frames() {
         let bytes = [frame(1), u32::MAX.to_be_bytes().to_vec()].concat();
         let mut input = input(&bytes);
         assert_eq!(input.front(10), Ok(Front::Whole { frames: 1, bytes: 5 }));

@@ -47,12 +47,12 @@ pub(super) enum LargeFrame {
     Admitted(Share, Duration),
     /// Its request has yet to be answered.
     Refused(Error),
-    /// So many of its bytes have yet to be discarded.
+    /// This many of its bytes have yet to be discarded.
     Discarding(usize),
 }
 
 impl LargeFrame {
-    /// Begins the wait of a frame of so many bytes, which `input` starts with.
+    /// Begins the wait of a frame of `bytes`, which `input` starts with.
     pub(super) fn wait(bytes: usize, input: &[u8], native: Arc<Native>) -> Self {
         let began = Instant::now();
         let until = began + native.options.timeout(Head::of(input).map_or(0, |head| head.deadline_ms)) / 2;

@@ -1,9 +1,8 @@
 //! The native protocol: length-delimited MessagePack frames with request ids, fully pipelined. The frames
 //! are those of [`trandb_cluster::wire`].
 //!
-//! One task per connection ([`pump`]) turns frames into batches ([`request`]), runs them, and turns results
-//! into frames ([`reply`]). Requests in flight on one connection run at once and are answered in any order;
-//! a client that needs one done before another waits for its answer.
+//! One task per connection ([`pump`]) turns frames into batches ([`request`]), runs them, and turns results into frames ([`reply`]). The
+//! requests of a connection run concurrently and are answered in any order. To order two requests, a client waits for the first response.
 //!
 //! Measured against a map in memory, one thread for the listener, both ends on two shared cores: 430,000 gets/s with
 //! 16 in flight, 37,000 with one. An idle connection costs about 12 KiB, most of it its actor.
@@ -39,7 +38,7 @@ use trandb_cluster::wire::ServerFrame;
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
 
-/// What all connections of the listener share.
+/// The state shared by all connections of the listener.
 pub(crate) struct Native {
     backend: Arc<dyn Backend>,
     options: GatewayOptions,
@@ -64,7 +63,7 @@ impl Native {
     }
 }
 
-/// The native protocol as a listener speaks it.
+/// The listener's [`Protocol`] for native connections.
 struct NativeProtocol(Arc<Native>);
 
 impl Protocol for NativeProtocol {
@@ -89,8 +88,8 @@ impl Protocol for NativeProtocol {
     }
 }
 
-/// Serves the native protocol until `shutdown`, then drains: what is in flight is answered, every connection
-/// is told that the node stops, and what is left after `shutdown.drain_ms` is cut.
+/// Serves the native protocol until `shutdown`, then drains: requests in flight are answered, every client is notified that the node is
+/// stopping, and any connections that remain after `shutdown.drain_ms` are aborted.
 #[inline(never)]
 pub fn serve_native(
     listener: Box<dyn Listener>,

@@ -1,5 +1,5 @@
-//! Frames on their way to the client. Replies are encoded one after another into one buffer, and as much of
-//! it is written as the network takes: at low load one reply per write, at high load many.
+//! Buffers outgoing frames. Replies are encoded into one buffer, of which as much is written as the socket accepts: one reply per write at
+//! low load, and many at high load.
 
 use super::super::listen::BoxedStream;
 use super::input::HEADER_BYTES;
@@ -9,15 +9,15 @@ use std::task::{Context, Poll, ready};
 use tokio::io::AsyncWrite;
 use trandb_cluster::wire::{Fields, Message, ServerFrame};
 
-/// Unwritten bytes after which no more replies are encoded and no more requests are read: a client that
-/// does not read its replies waits for itself. Replies themselves are small or shared until then.
+/// With this many unwritten bytes, no more replies are encoded and no more requests are read, so a client that does not read delays only
+/// itself. Replies that are not encoded yet are small or share their data.
 const OUTPUT_BYTES_MAX: usize = 256 << 10;
 
 /// An emptied buffer up to this size is kept while requests are in flight.
 const KEEP_BYTES: usize = 64 << 10;
 
-/// The buffer gets at least so much room before a frame is encoded, which is enough for the answer to a write.
-const ROOM_BYTES: usize = 128;
+/// The minimum free capacity before a frame is encoded. It is enough for the response to a write.
+const RESERVE_BYTES: usize = 128;
 
 /// Encoded frames, and how much of them is written.
 #[derive(Default)]
@@ -30,7 +30,7 @@ impl Output {
     /// Appends a frame.
     pub(super) fn push(&mut self, frame: &ServerFrame) {
         let start = self.bytes.len();
-        self.bytes.reserve(ROOM_BYTES);
+        self.bytes.reserve(RESERVE_BYTES);
         self.bytes.extend_from_slice(&[0; HEADER_BYTES]);
         frame.encode_into(&mut self.bytes, Fields::Named);
         let length =
@@ -42,7 +42,7 @@ impl Output {
         self.bytes.is_empty()
     }
 
-    /// Whether the client should read first.
+    /// Whether the client must read before more is encoded.
     pub(super) fn is_full(&self) -> bool {
         self.bytes.len() - self.written >= OUTPUT_BYTES_MAX
     }
@@ -52,7 +52,7 @@ impl Output {
         &self.bytes[self.written..]
     }
 
-    /// Writes once and says how much went out.
+    /// Writes once, and returns the number of bytes written.
     pub(super) fn poll_write(
         &mut self,
         stream: &mut BoxedStream,

@@ -1,22 +1,22 @@
-//! One connection's bytes: a state machine that is polled by one task.
+//! The I/O of one connection: a state machine that one task polls.
 //!
-//! Each turn it encodes the answers that are there, writes what the network takes, starts the requests that
-//! are there, and reads. It reads only while three things have room: the requests in flight on this
-//! connection, the output that the client has not taken yet, and the listener's budget of request bytes. What
-//! has no room stays in the client's kernel, which is the back-pressure. A [large frame](super::large) also waits for memory.
+//! Each iteration encodes the available responses, writes as much as the socket accepts, starts the received requests, and reads. It reads
+//! only while three things are below their limits: the connection's requests in flight, its unsent output, and the listener's budget of
+//! request bytes. Unread data stays in the client's kernel, which provides back-pressure. A [large frame](super::large) also waits for
+//! memory.
 //!
-//! Every request that was started is answered before a `Refused` closes the connection. So a client that
-//! gets one knows that its unanswered requests were not done.
+//! Every started request is answered before a `Refused` closes the connection. A client that receives one therefore knows that its
+//! unanswered requests were not executed.
 
 use super::super::connection::{Closed, Connection, Slot, farewell};
 use super::super::listen::{BoxedStream, CertifiedUser};
-use super::super::used::Used;
+use super::super::used::OpenTransactions;
 use super::Native;
 use super::greeting::{HELLO_BYTES_MAX, HELLO_TIMEOUT, greet};
 use super::input::{Front, HEADER_BYTES, Input};
 use super::large::{HEAD_BYTES, Head, LargeFrame};
 use super::output::Output;
-use super::reply::{self, Answered, Job, Signed};
+use super::reply::{self, Answered, Identity, Job};
 use super::request::{Call, Waiting, Work};
 use crate::metrics::Kind;
 use crate::postgres::serve_switched;
@@ -41,20 +41,19 @@ use trandb_cluster::wire::ServerFrame;
 use trandb_runtime::strangers::{ListenerKind, Opening, Protocol, recognise, turn_away};
 use trandb_sql_service::connection::SessionMessage;
 
-/// How long a frame may take from its first byte to its last: a largest one at 140 kB/s. Time in which we
-/// do not read does not count.
+/// The time limit from a frame's first byte to its last, not counting pauses in reading. It allows the largest frame at 140 kB/s.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a client may take nothing of the replies that wait for it.
+/// How long a client may go without reading any of its pending replies.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 enum Phase {
-    /// The first frame must be a Hello by then.
+    /// The Hello must arrive before this deadline.
     Greeting {
         until: Instant,
     },
     Open,
-    /// Nothing is read any more; it ends when all that was started is answered.
+    /// Reading has stopped. The connection closes once all started requests are answered.
     Closing(Closed),
 }
 
@@ -67,23 +66,23 @@ pub(super) struct Pump {
     input: Input,
     output: Output,
     running: FuturesUnordered<BoxFuture<'static, Answered>>,
-    /// Answers for which the output has no room yet.
+    /// Responses that wait for space in the output.
     answered: VecDeque<Answered>,
     in_flight: usize,
     /// The limit that the welcome has announced. A reload does not change it.
     in_flight_max: usize,
     small: PollSemaphore,
     large: LargeFrame,
-    /// When the frame that has begun must be there; none while none has or we do not read.
+    /// The deadline of the partially received frame; none if there is no such frame, or reading is paused.
     frame_until: Option<Instant>,
-    /// When the client must have taken something of the output; none while there is none.
+    /// The deadline for the client to read some of the output; none while the output is empty.
     write_until: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
-    used: Used,
-    signed: Arc<Signed>,
+    used: OpenTransactions,
+    identity: Arc<Identity>,
     certified: Option<CertifiedUser>,
-    /// It speaks another protocol than this listener's.
-    is_stranger: bool,
+    /// The client speaks another protocol.
+    is_foreign: bool,
     /// See [`Work::opens_sql`].
     opens_sql: bool,
     actor: Option<ActorRef<SessionMessage>>,
@@ -91,11 +90,11 @@ pub(super) struct Pump {
 }
 
 impl Drop for Pump {
-    /// However it ends.
+    /// Reports the connection's open transactions to the backend, however the connection has ended.
     fn drop(&mut self) {
         let left = self.used.take();
         if !left.is_empty() {
-            self.native.backend.leave(left, self.signed.user());
+            self.native.backend.leave(left, self.identity.user());
         }
     }
 }
@@ -119,10 +118,10 @@ impl Pump {
             frame_until: None,
             write_until: None,
             timer: None,
-            used: Used::default(),
-            signed: Arc::new(Signed::new(from)),
+            used: OpenTransactions::default(),
+            identity: Arc::new(Identity::new(from)),
             certified,
-            is_stranger: false,
+            is_foreign: false,
             opens_sql: false,
             actor: None,
             _slot: slot,
@@ -138,16 +137,16 @@ impl Pump {
     /// Hands the stream to an SQL session.
     fn switch_to_sql(&mut self) -> Option<BoxFuture<'static, Closed>> {
         let (engine, actor) = self.native.sql.clone().zip(self.actor.take())?;
-        let user = self.signed.user();
+        let user = self.identity.user();
         // The session counts against the user's connections by itself.
-        self.signed.enter(None, &*self.native.backend).ok()?;
+        self.identity.enter(None, &*self.native.backend).ok()?;
         let stream = std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()));
         let close = std::mem::replace(&mut self.close, oneshot::channel().1);
         Some(serve_switched(
             engine,
             self.native.options.places.clone(),
             stream,
-            self.signed.from,
+            self.identity.from,
             user,
             close,
             actor,
@@ -163,7 +162,7 @@ impl Pump {
         {
             return session.await;
         }
-        if self.is_stranger {
+        if self.is_foreign {
             turn_away(
                 &mut self.stream,
                 self.input.bytes(),
@@ -189,7 +188,7 @@ impl Pump {
                 return Poll::Ready(Closed::Io(error));
             }
             if held_back && !self.output.is_full() {
-                // Nothing would wake us for the answers that had no room.
+                // Nothing else would wake this task for the responses that did not fit.
                 continue;
             }
             if let Phase::Closing(_) = self.phase {
@@ -225,7 +224,7 @@ impl Pump {
         }
     }
 
-    /// Takes the order to close.
+    /// Polls the close signal.
     fn poll_close(&mut self, cx: &mut Context<'_>) {
         if matches!(self.phase, Phase::Closing(_)) {
             return;
@@ -237,7 +236,7 @@ impl Pump {
         }
     }
 
-    /// Encodes the answers that are there, as long as the output has room. Requests continue without it, to account for their results.
+    /// Encodes available responses until the output is full. Requests keep running even then, so that their results are accounted for.
     fn poll_answers(&mut self, cx: &mut Context<'_>) {
         loop {
             while !self.output.is_full()
@@ -255,7 +254,7 @@ impl Pump {
         }
     }
 
-    /// Writes until the network takes no more.
+    /// Writes until the socket would block.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         while !self.output.is_empty() {
             let keep = self.in_flight > 0;
@@ -272,13 +271,13 @@ impl Pump {
         Poll::Ready(Ok(()))
     }
 
-    /// Starts what is there and reads. Ready: something has happened.
+    /// Starts the received requests, and reads. Returns `Ready` if it made progress.
     fn poll_requests(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
-        let room = match self.phase {
+        let capacity = match self.phase {
             Phase::Open => self.in_flight_max.saturating_sub(self.in_flight),
             Phase::Greeting { .. } | Phase::Closing(_) => 1,
         };
-        if self.output.is_full() || room == 0 {
+        if self.output.is_full() || capacity == 0 {
             self.frame_until = None;
             return Poll::Pending;
         }
@@ -287,7 +286,7 @@ impl Pump {
                 Opening::Of(Protocol::Native) | Opening::Unknown => {}
                 Opening::Unfinished => return self.poll_read(cx),
                 Opening::Of(protocol) => {
-                    self.is_stranger = true;
+                    self.is_foreign = true;
                     let error = Error::invalid(format!("the client speaks {}", protocol.name()));
                     return Poll::Ready(Err(Closed::Fault(error)));
                 }
@@ -300,8 +299,8 @@ impl Pump {
                 if bytes < remaining { LargeFrame::Discarding(remaining - bytes) } else { LargeFrame::None };
             return if bytes < remaining { self.poll_read(cx) } else { Poll::Ready(Ok(())) };
         }
-        match self.input.front(room).map_err(Closed::Fault)? {
-            // A large frame comes alone; small ones may be as many bytes together.
+        match self.input.front(capacity).map_err(Closed::Fault)? {
+            // A large frame is always reported alone. Several small ones may have the same total size.
             Front::Whole { frames: 1, bytes } | Front::PartialLarge { bytes } if bytes > LARGE_BYTES => {
                 self.poll_large(bytes, cx)
             }
@@ -317,7 +316,7 @@ impl Pump {
         }
     }
 
-    /// Goes on with the large frame of `bytes` at the front of the input.
+    /// Advances the large frame of `bytes` at the front of the input.
     fn poll_large(&mut self, bytes: usize, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
         let received = self.input.bytes().len();
         match &mut self.large {
@@ -373,7 +372,7 @@ impl Pump {
         Poll::Ready(Ok(()))
     }
 
-    /// Starts the first `frames` requests, or takes the Hello.
+    /// Starts the first `frames` requests, or handles the Hello.
     fn start(&mut self, frames: usize, permit: Share, waited: Duration) -> Result<(), Closed> {
         if let Phase::Greeting { .. } = self.phase {
             let hello = self.input.frames(1).next().expect("a frame is there");
@@ -381,7 +380,7 @@ impl Pump {
             let backend = &*self.native.backend;
             let named = self.certified.as_ref().and_then(|user| user.get());
             if let Some(user) = named.and_then(|user| backend.by_certificate(user)) {
-                self.signed.enter(Some(user), backend).map_err(Closed::Fault)?;
+                self.identity.enter(Some(user), backend).map_err(Closed::Fault)?;
             }
             self.in_flight_max = welcome.in_flight_max as usize;
             self.output.push(&ServerFrame::Welcome(welcome));
@@ -395,7 +394,7 @@ impl Pump {
             .frames(frames)
             .try_for_each(|payload| work.take(payload, &*self.native.backend))
             .map_err(Closed::Fault);
-        // What stood in front of a fault is done like any other request.
+        // Requests that precede a protocol error are executed normally.
         self.opens_sql = work.opens_sql;
         self.run_work(work, Arc::new(permit), Instant::now() - waited);
         if self.opens_sql { fault.and(Err(Closed::ByClient)) } else { fault }
@@ -408,7 +407,7 @@ impl Pump {
         }
         for batch in work.batches {
             self.in_flight += batch.ops.len();
-            let job = Job::new(batch.name(), batch.terms, native, now, &permit, &self.signed);
+            let job = Job::new(batch.name(), batch.terms, native, now, &permit, &self.identity);
             self.running.push(Box::pin(job.batch(batch)));
         }
         for (id, terms, call) in work.calls {
@@ -416,15 +415,14 @@ impl Pump {
             if let Call::Txn(request) = &call {
                 self.used.note(request);
             }
-            let job = Job::new(call.kind().name(), terms, native, now, &permit, &self.signed);
+            let job = Job::new(call.kind().name(), terms, native, now, &permit, &self.identity);
             self.running.push(Box::pin(job.call(id, call)));
         }
     }
 
     /// The first of the connection's deadlines, if it has passed.
     ///
-    /// Deadlines move with every frame; the timer is left where it was and looks again when it fires, so
-    /// that a busy connection does not touch the timer wheel.
+    /// Deadlines move with every frame, but the timer only rechecks when it fires, so a busy connection does not touch the timer wheel.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         let greeting = match self.phase {
             Phase::Greeting { until } => Some(until),
@@ -452,7 +450,7 @@ impl Pump {
             } else if self.frame_until == Some(first) {
                 Closed::Fault(Error::invalid(format!("a frame took over {} s", FRAME_TIMEOUT.as_secs())))
             } else {
-                // Nothing more can be written to it, so it is not told.
+                // The client is not reading, so no error is sent.
                 Closed::Io(std::io::Error::new(
                     std::io::ErrorKind::TimedOut,
                     format!("the client did not read a reply within {} s", WRITE_TIMEOUT.as_secs()),

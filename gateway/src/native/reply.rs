@@ -1,4 +1,4 @@
-//! From results to frames.
+//! Runs requests, and encodes their results as frames.
 
 use super::super::metrics::{Outcome, RequestMetrics};
 use super::Native;
@@ -32,11 +32,11 @@ fn within_frame(mut response: KeyspaceResponse) -> KeyspaceResponse {
     response
 }
 
-/// How much longer than a request's deadline its answer is waited for. The database answers by the deadline
-/// itself and knows better what became of the request; this only holds if it does not.
+/// How long after a request's deadline its response is still awaited. This is only a fallback: the database responds by the deadline
+/// itself, and its error describes the outcome more precisely.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Answers to one batch or call, on their way into the output.
+/// The responses to one batch or call, which are not encoded yet.
 pub(super) struct Answered {
     waiting: IntoIter<Waiting>,
     results: IntoIter<(Result<Response, Error>, bool)>,
@@ -49,7 +49,7 @@ impl Answered {
     /// Records the time that the requests have taken.
     pub(super) fn measure(&self, metrics: &RequestMetrics) {
         let elapsed = self.started.elapsed();
-        // Neighbours are mostly of one kind: their time is noted once for all of them.
+        // Adjacent requests are mostly of one kind, so their duration is recorded once for all of them.
         for run in self.waiting.as_slice().chunk_by(|a, b| a.kind == b.kind) {
             metrics.took(run[0].kind, elapsed, run.len());
         }
@@ -102,13 +102,13 @@ fn outcome(result: &Result<Response, Error>) -> Outcome {
     }
 }
 
-/// Who is at the other end of a connection, and where.
-pub(super) struct Signed {
+/// The authenticated user and the address of a connection.
+pub(super) struct Identity {
     user: Mutex<Option<(SignedIn, Place)>>,
     pub(super) from: IpAddr,
 }
 
-impl Signed {
+impl Identity {
     pub(super) fn new(from: IpAddr) -> Self {
         Self { user: Mutex::default(), from }
     }
@@ -117,13 +117,13 @@ impl Signed {
         self.lock().as_ref().map(|(user, _)| *user)
     }
 
-    /// It is this one from now on.
+    /// Sets the connection's user.
     ///
     /// # Errors
-    /// `overloaded` when he has as many connections as he may.
+    /// `overloaded` if the user has reached the connection limit.
     pub(super) fn enter(&self, user: Option<SignedIn>, backend: &dyn Backend) -> Result<(), Error> {
         let mut place = self.lock();
-        // The place that it has may be the one that it needs.
+        // Release the current slot first, in case it is the user's last one.
         *place = None;
         *place = user.map(|user| backend.enter(user).map(|place| (user, place))).transpose()?;
         Ok(())
@@ -134,39 +134,39 @@ impl Signed {
     }
 }
 
-/// What a batch or call needs to run.
+/// The context in which a batch or call runs.
 pub(super) struct Job {
     backend: Arc<dyn Backend>,
     context: RequestContext,
     span: Span,
     started: Instant,
     permit: Arc<Share>,
-    signed: Arc<Signed>,
+    identity: Arc<Identity>,
 }
 
 impl Job {
-    /// Begins now, under these terms.
+    /// Creates a job whose deadline counts from `started`.
     pub(super) fn new(
         name: &'static str,
         terms: Terms,
         native: &Native,
         started: Instant,
         permit: &Arc<Share>,
-        signed: &Arc<Signed>,
+        identity: &Arc<Identity>,
     ) -> Self {
         let (span, trace) = request_span(name, terms.trace, native.backend.node());
         let deadline = started + native.options.timeout(terms.deadline_ms);
         Self {
             backend: Arc::clone(&native.backend),
-            context: RequestContext { deadline, trace, user: signed.user(), from: Some(signed.from) },
+            context: RequestContext { deadline, trace, user: identity.user(), from: Some(identity.from) },
             span,
             started,
             permit: Arc::clone(permit),
-            signed: Arc::clone(signed),
+            identity: Arc::clone(identity),
         }
     }
 
-    /// Runs a batch to its answers.
+    /// Runs a batch, and returns its responses.
     pub(super) async fn batch(self, batch: Batch) -> Answered {
         let Batch { waiting, ops, .. } = batch;
         let replies = self.backend.execute(ops, self.context).instrument(self.span);
@@ -190,10 +190,10 @@ impl Job {
         }
     }
 
-    /// Runs a call to its answer.
+    /// Runs a call, and returns its response.
     pub(super) async fn call(self, id: u64, call: Call) -> Answered {
         let (kind, is_write) = (call.kind(), call.is_write());
-        let (context, backend, signed) = (self.context, self.backend, self.signed);
+        let (context, backend, identity) = (self.context, self.backend, self.identity);
         let answer = async {
             match call {
                 Call::Scan(scan) => backend.scan(scan, context).await.map(Response::Page),
@@ -207,7 +207,7 @@ impl Job {
                 }
                 Call::SignIn(credentials) => {
                     let user = backend.sign_in(Some(credentials), context.from).await;
-                    user.and_then(|user| signed.enter(user, &*backend)).map(|()| Response::SignedIn)
+                    user.and_then(|user| identity.enter(user, &*backend)).map(|()| Response::SignedIn)
                 }
                 Call::Access(request) => backend.access(request, context).await.map(Response::Access),
                 Call::Upgrade(request) => {

@@ -1,7 +1,7 @@
-//! From frames to work: each request is checked, and those that can go together are put together.
+//! Decodes and validates requests, and groups them into batches.
 //!
-//! Requests of one run go into as few calls of the database as keep them independent: reads do not wait for
-//! writes, nothing waits for a large value, and requests with different deadlines or traces stay apart.
+//! The requests of one run are grouped into as few database calls as keep them independent: reads do not wait for writes, nothing waits for
+//! a large value, and requests with different deadlines or traces are kept apart.
 
 use super::super::metrics::Kind;
 use bytes::Bytes;
@@ -23,7 +23,7 @@ pub(super) struct Waiting {
     pub(super) kind: Kind,
 }
 
-/// What requests of one batch have in common.
+/// The deadline and trace that all requests of a batch share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Terms {
     pub(super) deadline_ms: u32,
@@ -108,7 +108,7 @@ impl Call {
         }
     }
 
-    /// Whether it may have been done when no answer came.
+    /// Whether it may have taken effect if no response arrives.
     pub(super) fn is_write(&self) -> bool {
         match self {
             Self::Txn(request) => rules::txn_is_write(request),
@@ -122,7 +122,7 @@ impl Call {
     }
 }
 
-/// What came out of a run of frames.
+/// The requests decoded from a run of frames.
 #[derive(Debug, Default)]
 pub(super) struct Work {
     pub(super) batches: Vec<Batch>,
@@ -134,10 +134,10 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Takes one frame's payload.
+    /// Decodes and adds one frame's payload.
     ///
     /// # Errors
-    /// `invalid` when it is no request and names no id to answer to: the stream cannot be trusted further.
+    /// `invalid` if it is not a request and has no ID to respond to. The rest of the stream cannot be trusted then.
     pub(super) fn take(&mut self, payload: &[u8], backend: &dyn Backend) -> Result<(), Error> {
         let frame = match decode::<RequestFrame>(payload) {
             Ok(frame) => frame,
@@ -182,7 +182,7 @@ impl Work {
             KeyOp::Write(_) => Class::Write,
             KeyOp::Get { .. } | KeyOp::Exists { .. } => Class::Read,
         };
-        // From the end: neighbours mostly agree, so the first look finds it.
+        // Search from the end: adjacent requests usually belong to the same batch.
         let fitting = self
             .batches
             .iter_mut()

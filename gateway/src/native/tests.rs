@@ -1,4 +1,4 @@
-//! The native listener over real sockets, in front of a map.
+//! Tests of the native listener over real sockets, with an in-memory database.
 
 mod txn;
 
@@ -17,24 +17,24 @@ use trandb_cluster::wire::{
 };
 use trandb_cluster::{ErrorCode, NodeId, Timestamp};
 
-struct Opened {
+struct TestServer {
     addr: SocketAddr,
     database: FakeDatabase,
     shutdown: CancellationToken,
     ended: tokio::task::JoinHandle<()>,
 }
 
-async fn open_with(options: GatewayOptions) -> Opened {
+async fn open_with(options: GatewayOptions) -> TestServer {
     let database = FakeDatabase::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback binds");
     let addr = listener.local_addr().expect("bound");
     let shutdown = CancellationToken::new();
     let backend = Arc::new(database.clone());
     let ended = tokio::spawn(serve(Box::new(listener), backend, None, options, shutdown.clone()));
-    Opened { addr, database, shutdown, ended }
+    TestServer { addr, database, shutdown, ended }
 }
 
-async fn open() -> Opened {
+async fn open() -> TestServer {
     open_with(GatewayOptions::default()).await
 }
 
@@ -45,11 +45,11 @@ impl Client {
         Self(TcpStream::connect(addr).await.expect("connects"))
     }
 
-    /// Connects and is let in.
+    /// Connects and completes the handshake.
     async fn enter(addr: SocketAddr) -> Self {
         let mut client = Self::connect(addr).await;
         client.send(&Hello { protocol: PROTOCOL, client: "test".to_owned() }).await;
-        let ServerFrame::Welcome(_) = client.receive().await else { panic!("not let in") };
+        let ServerFrame::Welcome(_) = client.receive().await else { panic!("no welcome") };
         client
     }
 
@@ -118,11 +118,11 @@ fn put(key: Bytes, value: Bytes, condition: Condition) -> Request {
 
 #[tokio::test]
 async fn every_request_is_answered() {
-    let door = open().await;
-    let mut client = Client::connect(door.addr).await;
+    let listener = open().await;
+    let mut client = Client::connect(listener.addr).await;
     client.send(&Hello { protocol: PROTOCOL, client: String::new() }).await;
     let ServerFrame::Welcome(Welcome { protocol, node, in_flight_max, .. }) = client.receive().await else {
-        panic!("not let in")
+        panic!("no welcome")
     };
     assert_eq!((protocol, node, in_flight_max), (PROTOCOL, NodeId(1), 1024));
 
@@ -162,9 +162,9 @@ async fn every_request_is_answered() {
 }
 
 #[tokio::test]
-async fn bad_requests_are_answered_by_name_and_others_go_on() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn invalid_requests_get_specific_errors_and_keep_the_connection() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let value = Bytes::from_static(b"v");
     for (key, message) in [
         (Bytes::new(), "the key is empty"),
@@ -189,7 +189,7 @@ async fn bad_requests_are_answered_by_name_and_others_go_on() {
     client
         .write(&framed(&trandb_cluster::wire::generic::encode(&FromTheFuture { id: 5, body: "Teleport" })))
         .await;
-    assert_eq!(client.answer(5).await.expect_err("unheard of").code, ErrorCode::Invalid);
+    assert_eq!(client.answer(5).await.expect_err("unknown request").code, ErrorCode::Invalid);
     client.ask(6, put(filled(KEY_BYTES_MAX), filled(VALUE_BYTES_MAX), Condition::Any)).await;
     assert!(client.answer(6).await.is_ok());
     let key = String::from_utf8(filled(KEY_BYTES_MAX).to_vec()).expect("text");
@@ -200,9 +200,9 @@ async fn bad_requests_are_answered_by_name_and_others_go_on() {
 }
 
 #[tokio::test]
-async fn pipelined_requests_share_calls_and_all_come_back() {
-    let door = open().await;
-    let client = Client::enter(door.addr).await;
+async fn pipelined_requests_are_batched_and_all_answered() {
+    let listener = open().await;
+    let client = Client::enter(listener.addr).await;
     let mut bytes = Vec::new();
     for id in 0..5_000 {
         let body = if id % 2 == 0 { get("k") } else { Request::Ping };
@@ -223,23 +223,23 @@ async fn pipelined_requests_share_calls_and_all_come_back() {
         };
         assert!(seen.insert(id), "{id} was answered twice");
     }
-    let calls = *door.database.calls.borrow();
+    let calls = *listener.database.calls.borrow();
     assert!(calls < 500, "2500 gets took {calls} calls");
     drop(write.await);
 }
 
 #[tokio::test]
 async fn reading_stops_at_the_bound_of_requests_in_flight() {
-    let door = open_with(GatewayOptions::with(|config| config.limits.in_flight_per_connection = 2)).await;
-    door.database.gate.send_replace(false);
-    let mut client = Client::enter(door.addr).await;
+    let listener = open_with(GatewayOptions::with(|config| config.limits.in_flight_per_connection = 2)).await;
+    listener.database.gate.send_replace(false);
+    let mut client = Client::enter(listener.addr).await;
     for id in 0..6 {
         client.ask(id, get("k")).await;
     }
-    door.database.called(1).await;
+    listener.database.called(1).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
-    assert!(*door.database.calls.borrow() <= 2, "{}", *door.database.calls.borrow());
-    door.database.gate.send_replace(true);
+    assert!(*listener.database.calls.borrow() <= 2, "{}", *listener.database.calls.borrow());
+    listener.database.gate.send_replace(true);
     for _ in 0..6 {
         assert!(matches!(client.receive().await, ServerFrame::Response { result: Ok(_), .. }));
     }
@@ -247,48 +247,48 @@ async fn reading_stops_at_the_bound_of_requests_in_flight() {
 
 #[tokio::test]
 async fn traces_stay_with_their_request() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let trace = Some(TraceContext { trace_id: 5, span_id: 6, sampled: true });
     client.send(&RequestFrame { id: 1, deadline_ms: 0, trace, body: get("k") }).await;
     assert!(client.answer(1).await.is_ok());
-    assert_eq!(*door.database.last_trace.lock().expect("no panic"), trace);
+    assert_eq!(*listener.database.last_trace.lock().expect("no panic"), trace);
 }
 
 #[tokio::test]
-async fn faults_end_their_connection_with_a_reason_and_no_other() {
-    let door = open().await;
-    let mut bystander = Client::enter(door.addr).await;
+async fn protocol_errors_close_only_their_connection_with_a_reason() {
+    let listener = open().await;
+    let mut bystander = Client::enter(listener.addr).await;
 
-    let mut client = Client::connect(door.addr).await;
+    let mut client = Client::connect(listener.addr).await;
     client.write(&u32::MAX.to_be_bytes()).await;
     assert_eq!(
         client.refusal().await.to_string(),
         "too_large: a frame of 4294967295 bytes, the limit is 4096"
     );
 
-    let mut client = Client::connect(door.addr).await;
+    let mut client = Client::connect(listener.addr).await;
     client.write(&framed(b"garbage")).await;
     assert_eq!(client.refusal().await.code, ErrorCode::Invalid);
 
-    let mut client = Client::connect(door.addr).await;
+    let mut client = Client::connect(listener.addr).await;
     client.send(&Hello { protocol: 99, client: String::new() }).await;
     assert_eq!(
         client.refusal().await.to_string(),
         "invalid: protocol 99 is not supported, this node speaks 1"
     );
 
-    let mut client = Client::enter(door.addr).await;
+    let mut client = Client::enter(listener.addr).await;
     client.ask(1, Request::Ping).await;
     client.write(&framed(b"\xc1garbage")).await;
     assert_eq!(client.answer(1).await, Ok(Response::Pong));
     assert_eq!(client.refusal().await.code, ErrorCode::Invalid);
 
-    let mut client = Client::enter(door.addr).await;
+    let mut client = Client::enter(listener.addr).await;
     client.write(&u32::MAX.to_be_bytes()).await;
     assert_eq!(client.refusal().await.code, ErrorCode::TooLarge);
 
-    let mut client = Client::enter(door.addr).await;
+    let mut client = Client::enter(listener.addr).await;
     client.write(&framed(&filled(100))[..50]).await;
     client.0.shutdown().await.expect("half-closes");
     assert_eq!(client.refusal().await.to_string(), "invalid: the stream ended within a frame");
@@ -297,7 +297,7 @@ async fn faults_end_their_connection_with_a_reason_and_no_other() {
     assert_eq!(bystander.answer(1).await, Ok(Response::Pong));
 }
 
-/// One end of a connection in memory, so that time can be paused, and its pump's task.
+/// Returns the client's end of an in-memory connection, which allows pausing time, and the pump's task.
 fn pumped(
     options: GatewayOptions,
 ) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>, FakeDatabase) {
@@ -345,7 +345,7 @@ async fn a_silent_client_is_refused_after_ten_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_client_may_stay_and_a_slow_one_may_not() {
+async fn slow_frame_times_out_but_idle_connection_does_not() {
     let (mut stream, task, _) = pumped(GatewayOptions::default());
     hello(&mut stream).await;
     tokio::time::sleep(Duration::from_secs(3600)).await;
@@ -366,7 +366,7 @@ async fn an_idle_client_may_stay_and_a_slow_one_may_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_read_is_cut() {
+async fn a_client_that_does_not_read_is_disconnected() {
     let (mut stream, task, database) = pumped(GatewayOptions::default());
     hello(&mut stream).await;
     let ping = framed(&encode(&RequestFrame { id: 1, deadline_ms: 0, trace: None, body: get("k") }));
@@ -385,25 +385,25 @@ async fn a_client_that_does_not_read_is_cut() {
 
 #[tokio::test]
 async fn a_panic_ends_its_connection_only() {
-    let door = open_with(GatewayOptions::with(|config| config.limits.connections = 2)).await;
-    let mut bystander = Client::enter(door.addr).await;
-    let mut client = Client::enter(door.addr).await;
+    let listener = open_with(GatewayOptions::with(|config| config.limits.connections = 2)).await;
+    let mut bystander = Client::enter(listener.addr).await;
+    let mut client = Client::enter(listener.addr).await;
     let key = Bytes::from_static(b"k");
     client.ask(1, Request::Exists { key, keyspace: Some("panic".to_owned()) }).await;
     assert_eq!(client.try_receive().await, None);
     bystander.ask(1, Request::Ping).await;
     assert_eq!(bystander.answer(1).await, Ok(Response::Pong));
-    // Its place is free again.
-    Client::enter(door.addr).await;
+    // Its slot is free again.
+    Client::enter(listener.addr).await;
 }
 
 #[tokio::test]
-async fn replies_that_were_held_back_come_when_the_client_reads() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn blocked_replies_resume_when_the_client_reads() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     client.ask(0, put(Bytes::from_static(b"k"), filled(1 << 20), Condition::Any)).await;
     assert!(client.answer(0).await.is_ok());
-    // Traced apart, so that each is a batch of its own.
+    // Different traces put each request in a batch of its own.
     for id in 1..=40 {
         let trace = Some(TraceContext { trace_id: 1, span_id: id, sampled: false });
         client.send(&RequestFrame { id, deadline_ms: 0, trace, body: get("k") }).await;
@@ -420,17 +420,17 @@ async fn replies_that_were_held_back_come_when_the_client_reads() {
 
 #[tokio::test]
 async fn large_frames_wait_for_their_budget_and_small_ones_do_not() {
-    let door = open_with(GatewayOptions { large_bytes_max: 0, ..GatewayOptions::default() }).await;
+    let listener = open_with(GatewayOptions { large_bytes_max: 0, ..GatewayOptions::default() }).await;
     // Claims the whole budget and does not send the rest.
-    let mut holder = Client::enter(door.addr).await;
+    let mut holder = Client::enter(listener.addr).await;
     holder.write(&((CLIENT_FRAME_BYTES_MAX - HEADER_BYTES) as u32).to_be_bytes()).await;
-    let mut client = Client::enter(door.addr).await;
+    let mut client = Client::enter(listener.addr).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
     let large = put(Bytes::from_static(b"k"), filled(100_000), Condition::Any);
     client.ask(1, large).await;
     let waits = tokio::time::timeout(Duration::from_millis(100), client.receive()).await;
     assert!(waits.is_err(), "{waits:?}");
-    let mut other = Client::enter(door.addr).await;
+    let mut other = Client::enter(listener.addr).await;
     other.ask(1, get("k")).await;
     assert_eq!(other.answer(1).await, Ok(Response::Value(None)));
     drop(holder);
@@ -443,10 +443,10 @@ async fn a_large_frame_that_waits_too_long_is_refused_alone() {
         large_bytes_max: 0,
         ..GatewayOptions::with(|config| config.limits.request_timeout_ms = 400)
     };
-    let door = open_with(options).await;
-    let mut holder = Client::enter(door.addr).await;
+    let listener = open_with(options).await;
+    let mut holder = Client::enter(listener.addr).await;
     holder.write(&((CLIENT_FRAME_BYTES_MAX - HEADER_BYTES) as u32).to_be_bytes()).await;
-    let mut client = Client::enter(door.addr).await;
+    let mut client = Client::enter(listener.addr).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
     client.ask(1, put(Bytes::from_static(b"k"), filled(100_000), Condition::Any)).await;
     assert_eq!(client.answer(1).await.map_err(|error| error.code), Err(ErrorCode::Overloaded));
@@ -455,41 +455,41 @@ async fn a_large_frame_that_waits_too_long_is_refused_alone() {
 }
 
 #[tokio::test]
-async fn one_connection_too_many_is_told_so() {
-    let door = open_with(GatewayOptions::with(|config| config.limits.connections = 2)).await;
-    let first = Client::enter(door.addr).await;
-    let _second = Client::enter(door.addr).await;
-    let mut third = Client::connect(door.addr).await;
+async fn connection_over_the_limit_gets_an_error() {
+    let listener = open_with(GatewayOptions::with(|config| config.limits.connections = 2)).await;
+    let first = Client::enter(listener.addr).await;
+    let _second = Client::enter(listener.addr).await;
+    let mut third = Client::connect(listener.addr).await;
     third.send(&Hello { protocol: PROTOCOL, client: String::new() }).await;
     assert_eq!(third.refusal().await, Error::overloaded("connection limit of 2 reached"));
     drop(first);
     let entered = async {
         loop {
-            let mut client = Client::connect(door.addr).await;
+            let mut client = Client::connect(listener.addr).await;
             client.send(&Hello { protocol: PROTOCOL, client: String::new() }).await;
             if let ServerFrame::Welcome(_) = client.receive().await {
                 break;
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(5), entered).await.expect("a place is free again");
+    tokio::time::timeout(Duration::from_secs(5), entered).await.expect("a slot is free again");
 }
 
 #[tokio::test]
-async fn stopping_answers_what_is_in_flight_and_tells_the_rest() {
-    let door = open().await;
-    let mut idle = Client::enter(door.addr).await;
-    let mut busy = Client::enter(door.addr).await;
-    door.database.gate.send_replace(false);
+async fn shutdown_answers_requests_in_flight_and_notifies_clients() {
+    let listener = open().await;
+    let mut idle = Client::enter(listener.addr).await;
+    let mut busy = Client::enter(listener.addr).await;
+    listener.database.gate.send_replace(false);
     busy.ask(1, get("k")).await;
-    door.database.called(1).await;
-    door.shutdown.cancel();
+    listener.database.called(1).await;
+    listener.shutdown.cancel();
     assert_eq!(idle.refusal().await, Error::unavailable("the node is stopping"));
-    assert!(!door.ended.is_finished());
-    door.database.gate.send_replace(true);
+    assert!(!listener.ended.is_finished());
+    listener.database.gate.send_replace(true);
     assert_eq!(busy.answer(1).await, Ok(Response::Value(None)));
     assert_eq!(busy.refusal().await, Error::unavailable("the node is stopping"));
     drop((idle, busy));
-    tokio::time::timeout(Duration::from_secs(5), door.ended).await.expect("in time").expect("no panic");
-    assert!(TcpStream::connect(door.addr).await.is_err(), "nobody listens");
+    tokio::time::timeout(Duration::from_secs(5), listener.ended).await.expect("in time").expect("no panic");
+    assert!(TcpStream::connect(listener.addr).await.is_err(), "nobody listens");
 }

@@ -116,7 +116,7 @@ async fn continue_sasl(wire: &mut Wire, challenge: &str) -> Result<bytes::Bytes,
 async fn ask(wire: &mut Wire, request: &Authentication) -> Result<PasswordMessageFamily, End> {
     wire.output.push(request);
     match wire.next().await? {
-        // psql leaves here to prompt for the password, and connects again.
+        // psql disconnects here to prompt for the password, and connects again.
         None | Some(Message::Terminate(_)) => Err(End::DISCONNECTED),
         Some(Message::PasswordMessageFamily(message)) => Ok(message),
         Some(_) => Err(violation("expected a password response")),

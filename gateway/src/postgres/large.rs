@@ -20,7 +20,7 @@ use trandb_sql_service::session::End;
 /// The type and the length.
 const HEADER_BYTES: usize = 5;
 
-/// Bytes that are made room for before a read, where there is little.
+/// The capacity that is reserved before a read if little is free.
 const READ_BYTES: usize = 8 << 10;
 
 /// The copies of a message that exist before its statement checks its own allocations.
@@ -29,8 +29,8 @@ const COPIES: u64 = 3;
 /// How long a client may pause within a message that holds a reservation.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// Has the next read take much at once: left to itself, the buffer has room for 64 bytes.
-pub(super) fn make_room(input: &mut BytesMut) {
+/// Reserves capacity for a large read. By default, the buffer would grow by only 64 bytes.
+pub(super) fn reserve_for_read(input: &mut BytesMut) {
     if input.capacity() - input.len() < READ_BYTES / 8 {
         input.reserve(READ_BYTES);
     }
@@ -76,8 +76,8 @@ impl LargeMessages {
             && (self.reserved.is_some() || incomplete(input).is_some_and(|(kind, _)| kind != b'd'))
     }
 
-    /// Reads more bytes, after releasing the memory of a message that was handled and reserving that of the next.
-    /// Returns zero only at the end of the stream. Nothing is lost if it is given up.
+    /// Reads more bytes, after releasing the memory of a message that was handled and reserving that of the next. Returns zero only at the
+    /// end of the stream. It is cancellation safe.
     pub(super) async fn read(
         &mut self,
         input: &mut BytesMut,
@@ -103,7 +103,7 @@ impl LargeMessages {
         }
 
         let Some((_, missing)) = &mut self.reserved else {
-            make_room(input);
+            reserve_for_read(input);
             return Ok(stream.read_buf(input).await?);
         };
         input.reserve(*missing);

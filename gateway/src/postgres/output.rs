@@ -1,4 +1,4 @@
-//! What a client is sent.
+//! Encodes and buffers outgoing messages.
 
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::Message;
@@ -27,7 +27,7 @@ pub(super) struct Output {
     /// The same in binary format.
     binary: Vec<u8>,
     encoding: Encoding,
-    /// The settings as the client was last told them.
+    /// The settings as last reported to the client.
     reported: Option<Settings>,
 }
 
@@ -47,7 +47,7 @@ impl Output {
         }
     }
 
-    /// Bytes that are no message: the answer to a question about TLS.
+    /// Writes a byte outside any message: the response to an SSL request.
     pub(super) fn raw(&mut self, byte: u8) {
         self.buffer.put_u8(byte);
     }
@@ -55,7 +55,7 @@ impl Output {
     pub(super) fn push(&mut self, message: &impl Message) {
         let start = self.buffer.len();
         if let Err(error) = message.encode(&mut self.buffer) {
-            // Only messages that are too long are refused, and texts are cut before.
+            // Only oversized messages fail to encode, and texts are truncated beforehand.
             tracing::error!(%error, "cannot encode a PostgreSQL protocol message");
             self.buffer.truncate(start);
         }
@@ -203,7 +203,7 @@ impl Output {
         Ok(())
     }
 
-    /// A row, each column in the format that is asked for.
+    /// Writes a row, each column in its requested format.
     pub(super) fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<()> {
         let start = self.start(b'D');
         self.buffer.put_i16(row.len() as i16);
@@ -250,7 +250,7 @@ impl Output {
     }
 }
 
-/// The format of a column: one for all, or one for each; text where nothing is said.
+/// The format of a column. `formats` has one code for all columns or one for each; the default is text.
 pub(super) fn format_of(formats: &[i16], at: usize) -> i16 {
     match formats {
         [] => 0,

@@ -24,7 +24,7 @@ pub(super) enum Origin {
     Native(Option<SignedIn>),
 }
 
-/// Opens a session. None if the client only cancelled a statement, or left.
+/// Opens a session. None if the client only cancelled a statement, or disconnected.
 pub(super) async fn begin(
     wire: &mut Wire,
     from: IpAddr,
@@ -70,7 +70,7 @@ async fn receive(wire: &mut Wire, engine: &SqlEngine) -> Result<Option<Startup>,
     loop {
         match wire.next().await? {
             None => return Ok(None),
-            // Under TLS nobody asks for it again; without, the node has none to offer.
+            // A client that is already using TLS does not send this request. Otherwise the node has no TLS to offer.
             Some(Message::SslNegotiation(Negotiation::PostgresSsl(_) | Negotiation::PostgresGss(_))) => {
                 if wire.has_input() {
                     return Err(violation("received unencrypted data after SSL request"));

@@ -1,6 +1,6 @@
 //! Reads and writes the messages of one connection.
 
-use super::large::{LargeMessages, make_room};
+use super::large::{LargeMessages, reserve_for_read};
 use super::output::Output;
 use crate::connection::{Closed, farewell};
 use crate::listen::BoxedStream;
@@ -21,13 +21,13 @@ use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::encoding::decode;
 use trandb_sql_service::session::{End, Interrupts, Timer};
 
-/// Bytes of one message at the most. One that is longer ends the connection, since nothing behind it can be found.
+/// A longer message ends the connection, because the start of the next one cannot be found.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// Bytes that are read ahead while a statement runs. Of a client that has sent more it is not known then whether it has gone.
+/// The limit of bytes read ahead while a statement runs. If a client has sent more, its disconnect cannot be detected meanwhile.
 const AHEAD_BYTES_MAX: usize = 64 << 10;
 
-/// How long a client may take nothing of what it is sent.
+/// How long a client may go without reading any of the output.
 const WRITE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn violation(message: impl ToString) -> End {
@@ -103,7 +103,7 @@ impl Wire {
         Ok(())
     }
 
-    /// Whether the next message is there already, and of this type.
+    /// Whether the next message has begun to arrive, and is of this type.
     pub(super) fn is_next(&self, kind: u8) -> bool {
         self.input.first() == Some(&kind)
     }
@@ -195,7 +195,7 @@ impl Wire {
         }
     }
 
-    /// The next message; none when the client has gone.
+    /// The next message; none when the client has disconnected.
     pub(super) async fn next(&mut self) -> Result<Option<Message>, End> {
         loop {
             if let Some(message) = self.received()? {
@@ -208,7 +208,7 @@ impl Wire {
         }
     }
 
-    /// The next message if it is there already.
+    /// The next message, if it has already arrived.
     pub(super) fn received(&mut self) -> Result<Option<Message>, End> {
         self.interrupts.check()?;
         if self.large.is_discarding() {
@@ -216,7 +216,7 @@ impl Wire {
             self.input_error = Some(error);
             return Ok(Some(substitute));
         }
-        // What no client of PostgreSQL begins with is looked at before it is taken for a length.
+        // No PostgreSQL client starts with a nonzero byte. Check for another protocol before interpreting it as a length.
         let is_first =
             self.context.awaiting_frontend_ssl && self.input.first().is_some_and(|first| *first != 0);
         if !is_first && let Some(message) = self.decode()? {
@@ -235,14 +235,14 @@ impl Wire {
         Ok(self.large.split_copy_data(&mut self.input))
     }
 
-    /// Reads more bytes, and answers how many. Nothing is lost if it is given up.
+    /// Reads more bytes, and returns their number. It is cancellation safe.
     pub(super) async fn read(&mut self) -> Result<usize, End> {
         let Self { stream, input, large, context, interrupts, .. } = self;
         let read = async {
             if !context.awaiting_frontend_startup && large.is_involved(input) {
                 return Box::pin(large.read(input, stream)).await;
             }
-            make_room(input);
+            reserve_for_read(input);
             Ok(stream.read_buf(input).await?)
         };
         tokio::select! {
@@ -252,10 +252,10 @@ impl Wire {
         }
     }
 
-    /// Whether the client has gone. What it has sent before is kept.
+    /// Whether the client has disconnected. Data that it sent before is kept.
     pub(super) fn has_client_gone(&mut self) -> bool {
         while self.input.len() < AHEAD_BYTES_MAX {
-            make_room(&mut self.input);
+            reserve_for_read(&mut self.input);
             match self.stream.read_buf(&mut self.input).now_or_never() {
                 None => return false,
                 Some(Ok(0) | Err(_)) => return true,

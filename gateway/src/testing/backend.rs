@@ -128,7 +128,7 @@ impl Authentication for FakeDatabase {
         credentials: Option<Credentials>,
         _from: Option<IpAddr>,
     ) -> BoxFuture<'static, Result<Option<SignedIn>, Error>> {
-        // Whoever says that he is somebody is.
+        // Any credentials are accepted.
         let signed = credentials.map(|_| SignedIn { user: UserId(1), proof: Proof::Password([0; 8]) });
         Box::pin(std::future::ready(Ok(signed)))
     }

@@ -13,18 +13,18 @@ use trandb_cluster::txn::{TxnId, TxnOutcome};
 use trandb_cluster::wire::{KeyOp, KeyResult, TraceContext, Versioned};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
 
-/// One node's database; a clone is the same one.
+/// One node's database. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct FakeDatabase {
     map: Arc<Mutex<BTreeMap<EncodedKey, Versioned>>>,
     transactions: txn::Transactions,
-    /// What the last operation came with.
+    /// The trace context of the last operation.
     pub(crate) last_trace: Arc<Mutex<Option<TraceContext>>>,
     /// While false, executions wait.
     pub(crate) gate: watch::Sender<bool>,
-    /// Calls of `execute` that have begun.
+    /// The number of calls of `execute` and `txn` that have begun.
     pub(crate) calls: Arc<watch::Sender<usize>>,
-    /// What every execution answers instead.
+    /// If set, every execution fails with this error.
     pub(crate) failure: Arc<Mutex<Option<Error>>>,
     /// Transactions whose connection has ended.
     pub(crate) left: Arc<Mutex<Vec<TxnId>>>,
@@ -52,7 +52,7 @@ impl FakeDatabase {
             .expect("the sender lives");
     }
 
-    /// Aborts an open transaction as a coordinator does that was asked nothing for long.
+    /// Aborts an open transaction, as a coordinator does at the idle timeout.
     pub(crate) fn abort_idle(&self, txn: TxnId) {
         self.transactions.end(txn, TxnOutcome::Aborted("it was idle for 30000 ms".to_owned()));
     }
@@ -106,7 +106,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A key or value of so many bytes.
+/// A key or value of the given size.
 pub(crate) fn filled(bytes: usize) -> Bytes {
     Bytes::from(vec![b'x'; bytes])
 }

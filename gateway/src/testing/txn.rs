@@ -1,4 +1,4 @@
-//! Transactions over the map, small but honest: snapshots, read-your-writes, validation at commit, key locks, and
+//! A small but faithful implementation of transactions over the map: snapshots, read-your-writes, validation at commit, key locks and
 //! outcomes.
 
 use super::lock;
@@ -21,7 +21,7 @@ type Map = BTreeMap<EncodedKey, Versioned>;
 #[derive(Clone)]
 pub(super) struct Transactions {
     state: Arc<Mutex<State>>,
-    /// Moves whenever locks are given back.
+    /// Incremented whenever locks are released.
     released: Arc<watch::Sender<u64>>,
 }
 
@@ -273,7 +273,7 @@ impl Open {
         }
     }
 
-    /// The version that its condition has found, if that does not hold.
+    /// Buffers a write. If its condition fails, the inner error is the current version.
     fn write(&mut self, write: TxnWrite) -> Result<Result<(), Option<Timestamp>>, Error> {
         if self.read_only {
             return Err(Error::invalid("the transaction is read-only"));
@@ -311,7 +311,7 @@ impl Open {
         Page { entries: page, cursor, at: self.read_at }
     }
 
-    /// Why it may not commit: what it wrote, or for serializable also what it read, has changed.
+    /// The reason why it cannot commit: a key that it wrote, or under serializable one that it read, has changed.
     fn stale(&self, map: &Map) -> Option<String> {
         let changed = |key: &EncodedKey| {
             map.get(key).map(|found| found.version) != self.snapshot.get(key).map(|found| found.version)

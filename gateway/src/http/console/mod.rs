@@ -1,7 +1,7 @@
 //! The console at `/`: an overview with the keys and an SQL editor, and pages for diagnosis. It uses the same interface as every client.
 //!
-//! It is one document without anything from elsewhere, put together from the files beside this one. Its policy lets a browser run this very
-//! script and nothing else, whatever a key or value holds, and lets no other site put the page in a frame.
+//! It is one self-contained document, assembled from the files in this directory. Its content security policy allows only this exact
+//! script, whatever a key or value contains, and forbids other sites to frame the page.
 
 use super::Http;
 use super::problem::Failure;
@@ -53,7 +53,7 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
     HeaderValue::from_str(&policy).expect("base64 is text")
 });
 
-/// The page for browsers, and a few lines for people with `curl`.
+/// Returns the page to browsers, and a short usage text to clients such as `curl`.
 pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let mut response = if takes_html(request.headers()) {
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_whole_and_loads_nothing() {
+    fn the_page_is_self_contained() {
         let part = |from: &str, to: &str| {
             let (_, rest) = PAGE.split_once(from).expect("begins");
             rest.split_once(to).expect("ends").0
@@ -111,7 +111,7 @@ mod tests {
         for loaded in ["src=", "@import", "url(", "<link rel=\"stylesheet"] {
             assert!(!PAGE.contains(loaded), "{loaded}");
         }
-        // Text only ever becomes text.
+        // Text is never interpreted as markup or code.
         for markup in ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval("] {
             assert!(!SCRIPT.contains(markup), "{markup}");
         }

@@ -28,7 +28,7 @@ const CHECK_BYTES: usize = 1 << 20;
 /// The labels that are kept before it is known whether their series have samples. The others are read again if so.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 
-/// How long a request that has met series without a finite span measures them.
+/// How long a request spends measuring the series without a finite span that it has found.
 const MEASURE_TIME: Duration = Duration::from_secs(5);
 
 const SELECT_LABELS: &str = "SELECT id, labels::text FROM prometheus.series WHERE id = ANY($1::uuid[])";

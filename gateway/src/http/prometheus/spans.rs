@@ -93,7 +93,7 @@ pub(super) async fn add(connection: &mut Connection<'_>) {
     }
 }
 
-/// Gives series a finite span, for about so long.
+/// Gives series a finite span, for about the given time.
 pub(super) async fn measure(connection: &mut Connection<'_>, time: Duration) {
     let until = Instant::now() + time;
     while maintain(connection, "SELECT prometheus.measure_series()").await && Instant::now() < until {}

@@ -2,10 +2,10 @@ use super::{get, open, send};
 use serde_json::json;
 
 #[tokio::test]
-async fn values_are_changed_where_they_are() {
-    let door = open().await;
+async fn post_updates_values_in_place() {
+    let listener = open().await;
     let change = async |key: &str, headers: &[(&str, &str)], body: &str| {
-        send(&door, "POST", &format!("/keys/{key}"), headers, body.as_bytes()).await
+        send(&listener, "POST", &format!("/keys/{key}"), headers, body.as_bytes()).await
     };
     for (body, result) in [
         (r#"{"op": "increment"}"#, "1"),
@@ -19,7 +19,7 @@ async fn values_are_changed_where_they_are() {
         let version = answer.json()["version"].as_str().expect("a version").to_owned();
         assert_eq!(answer.headers["etag"], format!("\"{version}\""));
     }
-    assert_eq!(get(&door, "/keys/k").await.body, b"-X!??");
+    assert_eq!(get(&listener, "/keys/k").await.body, b"-X!??");
     for (body, status, code) in [
         (r#"{"op": "increment"}"#, 400, "invalid"),
         (r#"{"op": "overwrite", "offset": 1, "value": "X", "expected": "2"}"#, 412, "condition_failed"),
@@ -35,5 +35,5 @@ async fn values_are_changed_where_they_are() {
     let new_only = [("if-none-match", "*")];
     assert_eq!(change("k", &new_only, r#"{"op": "increment"}"#).await.status, 412);
     assert_eq!(change("new", &new_only, r#"{"op": "increment", "by": 7}"#).await.status, 200);
-    assert_eq!(get(&door, "/keys/new").await.body, b"7");
+    assert_eq!(get(&listener, "/keys/new").await.body, b"7");
 }

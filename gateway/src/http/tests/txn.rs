@@ -1,18 +1,17 @@
-//! Transactions through the HTTP listener: a golden list of answers, and what a list cannot show.
+//! Transactions through the HTTP listener: a golden script of responses, and the cases that it cannot cover.
 
 use super::*;
 use goldenscript::{Command, Context, Runner};
 use std::error::Error as StdError;
 use std::fmt::Write as _;
 
-/// Headers that a client is to act on.
+/// The headers that a client must act on.
 const SHOWN_HEADERS: [&str; 4] = ["location", "etag", "retry-after", "allow"];
 
-/// Sends each line's request and shows its answer: `METHOD "path" [header=value]… [body="…"]`. `idle ID` lets a
-/// transaction's time run out.
+/// Sends each request `METHOD "path" [header=value]… [body="…"]` and prints its response. `idle ID` makes a transaction time out.
 struct Script {
     runtime: tokio::runtime::Runtime,
-    door: TestServer,
+    listener: TestServer,
 }
 
 impl Runner for Script {
@@ -22,7 +21,7 @@ impl Runner for Script {
         let mut args = command.consume_args();
         let target = args.next_pos().ok_or("no path")?.to_owned();
         if command.name == "idle" {
-            self.door.database.abort_idle(target.parse()?);
+            self.listener.database.abort_idle(target.parse()?);
             return Ok(String::new());
         }
         let (mut headers, mut body) = (Vec::new(), String::new());
@@ -34,7 +33,7 @@ impl Runner for Script {
         }
         args.reject_next()?;
         let answer =
-            self.runtime.block_on(send(&self.door, &command.name, &target, &headers, body.as_bytes()));
+            self.runtime.block_on(send(&self.listener, &command.name, &target, &headers, body.as_bytes()));
         Ok(show(&answer))
     }
 }
@@ -62,40 +61,40 @@ fn show(answer: &Answer) -> String {
 }
 
 #[test]
-fn answers_are_those_of_the_golden_list() {
+fn responses_match_the_golden_script() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()
         .expect("a runtime");
-    let door = runtime.block_on(open());
+    let listener = runtime.block_on(open());
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/tests/txn_answers.golden");
-    if let Err(error) = goldenscript::run(&mut Script { runtime, door }, path) {
+    if let Err(error) = goldenscript::run(&mut Script { runtime, listener }, path) {
         panic!("{error}");
     }
 }
 
-async fn begin(door: &TestServer) -> String {
-    send(door, "POST", "/txn", &[], b"").await.headers["location"].clone()
+async fn begin(listener: &TestServer) -> String {
+    send(listener, "POST", "/txn", &[], b"").await.headers["location"].clone()
 }
 
 #[tokio::test]
-async fn a_lock_is_waited_for_one_second_and_no_longer() {
-    let door = open().await;
-    let (holder, waiter) = (begin(&door).await, begin(&door).await);
-    assert_eq!(send(&door, "POST", &format!("{holder}/keys/k/lock"), &[], b"").await.status, 204);
+async fn lock_wait_times_out_after_one_second() {
+    let listener = open().await;
+    let (holder, waiter) = (begin(&listener).await, begin(&listener).await);
+    assert_eq!(send(&listener, "POST", &format!("{holder}/keys/k/lock"), &[], b"").await.status, 204);
     let started = Instant::now();
-    let answer = get(&door, &format!("{waiter}/keys/k?for_update=true")).await;
+    let answer = get(&listener, &format!("{waiter}/keys/k?for_update=true")).await;
     assert_eq!((answer.status, answer.problem()), (503, "unavailable".to_owned()));
     assert_eq!(answer.headers["retry-after"], "1");
     let waited_ms = started.elapsed().as_millis();
     assert!((1000..3000).contains(&waited_ms), "{waited_ms} ms");
 
     let path = format!("{waiter}/keys/k/lock");
-    let waiting = send(&door, "POST", &path, &[], b"");
+    let waiting = send(&listener, "POST", &path, &[], b"");
     let release = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        send(&door, "POST", &format!("{holder}/abort"), &[], b"").await
+        send(&listener, "POST", &format!("{holder}/abort"), &[], b"").await
     };
     let (waiting, release) = tokio::join!(waiting, release);
     assert_eq!((waiting.status, release.status), (204, 204));
@@ -103,49 +102,50 @@ async fn a_lock_is_waited_for_one_second_and_no_longer() {
 
 #[tokio::test]
 async fn the_largest_value_fits_into_a_transaction_and_a_batch() {
-    let door = open().await;
-    let txn = begin(&door).await;
+    let listener = open().await;
+    let txn = begin(&listener).await;
     let largest = filled(VALUE_BYTES_MAX);
     let path = format!("{txn}/keys/large");
-    assert_eq!(send(&door, "PUT", &path, &[], &largest).await.status, 200);
-    assert_eq!(get(&door, &path).await.body, largest);
-    let over = send(&door, "PUT", &path, &[], &filled(VALUE_BYTES_MAX + 1)).await;
+    assert_eq!(send(&listener, "PUT", &path, &[], &largest).await.status, 200);
+    assert_eq!(get(&listener, &path).await.body, largest);
+    let over = send(&listener, "PUT", &path, &[], &filled(VALUE_BYTES_MAX + 1)).await;
     assert_eq!((over.status, over.problem()), (413, "too_large".to_owned()));
-    assert_eq!(send(&door, "POST", &format!("{txn}/commit"), &[], b"").await.status, 200);
-    assert_eq!(get(&door, "/keys/large").await.body, largest);
+    assert_eq!(send(&listener, "POST", &format!("{txn}/commit"), &[], b"").await.status, 200);
+    assert_eq!(get(&listener, "/keys/large").await.body, largest);
 
     use base64::Engine;
-    // Bytes that are no text, so that every one of them counts in base64.
+    // The bytes are not UTF-8, so the whole value must be sent in base64.
     let value = vec![0xff; VALUE_BYTES_MAX];
     let batch = |value: &[u8]| {
         let value = base64::engine::general_purpose::STANDARD.encode(value);
         format!("{{\"ops\":[{{\"op\":\"put\",\"key\":\"b\",\"value_base64\":\"{value}\"}}]}}")
     };
-    assert_eq!(send(&door, "POST", "/batch", &[], batch(&value).as_bytes()).await.status, 200);
-    assert_eq!(get(&door, "/keys/b").await.body, value);
-    let over = send(&door, "POST", "/batch", &[], batch(&vec![0xff; VALUE_BYTES_MAX + 1]).as_bytes()).await;
+    assert_eq!(send(&listener, "POST", "/batch", &[], batch(&value).as_bytes()).await.status, 200);
+    assert_eq!(get(&listener, "/keys/b").await.body, value);
+    let over =
+        send(&listener, "POST", "/batch", &[], batch(&vec![0xff; VALUE_BYTES_MAX + 1]).as_bytes()).await;
     assert_eq!((over.status, over.problem()), (413, "too_large".to_owned()));
     assert_eq!(over.json()["detail"], "operation 0: the value has 4194305 bytes, the limit is 4194304");
-    let over = send(&door, "POST", "/batch", &[], &filled(body::BATCH_BYTES_MAX + 1)).await;
+    let over = send(&listener, "POST", "/batch", &[], &filled(body::BATCH_BYTES_MAX + 1)).await;
     assert_eq!(over.json()["detail"], "the batch has 6291457 bytes, the limit is 6291456");
 }
 
 #[tokio::test]
 async fn a_batch_has_a_bounded_number_of_operations() {
     use trandb_cluster::limits::TXN_OPS_MAX;
-    let door = open().await;
+    let listener = open().await;
     let batch = |count| format!("{{\"ops\":[{}]}}", vec![r#"{"op":"get","key":"k"}"#; count].join(","));
-    let most = send(&door, "POST", "/batch", &[], batch(TXN_OPS_MAX).as_bytes()).await;
+    let most = send(&listener, "POST", "/batch", &[], batch(TXN_OPS_MAX).as_bytes()).await;
     assert_eq!(most.status, 200);
-    let over = send(&door, "POST", "/batch", &[], batch(TXN_OPS_MAX + 1).as_bytes()).await;
+    let over = send(&listener, "POST", "/batch", &[], batch(TXN_OPS_MAX + 1).as_bytes()).await;
     assert_eq!((over.status, over.problem()), (413, "too_large".to_owned()));
     assert_eq!(over.json()["detail"], "the batch has more than 10000 operations");
 }
 
 #[tokio::test]
-async fn bodies_take_what_the_document_names_and_nothing_else() {
-    let door = open().await;
-    let document = get(&door, "/openapi.json").await.json();
+async fn bodies_accept_exactly_the_documented_fields() {
+    let listener = open().await;
+    let document = get(&listener, "/openapi.json").await.json();
     let schemas = &document["components"]["schemas"];
     let names = |schema: &Value| -> Vec<String> {
         assert_eq!(schema["additionalProperties"], false);
@@ -165,9 +165,9 @@ async fn bodies_take_what_the_document_names_and_nothing_else() {
     }
     assert_eq!(cases.len(), 9);
     for (path, body, documented) in cases {
-        let answer = send(&door, "POST", path, &[], body.as_bytes()).await;
+        let answer = send(&listener, "POST", path, &[], body.as_bytes()).await;
         assert_eq!((answer.status, answer.problem()), (400, "invalid".to_owned()), "{body}");
-        // The refusal names what is wrong, then all that would have been right.
+        // The error names the unknown field, and then all valid ones.
         let detail = answer.json()["detail"].as_str().expect("text").to_owned();
         let named: Vec<&str> = detail.split('`').skip(1).step_by(2).collect();
         assert_eq!(named[0], "more", "{detail}");
@@ -177,7 +177,7 @@ async fn bodies_take_what_the_document_names_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_commit_that_is_not_answered_is_unknown_and_a_read_is_not() {
+async fn timeout_is_unknown_for_writes_and_unavailable_for_reads() {
     let database = FakeDatabase::new();
     database.gate.send_replace(false);
     let gateway = GatewayOptions::with(|config| config.limits.request_timeout_ms = 10);

@@ -1,4 +1,4 @@
-//! `/batch`: several operations in one request, done together or not at all.
+//! `/batch`: several operations in one request, executed atomically.
 
 use super::super::body::{self, Purpose};
 use super::super::problem::Failure;
@@ -27,7 +27,7 @@ use trandb_cluster::{Error, Timestamp};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct BatchBody {
-    /// A name that [`name`] gave out.
+    /// An ID that [`reserve_id`] has issued.
     id: Option<String>,
     #[serde(default)]
     isolation: Isolation,
@@ -52,7 +52,7 @@ enum OpBody {
         if_version: Option<String>,
         if_absent: Option<bool>,
         if_present: Option<bool>,
-        /// After how many milliseconds the value ends; zero: never.
+        /// The TTL in milliseconds. Zero means no expiry.
         ttl_ms: Option<u64>,
         /// When the value expires, in milliseconds since 1970.
         expires_ms: Option<u64>,
@@ -107,7 +107,7 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
                 },
             ))
         }
-        // It was done before, and answered then.
+        // The batch has committed before, and its results were returned then.
         TxnResponse::Outcome(TxnOutcome::Committed(at)) => Ok(json(
             StatusCode::OK,
             &CommittedBody {
@@ -121,8 +121,8 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
     }
 }
 
-/// Gives out a name by which a batch can be sent again, and asked for.
-pub(crate) async fn name(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+/// Issues an ID with which a batch can be retried and its outcome queried.
+pub(crate) async fn reserve_id(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     match ask(&http, RequestInfo::of(&request), TxnRequest::Names { count: 1 }).await? {
         TxnResponse::Names { first, .. } => {
@@ -181,7 +181,7 @@ impl OpBody {
     }
 }
 
-/// Bytes that JSON has as text or in base64.
+/// Decodes a value that is given either as text or in base64.
 pub(crate) fn value_of(text: Option<String>, base64: Option<String>) -> Result<Bytes, Error> {
     match (text, base64) {
         (Some(text), None) => Ok(text.into_bytes().into()),
@@ -221,7 +221,7 @@ fn condition(
     }
 }
 
-/// What has to be known of an operation to show its result.
+/// The properties of an operation that are needed to format its result.
 enum Shape {
     Read,
     Write { deletes: bool },
@@ -270,7 +270,7 @@ struct CommittedBody<'a> {
     id: String,
     outcome: &'static str,
     timestamp: String,
-    /// None of one that was done before.
+    /// None if the batch had committed before.
     results: Option<Vec<ResultBody<'a>>>,
 }
 

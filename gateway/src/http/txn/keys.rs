@@ -1,10 +1,10 @@
-//! `/txn/{id}/keys`: keys as a transaction sees and changes them.
+//! `/txn/{id}/keys`: reads and writes within a transaction.
 
 use super::super::body::{self, Purpose};
 use super::super::keys::{absent, decode_key, found_value, keyspace_name};
 use super::super::problem::Failure;
 use super::super::query::Query;
-use super::super::scan::{PageBody, asked};
+use super::super::scan::{PageBody, parse_scan};
 use super::super::{Http, RequestInfo, conditions, json};
 use super::{ask, mismatch, split};
 use axum::extract::{Request, State};
@@ -16,10 +16,10 @@ use trandb_cluster::Error;
 use trandb_cluster::txn::{TxnId, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::Versioned;
 
-/// What stands between the id and a key.
+/// The path segment between the ID and a key.
 const BEFORE_KEY: &str = "keys/";
 
-/// What stands after a key that is to be locked.
+/// The path suffix that locks a key.
 const AFTER_LOCKED: &str = "/lock";
 
 /// The query parameters of a scan within a transaction, which has its own point in time.
@@ -27,7 +27,7 @@ pub(crate) const SCAN_PARAMETERS: [&str; 8] =
     ["prefix", "start", "end", "limit", "cursor", "keys_only", "reverse", "keyspace"];
 
 pub(crate) async fn get(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let value = read(&http, RequestInfo::of(&request), reading(&request)?).await?;
+    let value = read(&http, RequestInfo::of(&request), parse_read(&request)?).await?;
     found_value(request.headers(), value)
 }
 
@@ -64,7 +64,7 @@ pub(crate) async fn lock(State(http): State<Arc<Http>>, request: Request) -> Res
 }
 
 pub(crate) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let scan = asked(&request, &SCAN_PARAMETERS)?;
+    let scan = parse_scan(&request, &SCAN_PARAMETERS)?;
     let (txn, _) = split(&request)?;
     let keys_only = scan.keys_only;
     match ask(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Scan(scan) }).await? {
@@ -73,8 +73,8 @@ pub(crate) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
     }
 }
 
-/// What a read asks for.
-fn reading(request: &Request) -> Result<TxnRequest, Failure> {
+/// Parses a read request.
+fn parse_read(request: &Request) -> Result<TxnRequest, Failure> {
     let (txn, key, query) = target(request, &["for_update", "keyspace"], "")?;
     let op = match query.parsed("for_update", "true or false")?.unwrap_or(false) {
         true => TxnOp::GetForUpdate(key),

@@ -8,8 +8,8 @@
 //!              GET /txn/{id}/keys?prefix=…
 //!              POST /txn/{id}/commit ─▶ 200, or 409 with code conflict
 //!              POST /txn/{id}/abort  ─▶ 204
-//! GET /txn/{id} ─▶ what became of it
-//! POST /batch/id ─▶ 201, a name for a batch                                                          batch
+//! GET /txn/{id} ─▶ its outcome
+//! POST /batch/id ─▶ 201, an ID for a batch                                                           batch
 //! POST /batch ─▶ all of that in one request
 //! ```
 
@@ -32,11 +32,10 @@ use trandb_backend::rules;
 use trandb_cluster::txn::{Isolation, TxnId, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::{Error, Timestamp};
 
-/// The path in front of a transaction's id.
+/// The path prefix before a transaction's ID.
 pub(super) const PREFIX: &str = "/txn/";
 
-/// How long a request may wait for a lock. HTTP's clients and what stands between them and us take a silent connection
-/// for a dead one before long, so they are told to come again instead.
+/// A longer wait for a lock fails with a retryable error, because HTTP clients and proxies soon treat a silent connection as dead.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// The body of a begin.
@@ -74,7 +73,7 @@ pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Re
 }
 
 pub(super) async fn outcome(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let txn = alone(&request)?;
+    let txn = parse_txn_id(&request)?;
     let outcome = end(&http, RequestInfo::of(&request), TxnRequest::Outcome { txn }).await?;
     let mut body = json!({ "id": txn.to_string(), "outcome": name(&outcome) });
     match outcome {
@@ -86,7 +85,7 @@ pub(super) async fn outcome(State(http): State<Arc<Http>>, request: Request) -> 
 }
 
 pub(super) async fn commit(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let txn = alone(&request)?;
+    let txn = parse_txn_id(&request)?;
     match end(&http, RequestInfo::of(&request), TxnRequest::Commit { txn }).await? {
         TxnOutcome::Committed(timestamp) => Ok(json(StatusCode::OK, &committed(timestamp))),
         TxnOutcome::Aborted(reason) => Err(Error::conflict(reason).into()),
@@ -96,7 +95,7 @@ pub(super) async fn commit(State(http): State<Arc<Http>>, request: Request) -> R
 }
 
 pub(super) async fn abort(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let txn = alone(&request)?;
+    let txn = parse_txn_id(&request)?;
     match end(&http, RequestInfo::of(&request), TxnRequest::Abort { txn }).await? {
         TxnOutcome::Aborted(_) => Ok(StatusCode::NO_CONTENT.into_response()),
         TxnOutcome::Committed(timestamp) => {
@@ -108,7 +107,7 @@ pub(super) async fn abort(State(http): State<Arc<Http>>, request: Request) -> Re
     }
 }
 
-/// What a commit is answered with.
+/// The response body of a commit.
 fn committed(timestamp: Timestamp) -> serde_json::Value {
     json!({ "outcome": "committed", "timestamp": timestamp.to_string() })
 }
@@ -126,7 +125,7 @@ fn name(outcome: &TxnOutcome) -> &'static str {
     }
 }
 
-/// Asks what is answered by an outcome.
+/// Runs a request whose response is an outcome.
 async fn end(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnOutcome, Failure> {
     match ask(http, info, request).await? {
         TxnResponse::Outcome(outcome) => Ok(outcome),
@@ -134,7 +133,7 @@ async fn end(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnO
     }
 }
 
-/// Asks the database.
+/// Validates a request and passes it to the database.
 async fn ask(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnResponse, Failure> {
     rules::txn(&request, &*http.backend)?;
     let is_write = rules::txn_is_write(&request);
@@ -146,13 +145,13 @@ async fn ask(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnR
     Ok(answer?)
 }
 
-/// The transaction of a path that says nothing else, and takes no parameters.
-fn alone(request: &Request) -> Result<TxnId, Failure> {
+/// Parses the transaction ID of a request that takes no key and no query parameters.
+fn parse_txn_id(request: &Request) -> Result<TxnId, Failure> {
     Query::parse(request.uri().query(), &[])?;
     Ok(split(request)?.0)
 }
 
-/// The transaction that a path names, and what follows it.
+/// The transaction that a path names, and the rest of the path.
 fn split(request: &Request) -> Result<(TxnId, &str), Failure> {
     let path = request.uri().path().strip_prefix(PREFIX).expect("routed by this prefix");
     let (id, rest) = path.split_once('/').unwrap_or((path, ""));

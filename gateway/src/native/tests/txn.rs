@@ -37,9 +37,9 @@ async fn value(client: &mut Client, txn: TxnId, name: &'static str) -> Option<By
 }
 
 #[tokio::test]
-async fn a_transaction_is_seen_when_it_commits_and_not_before() {
-    let door = open().await;
-    let (mut one, mut two) = (Client::enter(door.addr).await, Client::enter(door.addr).await);
+async fn writes_are_visible_only_after_commit() {
+    let listener = open().await;
+    let (mut one, mut two) = (Client::enter(listener.addr).await, Client::enter(listener.addr).await);
     let txn = begin(&mut one, Isolation::Serializable).await;
     let largest = filled(VALUE_BYTES_MAX);
     let op = write("k", largest.clone());
@@ -61,9 +61,9 @@ async fn a_transaction_is_seen_when_it_commits_and_not_before() {
 }
 
 #[tokio::test]
-async fn a_conflict_and_an_abort_leave_nothing() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn conflict_and_abort_discard_writes() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let (late, early) =
         (begin(&mut client, Isolation::Snapshot).await, begin(&mut client, Isolation::Snapshot).await);
     for (txn, text) in [(late, "late"), (early, "early")] {
@@ -85,9 +85,9 @@ async fn a_conflict_and_an_abort_leave_nothing() {
 }
 
 #[tokio::test]
-async fn a_batch_is_done_as_a_whole_or_not() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn a_batch_is_atomic() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let batch = |condition| {
         let last = TxnWrite { key: key("b"), value: None, condition, lifetime: None };
         let ops = vec![write("a", Bytes::from_static(b"1")), TxnOp::Get(key("a")), TxnOp::Write(last)];
@@ -105,9 +105,9 @@ async fn a_batch_is_done_as_a_whole_or_not() {
 }
 
 #[tokio::test]
-async fn a_batchs_results_fit_a_frame_or_nothing_is_done() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn a_batch_with_oversized_results_has_no_effect() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     client.ask(2, put(Bytes::from_static(b"large"), filled(VALUE_BYTES_MAX), Condition::Any)).await;
     client.answer(2).await.expect("written");
     let batch = |reads| {
@@ -124,9 +124,9 @@ async fn a_batchs_results_fit_a_frame_or_nothing_is_done() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_named_before_the_database_is_asked() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn invalid_requests_never_reach_the_database() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let txn = TxnId::default();
     let elsewhere = TxnKey { keyspace: Some("nowhere".to_owned()), ..key("k") };
     let past = ScanRequest { at: Some(Timestamp(1)), ..ScanRequest::default() };
@@ -167,13 +167,13 @@ async fn what_is_wrong_is_named_before_the_database_is_asked() {
         let error = ask(&mut client, request).await.expect_err(message);
         assert_eq!(error.to_string(), message);
     }
-    assert_eq!(*door.database.calls.borrow(), 0);
+    assert_eq!(*listener.database.calls.borrow(), 0);
 }
 
 #[tokio::test]
-async fn waiting_for_a_lock_holds_up_nobody_else() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn a_lock_wait_does_not_block_other_requests() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let (holder, waiter) = (
         begin(&mut client, Isolation::Serializable).await,
         begin(&mut client, Isolation::Serializable).await,
@@ -204,9 +204,9 @@ async fn waiting_for_a_lock_holds_up_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_connection_that_ends_leaves_what_it_has_not_ended() {
-    let door = open().await;
-    let mut client = Client::enter(door.addr).await;
+async fn disconnect_reports_open_transactions() {
+    let listener = open().await;
+    let mut client = Client::enter(listener.addr).await;
     let mut txns = Vec::new();
     for _ in 0..4 {
         txns.push(begin(&mut client, Isolation::Serializable).await);
@@ -216,9 +216,9 @@ async fn a_connection_that_ends_leaves_what_it_has_not_ended() {
         ask(&mut client, TxnRequest::Op { txn, op }).await.expect("buffered");
     }
     ask(&mut client, TxnRequest::Commit { txn: txns[2] }).await.expect("committed");
-    assert!(door.database.left.lock().expect("nobody panics").is_empty(), "the connection is there");
+    assert!(listener.database.left.lock().expect("no holder panics").is_empty(), "the connection is there");
     drop(client);
-    let left = || door.database.left.lock().expect("nobody panics").clone();
+    let left = || listener.database.left.lock().expect("no holder panics").clone();
     while left().is_empty() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
