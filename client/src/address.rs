@@ -1,15 +1,15 @@
-//! Addresses of nodes as people type them.
+//! Parses node addresses.
 
 use std::net::Ipv6Addr;
 use trandb_cluster::Error;
 
-/// Where nodes serve the native protocol unless told otherwise.
+/// The default port of the native protocol.
 const PORT_DEFAULT: u16 = 7400;
 
 /// A node's native address as `host:port`. The port is 7400 if it is left out: `localhost`, `db1:7410`, `::1`, `[::1]:7410`.
 ///
 /// # Errors
-/// `invalid` for what is no address, a URL for one.
+/// `invalid` if the text is not an address, such as a URL.
 pub fn parse_address(text: &str) -> Result<String, Error> {
     let refused = |why: &str| Error::invalid(format!("{text:?} is not a valid node address: {why}"));
     if text.contains("://") {
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_refused() {
         for (text, wanted) in [
             ("http://127.0.0.1:7402", "not a URL"),
             ("", "expected host:port"),

@@ -1,5 +1,4 @@
-//! The circuit breaker of one node: after several failures in a row the node is left alone for a while, then
-//! one call may probe it.
+//! The circuit breaker of one node. After several consecutive failures the node is avoided for a while, and then one call may probe it.
 //!
 //! ```text
 //!           N failures              time passed
@@ -11,14 +10,14 @@
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// When a node is left alone, and for how long.
+/// When a failing node is avoided, and for how long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BreakerOptions {
-    /// Failures in a row that open the breaker.
+    /// The number of consecutive failures that open the breaker.
     pub failures: u32,
     /// How long it stays open at first; doubles with each failed probe.
     pub open: Duration,
-    /// How long it stays open at the most: a node that comes back is used again after this.
+    /// The longest time that it stays open. A recovered node is used again after this.
     pub open_max: Duration,
 }
 
@@ -35,7 +34,7 @@ enum State {
     HalfOpen { since: Instant, pause: Duration },
 }
 
-/// A pure state machine; the caller brings the time.
+/// A pure state machine. The caller supplies the time.
 #[derive(Debug)]
 pub(crate) struct Breaker {
     options: BreakerOptions,
@@ -60,7 +59,7 @@ impl Breaker {
                 self.state = State::HalfOpen { since: now, pause };
                 true
             }
-            // A probe whose caller went away must not keep the node out for ever.
+            // A cancelled probe must not exclude the node forever.
             State::HalfOpen { since, pause } if now >= since + self.options.open_max => {
                 self.state = State::HalfOpen { since: now, pause };
                 true
@@ -90,7 +89,7 @@ impl Breaker {
                 let pause = (pause * 2).min(self.options.open_max);
                 State::Open { until: now + pause, pause }
             }
-            // Late failures of calls that were under way when it opened say nothing new.
+            // Late failures of calls that were in flight when it opened add no information.
             open @ State::Open { .. } => open,
         };
     }
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn it_opens_after_failures_in_a_row_only() {
+    fn opens_only_after_consecutive_failures() {
         let now = Instant::now();
         let mut breaker = Breaker::new(OPTIONS);
         for _ in 0..10 {

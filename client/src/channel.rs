@@ -1,10 +1,9 @@
-//! A connection shared by many callers. One task owns the [`Connection`]; callers hand it encoded requests and
-//! wait for their answer. Whatever is queued when the task runs goes out in one write.
+//! A connection shared by many callers. One task owns the [`Connection`], and callers pass it encoded requests and wait for the responses.
+//! All requests that are queued when the task runs are sent in one write.
 //!
-//! When the connection ends, every caller learns which of two things is true: its request was never
-//! written ([`CallError::NotSent`], safe to send again) or it may have been received ([`CallError::Lost`]). The
-//! task knows, because it counts the bytes that the system took, and because a node that ends the connection in
-//! order says so after its last answer: then nothing that is left was begun.
+//! When the connection ends, each caller learns that its request either was never written ([`CallError::NotSent`], safe to retry) or may
+//! have been received ([`CallError::Lost`]). The task can distinguish them because it counts the bytes written to the socket. Also, a node
+//! that closes in an orderly way announces that after its last response, so no remaining request was started.
 //!
 //! A request may wait long for a lock, so a missing answer does not prove a dead connection. The task therefore pings
 //! the node. If that gets no answer either, the channel is *silent*: the pool replaces it, while requests in flight
@@ -26,16 +25,14 @@ use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Request, RequestFrame, Response, ServerFrame, TraceContext};
 use trandb_cluster::{Error, NodeId};
 
-/// Requests in flight on one connection at the most, even if the node would take more: bounds what a dead
-/// connection can take with it.
+/// The limit of requests in flight on one connection, even if the node allows more. It bounds the requests that are lost with a connection.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// Bytes waiting to be written after which no further request is taken up, so that a node that does not read
-/// costs a bounded amount of memory.
+/// With this many unwritten bytes, no further request is queued, so that a node that does not read costs bounded memory.
 const OUTBOX_BYTES: usize = 256 << 10;
 
-/// A connection on which requests wait and nothing at all arrives for this long is probably stopped or cut off: it gets
-/// no further requests as long as there are others. Wrong suspicion only costs a detour.
+/// If requests are waiting and nothing arrives for this long, the node is probably frozen or partitioned. The connection then gets no
+/// further requests while there are others. A false suspicion costs only an extra hop.
 const STALL: Duration = Duration::from_millis(500);
 
 /// A connection on which nothing arrives for this long, not even the answer to the ping that is sent after [`STALL`], is
@@ -48,31 +45,31 @@ const WATCH: Duration = Duration::from_millis(250);
 /// The id of the task's own ping. Those of callers start at one.
 const PING_ID: u64 = 0;
 
-/// The node is told a little less than the whole remaining time, so that its own, more exact error arrives before
-/// the caller stops waiting: a tenth, but no more than this.
+/// The deadline sent to the node is a tenth shorter than the remaining time, but by at most this much, so that the node's more precise
+/// error arrives before the caller times out.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
 
-/// What a node answered.
+/// A node's response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) result: Result<Response, Error>,
     pub(crate) forwarded: bool,
 }
 
-/// Why there is no answer.
+/// The reason why a request got no response.
 #[derive(Debug)]
 pub(crate) enum CallError {
-    /// The request never left, or the node closed the connection without beginning it: it was surely not done.
+    /// The request was never sent, or the node closed the connection without starting it. It had no effect.
     NotSent(ConnectionError),
-    /// The request left, then the connection ended.
+    /// The connection ended after the request was sent.
     Lost(ConnectionError),
-    /// No room among the requests in flight before the deadline: surely not done.
+    /// The limit of requests in flight was reached until the deadline. The request had no effect.
     Full,
-    /// The request has so many bytes, more than a frame holds. It was not sent.
+    /// The request has this many bytes, which exceeds the frame limit. It was not sent.
     TooLarge(usize),
-    /// The request left or was about to; nothing came before the deadline.
+    /// The request was sent or queued, and no response arrived before the deadline.
     Late {
-        /// Nothing at all came from the node meanwhile.
+        /// Nothing at all arrived from the node meanwhile.
         silent: bool,
     },
 }
@@ -87,11 +84,10 @@ struct Outgoing {
 /// That of a request, and for the poll of a change feed also one of [`Channel::feed_permits`].
 type Permits = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
 
-/// What callers and the task share.
+/// The state shared by the callers and the task.
 struct Shared {
     opened: Instant,
-    /// Milliseconds after `opened` at which something last came or the first unanswered request was sent;
-    /// [`NOTHING_DUE`] when no answer is due.
+    /// When the last response arrived or the first unanswered request was sent, in ms after `opened`; [`NOTHING_DUE`] if none is due.
     waiting_since_ms: AtomicU64,
     /// The node asked for no further requests.
     draining: AtomicBool,
@@ -123,7 +119,7 @@ impl Channel {
     /// Takes over a connection.
     pub(crate) fn start(connection: Connection) -> Self {
         let permits_max = IN_FLIGHT_MAX.min(connection.welcome().in_flight_max as usize);
-        // As long as the permits: a request that holds one always finds room.
+        // The queue has one entry per permit, so a request that holds a permit always fits.
         let (queue, incoming) = mpsc::channel(permits_max);
         let permits = Arc::new(Semaphore::new(permits_max));
         let shared = Arc::new(Shared {
@@ -241,10 +237,10 @@ fn gone() -> ConnectionError {
 }
 
 struct Pending {
-    /// Where the request's first byte lies in all that was queued on the connection.
+    /// The offset of the request's first byte among all bytes queued on the connection.
     offset: u64,
     reply: oneshot::Sender<Result<Answer, CallError>>,
-    /// Held until the answer, even when the caller has left: the node still works on it.
+    /// Held until the response arrives, even if the caller has cancelled, because the node is still working on the request.
     _permits: Permits,
 }
 
@@ -255,7 +251,7 @@ struct Driver {
     pending: BTreeMap<u64, Pending>,
     permits: Arc<Semaphore>,
     shared: Arc<Shared>,
-    /// The node said that it is about to close, and why. What it has received it may still answer.
+    /// The node's reason for announcing that it will close. It may still answer the requests that it has received.
     refusal: Option<Error>,
     /// The next check for silence.
     watch: Pin<Box<Sleep>>,
@@ -270,8 +266,8 @@ struct Driver {
 impl Driver {
     async fn run(mut self) {
         let error = poll_fn(|cx| self.poll(cx)).await;
-        // A node says farewell last: what it has not answered by then it has not begun.
-        let farewell = self.refusal.is_some();
+        // The refusal is a node's last frame, so any request that is still unanswered was not started.
+        let is_refused = self.refusal.is_some();
         let error = match self.refusal.take() {
             Some(error) => ConnectionError::Refused { addr: self.connection.addr().to_owned(), error },
             None => error,
@@ -281,10 +277,10 @@ impl Driver {
         let written = self.connection.written_bytes();
         for pending in std::mem::take(&mut self.pending).into_values() {
             let outcome = match pending.offset {
-                offset if offset < written && !farewell => CallError::Lost(error.clone()),
+                offset if offset < written && !is_refused => CallError::Lost(error.clone()),
                 _ => CallError::NotSent(error.clone()),
             };
-            // A caller that has left does not care.
+            // The caller may have cancelled.
             let _ = pending.reply.send(Err(outcome));
         }
         while let Ok(outgoing) = self.incoming.try_recv() {
@@ -292,11 +288,10 @@ impl Driver {
         }
     }
 
-    /// Ready when the connection is over.
+    /// Ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionError> {
         loop {
-            // Reading comes first: a request that is taken up after the node's farewell was read is surely not done,
-            // one that is written before it is read is not.
+            // Read first: a request still queued when the node's refusal is read is known to have had no effect, unlike a written one.
             match self.connection.poll_receive(cx) {
                 Poll::Ready(Ok(frame)) => match self.accept(frame) {
                     Ok(()) => continue,
@@ -306,7 +301,7 @@ impl Driver {
                 Poll::Pending => {}
             }
             let queued_bytes = self.connection.queued_bytes();
-            self.take_up(cx);
+            self.fill_outbox(cx);
             if self.connection.queued_bytes() > queued_bytes {
                 continue;
             }
@@ -365,8 +360,8 @@ impl Driver {
         self.shared.silent.store(false, Ordering::Relaxed);
     }
 
-    /// Moves queued requests to the connection while there is room.
-    fn take_up(&mut self, cx: &mut Context<'_>) {
+    /// Moves queued requests to the connection until its outbox is full.
+    fn fill_outbox(&mut self, cx: &mut Context<'_>) {
         while !self.incoming_ended
             && self.refusal.is_none()
             && self.connection.unwritten_bytes() < OUTBOX_BYTES

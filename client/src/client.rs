@@ -1,4 +1,4 @@
-//! The client: what applications call.
+//! [`Client`], the main interface for applications.
 
 use crate::dispatch::{Dispatch, Task, mismatch};
 use crate::options::{Addresses, Builder, DURATION_MAX, Options};
@@ -59,7 +59,7 @@ impl std::fmt::Debug for Client {
     }
 }
 
-/// Refuses a value that no node would take, before it is sent.
+/// Rejects an oversized value before it is sent.
 pub(crate) fn check_value(value: &Bytes) -> Result<(), Error> {
     if value.len() > VALUE_BYTES_MAX {
         return Err(Error::too_large(format!(
@@ -425,7 +425,7 @@ impl Client {
     /// Creates, lists and revokes invitations for new nodes.
     ///
     /// # Errors
-    /// As [`get`](Self::get); `not_found` for an invitation that is not there.
+    /// As [`get`](Self::get); `not_found` for an invitation that does not exist.
     pub async fn invitations(&self, request: InvitationRequest) -> Result<InvitationResponse, Error> {
         match self.run(Request::Invitations(request), Target::Any).await? {
             Response::Invitations(response) => Ok(response),

@@ -1,14 +1,12 @@
-//! One connection, driven by whoever owns it: frames are queued, and [`Connection::receive`] writes what is
-//! queued while it waits for the next frame. No task, no lock; [`crate::channel`] shares one of these
-//! among many callers, and load generators use it directly.
+//! One connection, driven by its owner. Frames are queued, and [`Connection::receive`] writes them while it waits for the next frame. It
+//! has no task and no lock. [`crate::channel`] shares one among many callers, and load generators use it directly.
 //!
 //! ```text
 //! queue(..) ──▶ outbox ──▶ stream ──▶ inbox ──▶ receive()
 //!                 both move whenever receive() or flush() is polled
 //! ```
 //!
-//! Because reading and writing go on together, a node that answers before it reads on can never
-//! lock up with a client that sends before it reads.
+//! Reading and writing proceed together, so the client and the node cannot deadlock by both writing before they read.
 
 use crate::dial::{BoxedStream, Dialer};
 use bytes::{Buf, Bytes, BytesMut};
@@ -25,11 +23,10 @@ use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Hello, PROTOCOL, Request, RequestFrame, ServerFrame, Welcome};
 use trandb_cluster::{Error, ErrorCode};
 
-/// What is set aside for reading at a time: large enough that a pipelined burst costs one system call.
+/// The capacity reserved for a read. It is large enough that a pipelined burst costs one system call.
 const READ_BYTES: usize = 32 << 10;
 
-/// A buffer that grew beyond this for one large value is given back once it is empty, so that a thousand
-/// connections do not keep four mebibytes each.
+/// A buffer that has grown beyond this for a large value is freed once it is empty, so that a thousand connections do not keep 4 MiB each.
 const BUFFER_BYTES_KEPT: usize = 256 << 10;
 
 /// A failure that ends a connection.
@@ -40,15 +37,15 @@ pub enum ConnectionError {
     Broken {
         /// The node's address.
         addr: String,
-        /// What the system said.
+        /// The underlying error.
         reason: String,
     },
-    /// The node refused the connection and said why.
+    /// The node refused the connection.
     #[error("{addr} refused the connection: {error}")]
     Refused {
         /// The node's address.
         addr: String,
-        /// The node's words.
+        /// The node's error.
         error: Error,
     },
     /// The peer violated the protocol.
@@ -56,7 +53,7 @@ pub enum ConnectionError {
     Garbled {
         /// The node's address.
         addr: String,
-        /// What was wrong.
+        /// A description of the violation.
         reason: String,
     },
 }
@@ -100,7 +97,7 @@ impl Connection {
     /// Dials `addr` and introduces itself as `client`, all within `timeout`.
     ///
     /// # Errors
-    /// [`ConnectionError`] when there is no stream, no Welcome in time, or a refusal.
+    /// [`ConnectionError`] if the connection fails, the Welcome does not arrive in time, or the node refuses.
     pub async fn open(
         dialer: &dyn Dialer,
         addr: &str,
@@ -202,7 +199,7 @@ impl Connection {
     /// Queues a frame that is encoded already, without its length.
     ///
     /// # Errors
-    /// [`ConnectionError::Garbled`] when it is over the frame limit, which the node would not survive reading.
+    /// [`ConnectionError::Garbled`] if it exceeds the frame limit, for which the node would close the connection.
     pub fn queue_encoded(&mut self, frame: Bytes) -> Result<(), ConnectionError> {
         let before = self.outbox.len();
         self.codec
@@ -212,13 +209,12 @@ impl Connection {
         Ok(())
     }
 
-    /// Bytes queued over the life of the connection. A frame whose first byte is at or beyond
-    /// [`written_bytes`](Self::written_bytes) never left this machine.
+    /// The total bytes ever queued. A frame that starts at or beyond [`written_bytes`](Self::written_bytes) was never sent.
     pub fn queued_bytes(&self) -> u64 {
         self.queued_bytes
     }
 
-    /// Bytes handed to the system over the life of the connection.
+    /// The bytes written to the stream over the life of the connection.
     pub fn written_bytes(&self) -> u64 {
         self.written_bytes
     }
@@ -233,16 +229,15 @@ impl Connection {
         self.inbox.len()
     }
 
-    /// The next frame, decoded. Writes what is queued meanwhile. Cancelling it loses nothing.
+    /// Returns the next frame, and writes queued frames meanwhile. It is cancellation safe.
     ///
     /// # Errors
-    /// [`ConnectionError`] when the stream ended or broke, or held something undecodable. The connection
-    /// is of no use afterwards.
+    /// [`ConnectionError`] if the stream has ended or failed, or a frame cannot be decoded. The connection is unusable afterwards.
     pub async fn receive(&mut self) -> Result<ServerFrame, ConnectionError> {
         poll_fn(|cx| self.poll_receive(cx)).await
     }
 
-    /// The next frame's bytes, for callers that look at less than all of it.
+    /// Returns the next frame's bytes, for callers that decode only a part of it.
     ///
     /// # Errors
     /// As [`receive`](Self::receive).
@@ -279,8 +274,8 @@ impl Connection {
     }
 
     fn poll_receive_encoded(&mut self, cx: &mut Context<'_>) -> Poll<Result<BytesMut, ConnectionError>> {
-        // A failed write is not reported before what can still be read: a node that refuses says why, then
-        // closes, and the reason must not be lost to the broken pipe.
+        // A write error is reported only after the remaining input has been read. A node that refuses sends its reason and then closes, and
+        // the broken pipe must not hide that reason.
         let writing = self.poll_write(cx);
         loop {
             if let Some(frame) = self.buffered()? {
@@ -289,8 +284,8 @@ impl Connection {
             if self.inbox.is_empty() && self.inbox.capacity() > BUFFER_BYTES_KEPT {
                 self.inbox = BytesMut::new();
             }
-            // Once a frame has ended where the buffer does, the codec makes room for one frame at a time. Without more, each would cost two
-            // system calls from then on. A large frame must not be copied again for a few bytes beyond it.
+            // Once a frame has ended exactly at the end of the buffer, the codec reserves space for only one frame at a time, so each would
+            // cost two system calls from then on. A large frame must not be copied again for a few bytes beyond it.
             let room = self.inbox.capacity() - self.inbox.len();
             if room == 0 || room < READ_BYTES / 2 && self.inbox.len() < READ_BYTES {
                 self.inbox.reserve(READ_BYTES);
@@ -316,7 +311,7 @@ impl Connection {
         }
     }
 
-    /// Writes as much of what is queued as the stream takes; ready when nothing is left.
+    /// Writes as much queued data as the stream accepts. Ready when nothing is left.
     ///
     /// # Errors
     /// [`ConnectionError::Broken`] when the stream broke.

@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, DuplexStream, ReadBuf, duplex};
 use tokio_util::codec::Framed;
 use trandb_cluster::wire::Response;
 
-/// Counts how often something was read.
+/// Counts the reads from a stream.
 struct Counting {
     stream: DuplexStream,
     reads: Arc<AtomicUsize>,
@@ -40,10 +40,10 @@ impl AsyncWrite for Counting {
     }
 }
 
-/// Gives its one stream to who dials.
-struct Once(Mutex<Option<Counting>>);
+/// A dialer that returns its only stream.
+struct SingleStream(Mutex<Option<Counting>>);
 
-impl Dialer for Once {
+impl Dialer for SingleStream {
     fn dial<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         let stream = self.0.lock().expect("no holder panics").take().expect("dialled once");
         Box::pin(async { Ok(Box::new(stream) as BoxedStream) })
@@ -55,11 +55,11 @@ fn encoded(frame: &ServerFrame) -> Bytes {
 }
 
 #[tokio::test]
-async fn answers_that_come_together_are_read_together() {
+async fn pipelined_responses_are_read_together() {
     const ANSWERS: u64 = 1000;
     let (ours, theirs) = duplex(1 << 20);
     let reads = Arc::new(AtomicUsize::new(0));
-    let dialer = Once(Mutex::new(Some(Counting { stream: ours, reads: reads.clone() })));
+    let dialer = SingleStream(Mutex::new(Some(Counting { stream: ours, reads: reads.clone() })));
     let mut node = Framed::new(theirs, LengthDelimitedCodec::new());
     let welcome = Welcome {
         protocol: PROTOCOL,
@@ -68,15 +68,15 @@ async fn answers_that_come_together_are_read_together() {
         version: String::new(),
         in_flight_max: 1,
     };
-    node.send(encoded(&ServerFrame::Welcome(welcome))).await.expect("there is room");
+    node.send(encoded(&ServerFrame::Welcome(welcome))).await.expect("the buffer is not full");
     let mut connection =
-        Connection::open(&dialer, "a", "test", Duration::from_secs(5)).await.expect("it is welcome");
+        Connection::open(&dialer, "a", "test", Duration::from_secs(5)).await.expect("connects");
     for _ in 0..40 {
         for id in 0..ANSWERS {
             let answer = ServerFrame::Response { id, forwarded: false, result: Ok(Response::Pong) };
-            node.feed(encoded(&answer)).await.expect("there is room");
+            node.feed(encoded(&answer)).await.expect("the buffer is not full");
         }
-        SinkExt::<Bytes>::flush(&mut node).await.expect("there is room");
+        SinkExt::<Bytes>::flush(&mut node).await.expect("the buffer is not full");
         reads.store(0, Ordering::Relaxed);
         for expected in 0..ANSWERS {
             let answer = connection.receive().await.expect("an answer");

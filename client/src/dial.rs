@@ -1,4 +1,4 @@
-//! The network door: how a client gets a byte stream to a node.
+//! The network interface through which a client opens byte streams to nodes.
 
 use crate::address::parse_address;
 use futures_util::future::BoxFuture;
@@ -14,7 +14,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// A [`Stream`] of whichever kind the [`Dialer`] makes.
 pub type BoxedStream = Box<dyn Stream>;
 
-/// Opens streams to nodes. The default is [`TcpDialer`]; a simulation brings its own.
+/// Opens streams to nodes. The default is [`TcpDialer`]; a simulation supplies its own.
 pub trait Dialer: Send + Sync + 'static {
     /// Connects to `addr`, a `host:port`. The caller bounds the time.
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
@@ -26,7 +26,7 @@ impl<D: Dialer + ?Sized> Dialer for Arc<D> {
     }
 }
 
-/// Dials TCP without delay of small segments: the client batches by itself. A port that is left out is 7400.
+/// Dials TCP with `TCP_NODELAY`, since the client batches its own writes. The default port is 7400.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpDialer;
 
@@ -49,7 +49,7 @@ pub struct TlsDialer(trandb_tls::ClientTls);
 
 #[cfg(feature = "tls")]
 impl TlsDialer {
-    /// Trusts nodes whose certificate `ca.pem` in the directory has signed, and shows `client.pem` if that is there.
+    /// Trusts nodes whose certificate is signed by `ca.pem` in the directory, and presents `client.pem` if it exists.
     ///
     /// # Errors
     /// `invalid` for files that are missing, damaged, or do not belong together. A renewal replaces the key and the certificate one after

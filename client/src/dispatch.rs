@@ -1,9 +1,8 @@
-//! Carries a request through: picks a node, sends, judges what came of it, and tries again where that is safe.
+//! Dispatches a request: picks a node, sends the request, classifies any failure, and retries when that is safe.
 //!
-//! What is safe follows from what is known. A request that never left, or that a node answered with a
-//! retryable code, was not done: any request may be sent again. One that left and got no answer may have been
-//! done: a read is asked again, a write ends as `unknown`. Of transactions, all is asked again but what would count
-//! twice or may have ended it: writes, commits, batches. What becomes of those is decided above (`txn`).
+//! A request that was never sent, or that a node answered with a retryable code, had no effect and may always be retried. One that was sent
+//! and got no response may have been executed: a read is retried, and a write fails with `unknown`. Transaction requests are retried too,
+//! except those that could apply twice or may have ended the transaction: writes, commits and batches. The module `txn` resolves those.
 
 use crate::channel::{Answer, Body, CallError, Channel};
 use crate::join::Membership;
@@ -12,7 +11,7 @@ use crate::node::{Node, lock};
 use crate::options::Options;
 use crate::retry::{Bucket, Jitter, pause};
 use crate::routing::{Routes, Target};
-use crate::txn::Names;
+use crate::txn::BatchIds;
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -25,14 +24,13 @@ use trandb_cluster::txn::{TxnBatch, TxnOp, TxnRequest};
 use trandb_cluster::wire::{Request, Response, Topology, TraceContext};
 use trandb_cluster::{Error, ErrorCode, NodeId};
 
-/// Between two requests for the partition map: after a failover every answer asks for one.
+/// The minimum interval between fetches of the partition map. After a failover, every response triggers one.
 const REFRESH_GAP: Duration = Duration::from_millis(250);
 
-/// A map older than this is fetched again when the client is used, since leaders also move quietly.
+/// An older map is fetched again when the client is used, because leaders can also move without the client noticing.
 const REFRESH_AGE: Duration = Duration::from_secs(5);
 
-/// Less time than this is not worth another attempt: no answer would come back in time, and a write that was surely
-/// not done would end as one that nobody knows of.
+/// No attempt starts with less time. Its response would be late, so a write known to have had no effect would end as `unknown`.
 const ATTEMPT_MIN: Duration = Duration::from_millis(50);
 
 /// How long fetching the map, or probing a node, may take.
@@ -41,7 +39,7 @@ const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a request in flight checks its connection, with `fail_fast`.
 const SILENCE_CHECK: Duration = Duration::from_millis(100);
 
-/// What a client's clones share.
+/// The state shared by a client's clones.
 pub(crate) struct Dispatch {
     pub(crate) options: Options,
     membership: Membership,
@@ -49,12 +47,12 @@ pub(crate) struct Dispatch {
     refresh: Mutex<Refresh>,
     jitter: Jitter,
     bucket: Mutex<Bucket>,
-    /// Of transactions that lost a conflict and are run again. One of their own: what wins a conflict has made
-    /// progress, so they say nothing about how the cluster is.
+    /// The budget for rerunning transactions after conflicts. It is separate because the winner of a conflict has made progress, so
+    /// conflicts do not indicate an unhealthy cluster.
     conflicts: Mutex<Bucket>,
-    /// Of batches to come.
-    pub(crate) names: Names,
-    /// Spreads requests that no leader is known for.
+    /// Prefetched IDs for batches.
+    pub(crate) batch_ids: BatchIds,
+    /// The round-robin counter for requests whose leader is unknown.
     turn: AtomicUsize,
     pub(crate) metrics: Mutex<Metrics>,
 }
@@ -77,7 +75,7 @@ pub(crate) struct Task {
 struct Failure {
     error: Error,
     /// Whether sending the request again is safe and may help.
-    again: bool,
+    may_retry: bool,
 }
 
 impl Dispatch {
@@ -88,7 +86,7 @@ impl Dispatch {
             jitter: Jitter::new(options.seed.unwrap_or_else(seed)),
             bucket: Mutex::new(Bucket::new(options.retry_budget, Instant::now())),
             conflicts: Mutex::new(Bucket::new(options.conflict_budget, Instant::now())),
-            names: Names::default(),
+            batch_ids: BatchIds::default(),
             turn: AtomicUsize::new(0),
             metrics: Mutex::default(),
             membership: Membership::default(),
@@ -100,13 +98,13 @@ impl Dispatch {
         lock(&self.routes).clone()
     }
 
-    /// Sends the request until it is done, must not be sent again, or its deadline leaves no room.
+    /// Sends the request until it succeeds, must not be retried, or has too little time left.
     pub(crate) async fn run(self: &Arc<Self>, task: Task) -> Result<Response, Error> {
-        self.run_somewhere(task, &mut NodeId(0)).await
+        self.run_tracked(task, &mut NodeId(0)).await
     }
 
-    /// The same, and says to which node it was sent last, if to any: the one that a batch was named after.
-    pub(crate) async fn run_somewhere(
+    /// Like [`Self::run`], and stores the node that it was last sent to, if any. A batch's ID contains that node.
+    pub(crate) async fn run_tracked(
         self: &Arc<Self>,
         task: Task,
         sent_to: &mut NodeId,
@@ -145,9 +143,9 @@ impl Dispatch {
                     }
                     Err(failure) => failure,
                 },
-                Err(error) => Failure { error: error.clone(), again: error.is_retryable() },
+                Err(error) => Failure { error: error.clone(), may_retry: error.is_retryable() },
             };
-            if !failure.again {
+            if !failure.may_retry {
                 return Err(failure.error);
             }
             failed_at = node.ok();
@@ -156,7 +154,7 @@ impl Dispatch {
             let backoff =
                 self.jitter.shorten(pause(attempt, self.options.retry_pause, self.options.retry_pause_max));
             let wait = lock(&self.bucket).take(now, remaining).map(|turn| turn.max(backoff));
-            // An overloaded node has made this attempt wait. A shorter one would end in a timeout, which tells the caller less.
+            // An overloaded node has made this attempt wait. A shorter one would end in a timeout, which is a less informative error.
             let is_overloaded = failure.error.code == ErrorCode::Overloaded;
             let needed = if is_overloaded { ATTEMPT_MIN.max(2 * (now - began)) } else { ATTEMPT_MIN };
             match wait {
@@ -169,14 +167,14 @@ impl Dispatch {
         unreachable!("the loop ends only by returning")
     }
 
-    /// Sends a request once to that very node, healthy or not. Whether the node answered; none if it has no known address.
+    /// Sends a request once to exactly that node, healthy or not. Returns whether it responded; none if it has no known address.
     pub(crate) async fn deliver(self: &Arc<Self>, id: NodeId, task: Task) -> Option<bool> {
         let routes = self.routes();
         // Without a healthy address the last one is the best: it is the advertised one.
         let node =
             routes.find(Target::Node(id)).or_else(|| routes.nodes().iter().rfind(|node| node.id() == id))?;
         let result = self.attempt(node, &task, &mut NodeId(0)).await;
-        Some(!result.is_err_and(|failure| failure.again))
+        Some(!result.is_err_and(|failure| failure.may_retry))
     }
 
     /// Opens a stream for an SQL session on the next healthy node.
@@ -220,8 +218,7 @@ impl Dispatch {
         error
     }
 
-    /// How long to wait before the `attempt`-th run of a transaction is followed by another; none when that is not
-    /// worth it before the deadline.
+    /// The delay before a transaction is rerun after its `attempt`-th run; none if too little time remains before the deadline.
     pub(crate) fn pause_after_conflict(&self, attempt: u32, deadline: Instant) -> Option<Duration> {
         let now = Instant::now();
         let remaining = deadline.saturating_duration_since(now);
@@ -231,8 +228,8 @@ impl Dispatch {
         (wait + ATTEMPT_MIN < remaining).then_some(wait).inspect(|_| lock(&self.metrics).reruns += 1)
     }
 
-    /// A transaction has come through.
-    pub(crate) fn transacted(&self) {
+    /// Records a successful transaction, which refills the conflict budget.
+    pub(crate) fn record_commit(&self) {
         lock(&self.conflicts).succeeded();
     }
 
@@ -247,11 +244,11 @@ impl Dispatch {
             Err(error) => {
                 self.failed(node);
                 let error = error.into_error();
-                // What one node denies, another denies too.
-                return Err(Failure { again: error.is_retryable(), error });
+                // A denial is not retried, because every other node would deny too.
+                return Err(Failure { may_retry: error.is_retryable(), error });
             }
         };
-        let deadline = match may_ask_again_early(&task.request) {
+        let deadline = match may_retry_early(&task.request) {
             true => task.deadline.min(Instant::now() + self.options.attempt_timeout),
             false => task.deadline,
         };
@@ -268,9 +265,9 @@ impl Dispatch {
                 if forwarded && self.options.leader_hints {
                     self.refresh_soon();
                 }
-                result.map_err(|error| self.judge_answer(error, &task.request))
+                result.map_err(|error| self.classify_response(error, &task.request))
             }
-            Err(error) => Err(self.judge_silence(node, error, task)),
+            Err(error) => Err(self.classify_call_error(node, error, task)),
         }
     }
 
@@ -282,48 +279,48 @@ impl Dispatch {
         }
     }
 
-    fn judge_answer(self: &Arc<Self>, error: Error, request: &Body) -> Failure {
+    fn classify_response(self: &Arc<Self>, error: Error, request: &Body) -> Failure {
         if error.code == ErrorCode::Unavailable {
             self.refresh_soon();
         }
         let (unclear, reads) =
             (matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal), is_read(request));
         let error = match error.code {
-            // There is nothing about a read to be left in doubt.
+            // A read has no effect, so its outcome is never unknown.
             ErrorCode::Unknown if reads => Error::unavailable(error.message),
             _ => error,
         };
-        Failure { again: error.is_retryable() || (unclear && reads), error }
+        Failure { may_retry: error.is_retryable() || (unclear && reads), error }
     }
 
-    fn judge_silence(self: &Arc<Self>, node: &Arc<Node>, error: CallError, task: &Task) -> Failure {
+    fn classify_call_error(self: &Arc<Self>, node: &Arc<Node>, error: CallError, task: &Task) -> Failure {
         match error {
             CallError::NotSent(error) => {
                 self.failed(node);
                 let error = error.into_error();
-                Failure { again: error.is_retryable(), error }
+                Failure { may_retry: error.is_retryable(), error }
             }
             CallError::Lost(error) => {
                 self.failed(node);
                 match is_read(&task.request) {
-                    true => Failure { error: Error::unavailable(error.to_string()), again: true },
+                    true => Failure { error: Error::unavailable(error.to_string()), may_retry: true },
                     false => Failure {
                         error: Error::unknown(format!(
                             "the request was sent, but no response arrived: {error}"
                         )),
-                        again: false,
+                        may_retry: false,
                     },
                 }
             }
             CallError::Full => Failure {
                 error: Error::overloaded(format!("too many requests in flight to {}", node.addr())),
-                again: true,
+                may_retry: true,
             },
             CallError::TooLarge(bytes) => Failure {
                 error: Error::too_large(format!(
                     "the request has {bytes} bytes, the limit is {CLIENT_FRAME_BYTES_MAX}"
                 )),
-                again: false,
+                may_retry: false,
             },
             CallError::Late { silent } => {
                 if silent {
@@ -331,8 +328,8 @@ impl Dispatch {
                 }
                 let message = format!("no response from {} in time", node.addr());
                 match is_read(&task.request) {
-                    true => Failure { error: Error::unavailable(message), again: true },
-                    false => Failure { error: Error::unknown(message), again: false },
+                    true => Failure { error: Error::unavailable(message), may_retry: true },
+                    false => Failure { error: Error::unknown(message), may_retry: false },
                 }
             }
         }
@@ -343,8 +340,7 @@ impl Dispatch {
         self.refresh_soon();
     }
 
-    /// The target's node if it is well, else any node that is, else whichever may be probed. Not the node that
-    /// just failed, if there is another.
+    /// Prefers the target's node, then any healthy node, then one that may be probed. Avoids the node that has just failed if possible.
     fn pick(
         self: &Arc<Self>,
         routes: &Routes,
@@ -374,8 +370,7 @@ impl Dispatch {
         in_turn().find(|node| node.breaker().admit(now)).cloned()
     }
 
-    /// Finds out by pings whether nodes that were left alone are back, so that no caller's request is risked
-    /// on it while there are others.
+    /// Pings the nodes with open breakers to detect their recovery, so that no caller's request is risked on them while there are others.
     fn probe_due(self: &Arc<Self>, nodes: &[Arc<Node>]) {
         for node in nodes {
             let now = Instant::now();
@@ -412,7 +407,7 @@ impl Dispatch {
         }
     }
 
-    /// Fetches the partition map in the background, unless that is going on or was done just now.
+    /// Fetches the partition map in the background, unless a fetch is running or has just been made.
     fn refresh_soon(self: &Arc<Self>) {
         {
             let mut refresh = lock(&self.refresh);
@@ -424,13 +419,13 @@ impl Dispatch {
         }
         let this = self.clone();
         tokio::spawn(async move {
-            // A failure needs no report: whoever needs the map asks again.
+            // A failure is not reported, because a later request triggers another fetch.
             let _ = this.refresh().await;
             lock(&this.refresh).running = false;
         });
     }
 
-    /// Fetches the partition map from some node that is well.
+    /// Fetches the partition map from any healthy node.
     pub(crate) async fn refresh(self: &Arc<Self>) -> Result<(), Error> {
         let node = self.pick(&self.routes(), Target::Any, None).ok_or_else(all_failing)?;
         self.refresh_from(&node).await
@@ -472,7 +467,7 @@ impl Dispatch {
                 match node.channel(&self.options, &self.membership, deadline).await {
                     Ok(_) => {
                         lock(&self.refresh).last = Some(Instant::now());
-                        // This node has had its turn.
+                        // The round robin continues after this node.
                         self.turn.store(index + 1, Ordering::Relaxed);
                         // A node of a cluster that is still forming has no map; it can be asked later.
                         let _ = self.refresh_from(node).await;
@@ -490,7 +485,7 @@ fn all_failing() -> Error {
     Error::unavailable("every node is failing")
 }
 
-/// A response of another kind than the request's.
+/// The error for a response that does not match its request.
 pub(crate) fn mismatch(response: &Response) -> Error {
     let kind = match response {
         Response::Value(_) => "value",
@@ -513,8 +508,8 @@ pub(crate) fn mismatch(response: &Response) -> Error {
     Error::internal(format!("unexpected response from the node: {kind}"))
 }
 
-/// Whether a request that may have been done can be sent again: it changes nothing, or the same when done twice. A
-/// transaction that was begun twice ends by itself; taking a lock again, aborting again, is as if once.
+/// Whether a request that may have been executed can be retried, because it is read-only or idempotent. A duplicate transaction from a
+/// repeated begin times out, and repeating a lock or an abort has no further effect.
 fn is_read(body: &Body) -> bool {
     let request = match body {
         Body::Request(request) => request,
@@ -535,8 +530,8 @@ fn is_read(body: &Body) -> bool {
     }
 }
 
-/// Whether a node that is slow to answer is worth leaving for another: small reads, which are quick everywhere.
-fn may_ask_again_early(body: &Body) -> bool {
+/// Whether the request should be retried elsewhere if a node is slow. That applies to small reads, which any node answers quickly.
+fn may_retry_early(body: &Body) -> bool {
     let Body::Request(request) = body else { return false };
     matches!(
         request,
@@ -548,8 +543,8 @@ fn may_ask_again_early(body: &Body) -> bool {
     )
 }
 
-/// Names a batch after the node that it is sent to, which is then the one to ask about it. It is sent to another one
-/// only if it was surely not done; there it has another name, too.
+/// Puts the receiving node into a batch's ID, so that its outcome is queried there. The batch is sent to another node only if it is known
+/// to have had no effect, and it then has another ID.
 fn addressed(mut request: Body, node: NodeId) -> Body {
     if let Body::Request(Request::Txn(TxnRequest::Batch(TxnBatch { id: Some(id), .. }))) = &mut request {
         id.node = node;

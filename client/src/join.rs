@@ -18,7 +18,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout_at};
 use trandb_cluster::{ClusterId, Error};
 
-/// What an address answered: its cluster, if it has one yet.
+/// The response of an address: its cluster, if it has one yet.
 type Answer = Result<Option<ClusterId>, ConnectionError>;
 
 /// The client's cluster, once it is chosen.
@@ -98,7 +98,7 @@ impl Votes {
         self.0.iter().flatten().any(Result::is_ok)
     }
 
-    /// Clusters with their votes, the most votes first.
+    /// Clusters with their votes, in descending order of votes.
     fn ranking(&self) -> Vec<(ClusterId, usize)> {
         let mut counts = BTreeMap::new();
         for cluster in self.0.iter().flatten().flatten().flatten() {

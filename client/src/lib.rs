@@ -1,7 +1,9 @@
 //! The Rust client for TranDB.
 //!
-//! [`Client`] pools connections, sends each request to the leader of its key's partition, retries when that is safe, and avoids
-//! failing nodes. [`blocking::Client`] serves programs without an async runtime. [`Connection`] is a single raw connection.
+//! [`Client`] pools connections, sends each request to the leader of its key's partition, retries when that is safe, and avoids failing
+//! nodes. [`blocking::Client`] serves programs without an async runtime. [`Connection`] is a single raw connection.
+//!
+//! To follow a request through the source, read `client` first, and then `dispatch`, `node` and `channel`.
 //!
 //! # Tasks
 //!

@@ -1,4 +1,4 @@
-//! One node as the client knows it: its address, its breaker, and a small pool of connections.
+//! The client's state for one node: its address, its circuit breaker, and a small pool of connections.
 
 use crate::breaker::Breaker;
 use crate::channel::Channel;
@@ -13,19 +13,17 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use trandb_cluster::{ClusterId, NodeId};
 
-/// Requests in flight on a connection from which on a second one is worth its cost: below it, one
-/// connection batches better than two.
+/// With this many requests in flight on a connection, a second one is worth opening. Below it, one connection batches better than two.
 const BUSY_REQUESTS: usize = 64;
 
-/// A node that has not let the client in for this long is probably cut off: requests that have another node to go to
-/// do not wait for it.
+/// A node that takes longer to accept a connection is probably unreachable. Requests that can use another node do not wait for it.
 const SLOW_DIAL: Duration = Duration::from_millis(300);
 
 /// How long the connection of a greeting may wait for its first request. Nothing watches it meanwhile, so an older one
 /// is replaced.
 const GREETED_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// Takes a lock whose holders cannot leave it half changed: they assign whole values.
+/// Locks a mutex and ignores poisoning. Holders assign whole values, so they cannot leave it inconsistent.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -33,7 +31,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[derive(Default)]
 struct Slot {
     channel: Mutex<Option<Arc<Channel>>>,
-    /// When the attempt under way began.
+    /// When the current connection attempt began.
     dialling_since: Mutex<Option<Instant>>,
     /// Held while dialling, so that callers wait for one attempt together and share its failure.
     dialling: tokio::sync::Mutex<Option<(Instant, ConnectionError)>>,
@@ -54,7 +52,7 @@ impl Slot {
     }
 }
 
-/// Forgets that dialling is under way, also when the caller who did it is gone.
+/// Clears `dialling_since` when dropped, even if the dialing caller is cancelled.
 struct Dialling<'a>(&'a Slot);
 
 impl<'a> Dialling<'a> {
@@ -73,7 +71,7 @@ impl Drop for Dialling<'_> {
 /// A node and the connections to it.
 pub(crate) struct Node {
     addr: String,
-    /// What the node or the topology said; zero while unknown.
+    /// The ID reported by the node or the topology; zero while unknown.
     id: AtomicU64,
     breaker: Mutex<Breaker>,
     slots: Vec<Slot>,
@@ -161,7 +159,7 @@ impl Node {
                     Ok(cluster)
                 }
                 Err(error) => {
-                    // A quick refusal costs the next caller nothing; a timeout would.
+                    // A quick refusal costs the next caller nothing, but a timeout would.
                     if began.elapsed() > SLOW_DIAL {
                         node.breaker().trip(Instant::now());
                     }
@@ -183,9 +181,9 @@ impl Node {
     pub(crate) async fn wait_for_greeting(&self, deadline: Instant) {
         let ended = self.greeting_ended.notified();
         if self.is_greeting() {
-            let patience = SLOW_DIAL.min(deadline.saturating_duration_since(Instant::now()) / 2);
+            let wait_max = SLOW_DIAL.min(deadline.saturating_duration_since(Instant::now()) / 2);
             // After a timeout the node is not healthy, so the caller picks another.
-            let _ = tokio::time::timeout(patience, ended).await;
+            let _ = tokio::time::timeout(wait_max, ended).await;
         }
     }
 
@@ -198,7 +196,7 @@ impl Node {
         }
     }
 
-    /// A connection to send on: the least busy one, or a new one while all are busy and the pool has room.
+    /// Returns the least busy connection, or a new one if all are busy and the pool is not full.
     pub(crate) async fn channel(
         &self,
         options: &Options,

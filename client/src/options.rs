@@ -1,4 +1,4 @@
-//! What can be set about a client.
+//! The options of a client.
 
 use crate::breaker::BreakerOptions;
 use crate::client::Client;
@@ -82,7 +82,7 @@ impl Default for Builder {
                 retry_pause: Duration::from_millis(10),
                 retry_pause_max: Duration::from_millis(300),
                 retry_budget: RetryBudget::default(),
-                // Every transaction that comes through pays for two that have to be run again.
+                // Every committed transaction earns two reruns.
                 conflict_budget: RetryBudget { burst: 1000, per_second: 500.0, per_success: 2.0 },
                 breaker: BreakerOptions::default(),
                 leader_hints: true,
@@ -214,7 +214,7 @@ impl Builder {
     }
 }
 
-/// One or several addresses, as [`parse_address`](crate::parse_address) takes them: a text with commas between them, or a list.
+/// One or several addresses in the format of [`parse_address`](crate::parse_address): a comma-separated string, or a list.
 pub trait Addresses {
     /// The addresses one by one.
     fn addresses(self) -> Vec<String>;

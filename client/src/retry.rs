@@ -1,8 +1,7 @@
-//! When to try again: a growing, jittered pause, and a budget that all calls of a client share.
+//! Retry timing: exponential backoff with jitter, and a budget that all calls of a client share.
 //!
-//! The budget is a token bucket. A retry takes a token; successes and time bring them back. An empty bucket
-//! does not fail a call (its deadline does that), it makes retries wait for their turn, so
-//! that a cluster in trouble sees a bounded rate of them however many callers there are.
+//! The budget is a token bucket. A retry takes a token, and successes and time refill the bucket. An empty bucket does not fail a call
+//! (only its deadline does) but delays its retries, so that a struggling cluster sees a bounded retry rate however many callers there are.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -26,7 +25,7 @@ impl Jitter {
         z ^ (z >> 31)
     }
 
-    /// Somewhere from half of `pause` to all of it.
+    /// A random duration between half of `pause` and all of it.
     pub(crate) fn shorten(&self, pause: Duration) -> Duration {
         let half = pause / 2;
         let span_ns = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX).max(1);
@@ -42,7 +41,7 @@ pub(crate) fn pause(attempt: u32, base: Duration, max: Duration) -> Duration {
 /// Limits of the retries that all calls of a client make together.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct RetryBudget {
-    /// Retries that may happen at once after a quiet time.
+    /// The number of retries that may happen at once after an idle period.
     pub burst: u32,
     /// Retries per second that are always allowed.
     pub per_second: f64,
@@ -51,8 +50,8 @@ pub struct RetryBudget {
 }
 
 impl Default for RetryBudget {
-    /// Room for a failover seen by a few hundred callers at once (a handful of retries each), and at the most a
-    /// tenth more load than the successful calls make.
+    /// Enough for a failover seen by a few hundred callers at once, with a handful of retries each. Successful calls earn at most a tenth
+    /// of additional load.
     fn default() -> Self {
         Self { burst: 500, per_second: 200.0, per_success: 0.1 }
     }
@@ -76,9 +75,8 @@ impl Bucket {
         self.tokens = (self.tokens + self.budget.per_success).min(f64::from(self.budget.burst));
     }
 
-    /// Takes a token and answers how long to wait before using it. None when the wait would be over
-    /// `patience`; nothing is taken then.
-    pub(crate) fn take(&mut self, now: Instant, patience: Duration) -> Option<Duration> {
+    /// Takes a token, and returns how long to wait before using it. Returns none, and takes nothing, if the wait would exceed `wait_max`.
+    pub(crate) fn take(&mut self, now: Instant, wait_max: Duration) -> Option<Duration> {
         let elapsed = now.saturating_duration_since(self.refilled).as_secs_f64();
         self.refilled = now;
         self.tokens = (self.tokens + elapsed * self.budget.per_second).min(f64::from(self.budget.burst));
@@ -88,7 +86,7 @@ impl Bucket {
         } else {
             Duration::try_from_secs_f64(missing / self.budget.per_second).ok()?
         };
-        if wait > patience {
+        if wait > wait_max {
             return None;
         }
         self.tokens -= 1.0;
@@ -124,21 +122,21 @@ mod tests {
         let start = Instant::now();
         let budget = RetryBudget { burst: 2, per_second: 10.0, per_success: 0.5 };
         let mut bucket = Bucket::new(budget, start);
-        let patience = Duration::from_millis(250);
-        let waits: Vec<_> = (0..5).map(|_| bucket.take(start, patience).map(|w| w.as_millis())).collect();
+        let wait_max = Duration::from_millis(250);
+        let waits: Vec<_> = (0..5).map(|_| bucket.take(start, wait_max).map(|w| w.as_millis())).collect();
         assert_eq!(waits, [Some(0), Some(0), Some(100), Some(200), None]);
         // Two successes pay for one retry, and time for the others.
         bucket.succeeded();
         bucket.succeeded();
-        assert_eq!(bucket.take(start, patience).map(|w| w.as_millis()), Some(200));
+        assert_eq!(bucket.take(start, wait_max).map(|w| w.as_millis()), Some(200));
         let later = start + Duration::from_secs(60);
-        assert_eq!(bucket.take(later, patience), Some(Duration::ZERO));
-        assert_eq!(bucket.take(later, patience), Some(Duration::ZERO));
-        assert_ne!(bucket.take(later, patience), Some(Duration::ZERO), "no more than the burst is saved up");
+        assert_eq!(bucket.take(later, wait_max), Some(Duration::ZERO));
+        assert_eq!(bucket.take(later, wait_max), Some(Duration::ZERO));
+        assert_ne!(bucket.take(later, wait_max), Some(Duration::ZERO), "no more than the burst is saved up");
     }
 
     #[test]
-    fn a_budget_without_refill_ends() {
+    fn a_budget_without_refill_is_exhausted() {
         let start = Instant::now();
         let budget = RetryBudget { burst: 1, per_second: 0.0, per_success: 0.0 };
         let mut bucket = Bucket::new(budget, start);

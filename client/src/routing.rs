@@ -1,4 +1,4 @@
-//! Which node to ask: the nodes known, and the leader of each partition as last heard.
+//! Request routing: the known nodes, and the last known leader of each partition.
 
 use crate::node::Node;
 use crate::options::Options;
@@ -11,10 +11,10 @@ use trandb_cluster::partition_map::PartitionMap;
 use trandb_cluster::wire::Topology;
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, NodeId, PartitionId};
 
-/// Which node a request is best sent to. Any other one can lead it there.
+/// The preferred node for a request. Any other node can forward it there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
-    /// All are as good.
+    /// No preference.
     Any,
     /// The leader of the partition.
     Leader(PartitionId),
@@ -35,7 +35,7 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    /// Before anything was heard: only the addresses given.
+    /// The initial routes, which contain only the given addresses.
     pub(crate) fn from_seeds(addrs: &[String], options: &Options) -> Self {
         let mut nodes: Vec<Arc<Node>> = Vec::new();
         for addr in addrs {
@@ -47,8 +47,8 @@ impl Routes {
         Self { map, leaders: BTreeMap::new(), keyspaces: BTreeMap::new(), nodes, seed_count }
     }
 
-    /// Applies a topology. Known addresses keep their connections. Seeds stay for good; other addresses go when the
-    /// topology no longer names them, unless it names none, as that of a node which has not caught up.
+    /// Applies a topology. Known addresses keep their connections. Seeds are always kept. Other addresses are dropped when the topology no
+    /// longer lists them, unless it lists none, like that of a node which has not caught up.
     pub(crate) fn updated(&self, topology: Topology, options: &Options) -> Self {
         let mut nodes = if topology.nodes.is_empty() { self.nodes.clone() } else { self.seeds().to_vec() };
         for (id, addr) in &topology.nodes {
@@ -86,7 +86,7 @@ impl Routes {
             && self.seeds().iter().any(|seed| seed.id() == node.id() && seed.is_healthy())
     }
 
-    /// The target's node at its first healthy address, by what was last heard.
+    /// The target's last known node, at its first healthy address.
     pub(crate) fn find(&self, target: Target) -> Option<&Arc<Node>> {
         let wanted = match target {
             Target::Any => return None,
@@ -100,7 +100,7 @@ impl Routes {
         self.nodes.iter().find(|node| node.id() == wanted && node.is_healthy())
     }
 
-    /// Checks a key, as far as is known what keys its keyspace has, and says who is best asked for it.
+    /// Validates a key, as far as its keyspace's key kind is known, and returns the preferred node for it.
     pub(crate) fn locate(&self, keyspace: Option<&str>, key: &Bytes) -> Result<Target, Error> {
         let Some(id) = self.keyspace(keyspace) else {
             // A node knows whether there is such a keyspace.
@@ -110,7 +110,7 @@ impl Routes {
         Ok(self.map.partition_of(&key).map_or(Target::Any, Target::Leader))
     }
 
-    /// Who is best asked for a range: the leader of the only partition that can have keys of it, if there is but one.
+    /// The preferred node for a prefix: the partition's leader if only one partition can contain its keys.
     pub(crate) fn locate_prefix(&self, keyspace: Option<&str>, prefix: &[u8]) -> Target {
         let Some(id) = self.keyspace(keyspace) else { return Target::Any };
         let [start, end] =

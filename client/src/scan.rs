@@ -1,4 +1,4 @@
-//! Scans that go on from page to page.
+//! Paginated scans.
 
 use crate::client::Client;
 use crate::txn::Txn;
@@ -14,7 +14,7 @@ pub struct Pages {
     next: Option<ScanRequest>,
 }
 
-/// Who fetches.
+/// The handle through which pages are fetched.
 pub(crate) enum Source {
     Client(Client),
     /// With a staleness.
@@ -41,7 +41,7 @@ impl Pages {
         self.next = page
             .cursor
             .clone()
-            .map(|cursor| ScanRequest { cursor: Some(cursor), ..self.next.take().expect("looked at above") });
+            .map(|cursor| ScanRequest { cursor: Some(cursor), ..self.next.take().expect("checked above") });
         Ok(Some(page))
     }
 

@@ -41,7 +41,7 @@ macro_rules! forwards {
             #[doc = concat!("See [`Client::", stringify!($name), "`](crate::Client::", stringify!($name), ").")]
             ///
             /// # Errors
-            /// As there.
+            /// As for the async method.
             pub fn $name(&self, $($arg: $type),*) -> Result<$output, Error> {
                 wait(&self.runtime, self.client.$name($($arg),*))
             }
@@ -52,8 +52,7 @@ macro_rules! forwards {
 /// Waits for a call.
 fn wait<T>(runtime: &Runtime, call: impl Future<Output = T>) -> T {
     runtime.block_on(async {
-        // Lets connections notice what happened between calls, such as a node's farewell, before anything is sent on
-        // them.
+        // Lets connections process events that occurred between calls, such as a node's shutdown notice, before anything is sent on them.
         tokio::task::yield_now().await;
         call.await
     })
@@ -68,7 +67,7 @@ impl Client {
     /// See [`Client::connect`](crate::Client::connect).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn connect(addrs: impl Addresses) -> Result<Self, Error> {
         Self::connect_with(Builder::default(), addrs)
     }
@@ -76,7 +75,7 @@ impl Client {
     /// Connects with other settings than the defaults.
     ///
     /// # Errors
-    /// As [`Builder::connect`]; `internal` when the system gives no resources for a runtime.
+    /// As [`Builder::connect`]; `internal` if the runtime cannot be created.
     pub fn connect_with(builder: Builder, addrs: impl Addresses) -> Result<Self, Error> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()

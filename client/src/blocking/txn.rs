@@ -1,4 +1,4 @@
-//! Transactions that are waited for.
+//! Blocking transactions.
 
 use super::{Client, iterate, wait};
 use crate::txn::Runs;
@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Handle, Runtime};
 
-/// A [`Txn`](crate::Txn) whose calls wait. When it is dropped before a commit, it is aborted; the drop waits up to a
-/// second for that.
+/// A blocking [`Txn`](crate::Txn). If it is dropped before a commit, it is aborted, and the drop waits up to a second for that.
 pub struct Txn {
-    /// None once it was taken, to be ended.
+    /// None once it has been taken for a commit or abort.
     txn: Option<crate::Txn>,
     runtime: Arc<Runtime>,
 }
@@ -24,7 +23,7 @@ macro_rules! forwards {
             #[doc = concat!("See [`Txn::", stringify!($name), "`](crate::Txn::", stringify!($name), ").")]
             ///
             /// # Errors
-            /// As there.
+            /// As for the async method.
             pub fn $name(&self, $($arg: $type),*) -> Result<$output, Error> {
                 wait(&self.runtime, self.txn().$name($($arg),*))
             }
@@ -78,7 +77,7 @@ impl Txn {
     /// See [`Txn::commit`](crate::Txn::commit).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn commit(self) -> Result<Timestamp, Error> {
         wait(&self.runtime, self.txn().clone().commit())
     }
@@ -86,17 +85,17 @@ impl Txn {
     /// See [`Txn::abort`](crate::Txn::abort).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn abort(self) -> Result<(), Error> {
         wait(&self.runtime, self.txn().clone().abort())
     }
 
     fn txn(&self) -> &crate::Txn {
-        self.txn.as_ref().expect("only taken by what consumes the handle")
+        self.txn.as_ref().expect("only taken when the handle is consumed")
     }
 
     fn take(&mut self) -> crate::Txn {
-        self.txn.take().expect("only taken by what consumes the handle")
+        self.txn.take().expect("only taken when the handle is consumed")
     }
 }
 
@@ -117,7 +116,7 @@ impl Client {
     /// See [`Client::begin`](crate::Client::begin).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn begin(&self) -> Result<Txn, Error> {
         self.begin_with(TxnOptions::default())
     }
@@ -125,7 +124,7 @@ impl Client {
     /// See [`Client::begin_with`](crate::Client::begin_with).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn begin_with(&self, options: TxnOptions) -> Result<Txn, Error> {
         Ok(self.hold(wait(&self.runtime, self.client.begin_with(options))?))
     }
@@ -133,7 +132,7 @@ impl Client {
     /// See [`Client::begin_nearby`](crate::Client::begin_nearby).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn begin_nearby(&self, staleness: Duration) -> Result<Txn, Error> {
         Ok(self.hold(wait(&self.runtime, self.client.begin_nearby(staleness))?))
     }
@@ -141,7 +140,7 @@ impl Client {
     /// See [`Client::transact`](crate::Client::transact).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn transact<T>(&self, run: impl FnMut(&Txn) -> Result<T, Error>) -> Result<T, Error> {
         self.transact_with(TxnOptions::default(), run)
     }
@@ -149,7 +148,7 @@ impl Client {
     /// See [`Client::transact_with`](crate::Client::transact_with).
     ///
     /// # Errors
-    /// As there.
+    /// As for the async method.
     pub fn transact_with<T>(
         &self,
         options: TxnOptions,

@@ -175,7 +175,10 @@ impl Client {
     }
 
     async fn commit_sql(&self, mut lease: Lease) -> Result<(), SqlError> {
-        lease.command("COMMIT", Instant::now() + self.timeout).await.inspect(|()| self.dispatch.transacted())
+        lease
+            .command("COMMIT", Instant::now() + self.timeout)
+            .await
+            .inspect(|()| self.dispatch.record_commit())
     }
 }
 

@@ -3,8 +3,8 @@
 //! An abort may race with a commit that was cancelled after it was sent. That is safe: the coordinator serves them in
 //! order, and the transaction ends either committed or aborted.
 //!
-//! While the coordinator is unreachable, another node can settle the outcome as aborted. The coordinator does not hear of
-//! that: once it is back, it would restore the locks at the next failover. So it is told directly as well.
+//! While the coordinator is unreachable, another node can settle the outcome as aborted. The coordinator does not learn of that, and once
+//! it is back, it would restore the locks at the next failover. It is therefore notified directly as well.
 
 use super::{Inner, Txn};
 use crate::dispatch::{Dispatch, Task};
@@ -68,10 +68,10 @@ impl Inner {
         Aborting(Some(runtime.spawn(self.abort().through_any_node())))
     }
 
-    /// The transaction is known to be aborted. Tells its coordinator, if the news came from another node.
+    /// Records that the transaction is aborted. Notifies its coordinator if another node reported that.
     pub(super) fn aborted(&self) {
         self.settled.store(true, Ordering::Relaxed);
-        if self.was_detoured.load(Ordering::Relaxed) {
+        if self.was_rerouted.load(Ordering::Relaxed) {
             tokio::spawn(self.abort().at_coordinator());
         }
     }
@@ -95,7 +95,7 @@ impl Abort {
     async fn through_any_node(mut self) {
         while Instant::now() < self.until {
             let mut sent_to = NodeId(0);
-            let answer = self.dispatch.run_somewhere(self.task(), &mut sent_to).await;
+            let answer = self.dispatch.run_tracked(self.task(), &mut sent_to).await;
             match answer {
                 Err(error) if error.is_retryable() => {
                     if self.dispatch.deliver(self.txn.node, self.task()).await == Some(true) {

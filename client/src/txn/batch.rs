@@ -1,8 +1,8 @@
-//! Operations that are done together in one request.
+//! Batches: several operations that execute atomically in one request.
 
 use super::ask;
 use super::ending::{OPEN_PAUSE, outcome};
-use super::transact::again_until;
+use super::transact::rerun_until;
 use crate::client::{Client, check_value};
 use crate::dispatch::{Task, mismatch};
 use crate::routing::Target;
@@ -110,9 +110,9 @@ fn named(key: &[u8]) -> TxnKey {
 pub enum BatchResult {
     /// The result of a get. The batch's own writes have version 0.
     Value(Option<Versioned>),
-    /// Of a put or delete.
+    /// The result of a put or delete.
     Done,
-    /// Of a scan.
+    /// The result of a scan.
     Page(Page),
     /// A get or scan whose result was lost with the response. The batch has committed.
     Lost,
@@ -146,10 +146,10 @@ impl Client {
         }
         let target = self.target(&ops);
         let deadline = Instant::now() + self.timeout;
-        let again_until = again_until(deadline, self.timeout);
+        let rerun_until = rerun_until(deadline, self.timeout);
         let mut refused = None;
         for run in 1.. {
-            let result = match self.dispatch.names.take(&self.dispatch, deadline, refused).await {
+            let result = match self.dispatch.batch_ids.take(&self.dispatch, deadline, refused).await {
                 Ok(name) => {
                     let result = self.run_batch(name, run - 1, isolation, &ops, target, deadline).await;
                     refused =
@@ -160,15 +160,15 @@ impl Client {
             };
             let error = match result {
                 Ok(done) => {
-                    self.dispatch.transacted();
+                    self.dispatch.record_commit();
                     return Ok(done);
                 }
                 Err(error) => error,
             };
-            // Of these each says that nothing was written.
-            let again =
+            // Each of these codes means that nothing was written.
+            let may_retry =
                 matches!(error.code, ErrorCode::Conflict | ErrorCode::Unavailable | ErrorCode::Overloaded);
-            match again.then(|| self.dispatch.pause_after_conflict(run, again_until)).flatten() {
+            match may_retry.then(|| self.dispatch.pause_after_conflict(run, rerun_until)).flatten() {
                 Some(pause) => tokio::time::sleep(pause).await,
                 None => return Err(error),
             }
@@ -176,7 +176,7 @@ impl Client {
         unreachable!("the loop ends only by returning")
     }
 
-    /// Sends a batch under a name of its own, until it is known what came of it.
+    /// Sends a batch under a new ID, and resolves its outcome if the response is lost.
     async fn run_batch(
         &self,
         begin: Timestamp,
@@ -194,7 +194,7 @@ impl Client {
             deadline: self.answered_by(deadline),
             trace: self.trace,
         };
-        let lost = match self.dispatch.run_somewhere(task, &mut txn.node).await {
+        let lost = match self.dispatch.run_tracked(task, &mut txn.node).await {
             Ok(Response::Txn(TxnResponse::Batch { txn, committed, results })) => {
                 let results = results.into_iter().map(result).collect::<Result<_, _>>()?;
                 return Ok(Committed { txn, at: committed, results });
@@ -206,7 +206,7 @@ impl Client {
             Err(error) => error,
         };
         match lost.code {
-            // One that only reads is done again with less ado.
+            // A read-only batch is simply run again.
             ErrorCode::Unknown | ErrorCode::Internal if !ops.iter().any(writes) => {
                 Err(Error::unavailable(lost.message))
             }
@@ -218,14 +218,14 @@ impl Client {
         }
     }
 
-    /// By when a batch must be answered, so that there is time to ask what became of it.
+    /// The deadline for a batch's response, which leaves time to query its outcome.
     fn answered_by(&self, deadline: Instant) -> Instant {
         let now = Instant::now();
         let half = deadline.saturating_duration_since(now) / 2;
         deadline.min(now + half.max(self.dispatch.options.attempt_timeout))
     }
 
-    /// When a batch was committed whose answer was lost. `conflict` if it was not.
+    /// Returns the commit timestamp of a batch whose response was lost, or `conflict` if it was aborted.
     async fn settle(&self, txn: TxnId, mut last: Error, deadline: Instant) -> Result<Timestamp, Error> {
         while Instant::now() < deadline {
             let asked = TxnRequest::Outcome { txn };
@@ -270,7 +270,7 @@ impl Client {
         self.dispatch.routes().locate(key.keyspace.as_deref(), &key.key).map(drop)
     }
 
-    /// The leader of the first key's partition: for a batch on one partition that saves a detour.
+    /// The leader of the first key's partition. That saves a hop for a batch on one partition.
     fn target(&self, ops: &[TxnOp]) -> Target {
         let first = ops.iter().find_map(|op| match op {
             TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) => Some(key),

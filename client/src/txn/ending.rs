@@ -1,16 +1,16 @@
-//! Committing, until it is known what came of it.
+//! Commits a transaction, and resolves its outcome.
 //!
 //! ```text
 //!            ┌────────────────────────── open ───────────────────────────┐
 //!            ▼                                                           │
 //! ─▶ send Commit ── no answer, `unknown`, ─────▶ ask for the outcome ─────┤
-//!        │          or nobody could take it       through any node       ├── committed ─▶ done
+//!        │          or no node accepted it        through any node       ├── committed ─▶ done
 //!        └── answered ─▶ done, or conflict                               └── aborted ───▶ conflict
 //! ```
 //!
-//! Committing twice is the same as once, and an outcome that was answered never changes. So the loop ends with the
-//! truth or, at the deadline, as `unknown`; as `unavailable` if no commit was ever taken. Asking also when none was
-//! spares waiting for a coordinator that is gone: its transaction is aborted by asking.
+//! A commit is idempotent, and a reported outcome never changes. The loop therefore ends with the true outcome or, at the deadline, with
+//! `unknown`, or `unavailable` if no commit was ever accepted. The outcome is queried even in that case, which avoids waiting for a lost
+//! coordinator, because the query aborts its transaction.
 
 use super::Txn;
 use crate::dispatch::mismatch;
@@ -21,7 +21,7 @@ use trandb_cluster::txn::{TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::wire::Response;
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 
-/// Between an outcome that is still open and the next commit: its coordinator may be at it.
+/// The delay between an outcome that is still open and the next commit. The coordinator may still be committing.
 pub(super) const OPEN_PAUSE: Duration = Duration::from_millis(20);
 
 impl Txn {
@@ -29,7 +29,7 @@ impl Txn {
     pub(super) async fn finish(&self, deadline: Instant) -> Result<Timestamp, Error> {
         self.inner.check()?;
         let result = self.commit_by(deadline).await;
-        // Not before: a commit that is cancelled, or that no node took, leaves the transaction to be aborted.
+        // Only now: if the commit is cancelled, or no node accepted it, the transaction must still be aborted.
         match &result {
             Err(error) if error.code == ErrorCode::Conflict => self.inner.aborted(),
             _ if self.has_ended() => self.inner.settled.store(true, Ordering::Relaxed),
@@ -41,7 +41,7 @@ impl Txn {
     async fn commit_by(&self, deadline: Instant) -> Result<Timestamp, Error> {
         let txn = self.id();
         self.inner.ended.store(true, Ordering::Relaxed);
-        // Whether any commit may have been taken, and what was heard last.
+        // Whether any commit may have been accepted, and the last error.
         let (mut doubt, mut last) = (
             false,
             Error::unavailable(
@@ -52,7 +52,7 @@ impl Txn {
             let attempt = deadline.min(Instant::now() + self.inner.dispatch.options.attempt_timeout);
             match self.inner.ask(TxnRequest::Commit { txn }, attempt).await.and_then(outcome) {
                 Ok(TxnOutcome::Open) => doubt = true,
-                Ok(known) => return self.judge(known),
+                Ok(known) => return self.commit_result(known),
                 Err(error) if error.code == ErrorCode::Conflict => return Err(error),
                 Err(error) => {
                     let unclear = matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal);
@@ -65,7 +65,7 @@ impl Txn {
             }
             match self.inner.ask(TxnRequest::Outcome { txn }, deadline).await.and_then(outcome) {
                 Ok(TxnOutcome::Open) => {}
-                Ok(known) => return self.judge(known),
+                Ok(known) => return self.commit_result(known),
                 Err(error) => last = error,
             }
             tokio::time::sleep_until(deadline.min(Instant::now() + OPEN_PAUSE)).await;
@@ -77,7 +77,7 @@ impl Txn {
         Err(Error::unknown_outcome(txn, &last.message))
     }
 
-    fn judge(&self, outcome: TxnOutcome) -> Result<Timestamp, Error> {
+    fn commit_result(&self, outcome: TxnOutcome) -> Result<Timestamp, Error> {
         let txn = self.id();
         match outcome {
             TxnOutcome::Committed(at) => Ok(at),
@@ -90,7 +90,7 @@ impl Txn {
     }
 }
 
-/// The outcome that a request for one was answered with.
+/// Extracts the outcome from a response.
 pub(super) fn outcome(response: TxnResponse) -> Result<TxnOutcome, Error> {
     match response {
         TxnResponse::Outcome(outcome) => Ok(outcome),

@@ -1,16 +1,16 @@
 //! Transactions.
 //!
-//! A [`Txn`] is a handle; the transaction itself lives on the node of its coordinator, which keeps what it has written
-//! and lets it read that back. Requests go to that node, or through any other while it cannot be reached.
+//! A [`Txn`] is a handle. The transaction's state is on its coordinator's node, which buffers its writes and lets it read them back.
+//! Requests go to that node, or through any other while it is unreachable.
 //!
-//! # What is lost on the way
+//! # Lost responses
 //!
-//! | lost is the reply to | then |
+//! | request | handling |
 //! |---|---|
-//! | a read, a lock, an abort | it is asked again |
-//! | a write | it may be buffered or not, and sending it again could undo one that came after it. The transaction can only be aborted: this and every later call ends as `conflict` |
-//! | a commit | [`commit`](Txn::commit) asks for the outcome until it knows (`ending`) |
-//! | a batch | it was named before it was sent (`names`), so its outcome is asked for in the same way. One that was aborted is done again; of one that was committed all is known but what it read |
+//! | read, lock, abort | It is retried. |
+//! | write | It may be buffered, and a retry could undo a later write. This and every later call except abort fails with `conflict`. |
+//! | commit | [`commit`](Txn::commit) queries the outcome until it is known (`ending`). |
+//! | batch | Its outcome is queried by its ID (`names`). If aborted, it is rerun. If committed, only the results of its reads are lost. |
 
 mod abort;
 mod batch;
@@ -21,7 +21,7 @@ mod range_delete;
 mod transact;
 
 pub use batch::{Batch, BatchResult, Committed};
-pub(crate) use names::Names;
+pub(crate) use names::BatchIds;
 pub use options::TxnOptions;
 pub(crate) use transact::Runs;
 
@@ -72,31 +72,31 @@ struct Inner {
     has_unvalidated_reads: bool,
     dispatch: Arc<Dispatch>,
     trace: Option<TraceContext>,
-    pace: Pace,
-    /// Why it can only be aborted.
-    doom: Mutex<Option<Error>>,
+    limit: TimeLimit,
+    /// If set, the transaction can only be aborted, for this reason.
+    fatal_error: Mutex<Option<Error>>,
     /// The error of its last operation, which a closure may have wrapped in a type of its own.
     last_error: Mutex<Option<Error>>,
-    /// Its end was asked for, or is known.
+    /// A commit or abort was requested, or the outcome is known.
     ended: AtomicBool,
-    /// Dropping it need not abort it: its end is known, an abort has started, or a commit has used up its time.
+    /// Dropping it need not abort it: its outcome is known, an abort has started, or a commit has timed out.
     settled: AtomicBool,
     /// Its last request went to another node than its coordinator.
-    was_detoured: AtomicBool,
+    was_rerouted: AtomicBool,
     /// A lock for each written key. A change reads and then writes, and no other write of the key may come between.
     writers: Mutex<BTreeMap<Bytes, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-/// How long its calls may take.
+/// The time limits of a transaction's calls.
 #[derive(Debug, Clone, Copy)]
-enum Pace {
-    /// Each call on its own.
+enum TimeLimit {
+    /// A timeout for each call.
     PerCall(Duration),
-    /// All of it by then, and no call but one for a lock longer than that, so that there is time for another run.
+    /// An overall deadline, and a timeout for each call except lock waits, which leaves time for another run.
     Until(Instant, Duration),
 }
 
-impl Pace {
+impl TimeLimit {
     fn deadline(self, waits: bool) -> Instant {
         let now = Instant::now();
         match self {
@@ -108,7 +108,7 @@ impl Pace {
         }
     }
 
-    /// By when it must be open, and by when committed.
+    /// The deadline for the begin and for the commit.
     fn end(self) -> Instant {
         match self {
             Self::PerCall(timeout) => Instant::now() + timeout,
@@ -131,7 +131,7 @@ impl Client {
     /// # Errors
     /// `invalid` for contradictory options; otherwise as [`begin`](Self::begin).
     pub async fn begin_with(&self, options: TxnOptions) -> Result<Txn, Error> {
-        self.open(options, 0, Pace::PerCall(self.timeout), Target::Any).await
+        self.open(options, 0, TimeLimit::PerCall(self.timeout), Target::Any).await
     }
 
     /// Begins a read-only transaction through the same node as [`get_nearby`](Self::get_nearby). Its snapshot is at most `staleness`
@@ -145,7 +145,7 @@ impl Client {
             at: self.stale_snapshot(staleness).await?,
             ..TxnOptions::default()
         };
-        self.open(options, 0, Pace::PerCall(self.timeout), Target::FirstSeed).await
+        self.open(options, 0, TimeLimit::PerCall(self.timeout), Target::FirstSeed).await
     }
 
     /// Returns the outcome of any client's transaction, for up to 24 hours. A transaction without a record can never commit afterwards.
@@ -167,8 +167,14 @@ impl Client {
         ending::outcome(ask(&self.dispatch, asked, Target::Node(txn.node), deadline, self.trace).await?)
     }
 
-    async fn open(&self, options: TxnOptions, run: u32, pace: Pace, target: Target) -> Result<Txn, Error> {
-        let deadline = pace.end();
+    async fn open(
+        &self,
+        options: TxnOptions,
+        run: u32,
+        limit: TimeLimit,
+        target: Target,
+    ) -> Result<Txn, Error> {
+        let deadline = limit.end();
         match ask(&self.dispatch, options.begin(run), target, deadline, self.trace).await? {
             TxnResponse::Begun { txn, read_at } => {
                 let inner = Inner {
@@ -177,12 +183,12 @@ impl Client {
                     has_unvalidated_reads: !options.read_only && options.isolation != Isolation::Serializable,
                     dispatch: self.dispatch.clone(),
                     trace: self.trace,
-                    pace,
-                    doom: Mutex::default(),
+                    limit,
+                    fatal_error: Mutex::default(),
                     last_error: Mutex::default(),
                     ended: AtomicBool::new(false),
                     settled: AtomicBool::new(false),
-                    was_detoured: AtomicBool::new(false),
+                    was_rerouted: AtomicBool::new(false),
                     writers: Mutex::default(),
                 };
                 Ok(Txn { inner: Arc::new(inner), keyspace: self.keyspace.clone() })
@@ -192,7 +198,7 @@ impl Client {
     }
 }
 
-/// Asks of transactions.
+/// Sends a transaction request.
 async fn ask(
     dispatch: &Arc<Dispatch>,
     request: TxnRequest,
@@ -364,7 +370,7 @@ impl Txn {
         let _turn = self.inner.turn_to_write(key.as_ref()).await;
         let found = self.get(key.as_ref()).await?;
         let made = change.make(found.as_ref().map(|found| &found.value[..]))?;
-        // It ends when it would have ended.
+        // The value keeps its expiry time.
         let lifetime = found.map(|found| found.ends.map_or(Lifetime::Unlimited, Lifetime::Until));
         check_value(&made.value)?;
         self.write(key.as_ref(), Some(made.value), Condition::Any, lifetime).await?;
@@ -377,7 +383,7 @@ impl Txn {
     /// # Errors
     /// After `conflict`, `unavailable` or `overloaded`, nothing was written. After `unknown`, call [`Client::outcome`] later.
     pub async fn commit(self) -> Result<Timestamp, Error> {
-        self.finish(self.inner.pace.end()).await
+        self.finish(self.inner.limit.end()).await
     }
 
     /// Rolls back. Dropping the transaction does so in the background.
@@ -387,7 +393,7 @@ impl Txn {
     /// abort then goes on in the background.
     pub async fn abort(self) -> Result<(), Error> {
         self.inner.ended.store(true, Ordering::Relaxed);
-        let deadline = self.inner.pace.deadline(false).max(Instant::now() + ABORT_TIMEOUT);
+        let deadline = self.inner.limit.deadline(false).max(Instant::now() + ABORT_TIMEOUT);
         let answer = self.inner.ask(TxnRequest::Abort { txn: self.id() }, deadline).await?;
         self.inner.aborted();
         match ending::outcome(answer)? {
@@ -398,7 +404,7 @@ impl Txn {
         }
     }
 
-    /// Whether some handle has asked for its end.
+    /// Whether any handle has requested a commit or abort.
     fn has_ended(&self) -> bool {
         self.inner.ended.load(Ordering::Relaxed)
     }
@@ -417,14 +423,14 @@ impl Txn {
         lifetime: Option<Lifetime>,
     ) -> Result<(), Error> {
         let key = self.key(key)?;
-        let lost = Lost(Some(&self.inner));
+        let guard = WriteGuard(Some(&self.inner));
         match self.op(TxnOp::Write(TxnWrite { key, value, condition, lifetime })).await {
             Err(error) if matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal) => {
-                drop(lost);
+                drop(guard);
                 self.inner.check()
             }
             result => {
-                lost.found();
+                guard.disarm();
                 done(result?)
             }
         }
@@ -434,7 +440,7 @@ impl Txn {
         self.inner.check()?;
         let waits = matches!(op, TxnOp::Lock(_) | TxnOp::GetForUpdate(_));
         let result =
-            self.inner.ask(TxnRequest::Op { txn: self.id(), op }, self.inner.pace.deadline(waits)).await;
+            self.inner.ask(TxnRequest::Op { txn: self.id(), op }, self.inner.limit.deadline(waits)).await;
         *lock(&self.inner.last_error) = result.as_ref().err().cloned();
         result
     }
@@ -447,9 +453,9 @@ impl fmt::Debug for Txn {
 }
 
 impl Inner {
-    /// Refuses once it can only be aborted.
+    /// Fails if the transaction can only be aborted.
     fn check(&self) -> Result<(), Error> {
-        lock(&self.doom).clone().map_or(Ok(()), Err)
+        lock(&self.fatal_error).clone().map_or(Ok(()), Err)
     }
 
     async fn turn_to_write(&self, key: &[u8]) -> OwnedMutexGuard<()> {
@@ -461,8 +467,8 @@ impl Inner {
         let (request, mut sent_to) = (Request::Txn(request), self.id.node);
         let task =
             Task { request: request.into(), target: Target::Node(self.id.node), deadline, trace: self.trace };
-        let response = self.dispatch.run_somewhere(task, &mut sent_to).await;
-        self.was_detoured.store(sent_to != self.id.node, Ordering::Relaxed);
+        let response = self.dispatch.run_tracked(task, &mut sent_to).await;
+        self.was_rerouted.store(sent_to != self.id.node, Ordering::Relaxed);
         match response? {
             Response::Txn(response) => Ok(response),
             other => Err(mismatch(&other)),
@@ -470,23 +476,23 @@ impl Inner {
     }
 }
 
-/// A write whose answer has not come. Dropped like that, as when its caller gives it up half-way, it leaves a
-/// transaction of which nobody knows what it would commit.
-struct Lost<'a>(Option<&'a Inner>);
+/// Guards a write that has no response yet. If it is dropped, for example by cancellation, the transaction's write set is unknown, so the
+/// transaction can only be aborted.
+struct WriteGuard<'a>(Option<&'a Inner>);
 
-impl Lost<'_> {
-    fn found(mut self) {
+impl WriteGuard<'_> {
+    fn disarm(mut self) {
         self.0 = None;
     }
 }
 
-impl Drop for Lost<'_> {
+impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
         if let Some(inner) = self.0 {
             let id = inner.id;
             let reason =
                 format!("a write of transaction {id} got no response: it can only be aborted, run it again");
-            lock(&inner.doom).get_or_insert_with(|| Error::conflict(reason));
+            lock(&inner.fatal_error).get_or_insert_with(|| Error::conflict(reason));
         }
     }
 }

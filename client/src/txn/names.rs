@@ -1,9 +1,8 @@
-//! Names for batches: timestamps that nobody else gets, fetched many at a time.
+//! IDs for batches: unique timestamps, fetched in blocks.
 //!
-//! A batch is named before it is sent, so that its outcome can be asked for when its answer is lost. The name is a
-//! transaction's id: a timestamp from here, and the node that the batch goes to. Names come from any node, in one
-//! request for [`AT_ONCE`] batches; they are good for 24 seconds, so a client that sends a batch now and then
-//! pays one round trip more for each.
+//! A batch gets its ID before it is sent, so that its outcome can be queried if the response is lost. The ID is a transaction ID: a
+//! timestamp from here, and the node that receives the batch. Any node issues a block of [`BLOCK_SIZE`] timestamps in one request. They are
+//! valid for 24 seconds and used for half of that, so a client that rarely sends a batch pays an extra round trip for each.
 
 use super::ask;
 use crate::dispatch::{Dispatch, mismatch};
@@ -16,26 +15,26 @@ use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::Response;
 use trandb_cluster::{Error, Timestamp};
 
-/// How many are fetched at once.
-const AT_ONCE: u32 = 256;
+/// The number of IDs that are fetched at once.
+const BLOCK_SIZE: u32 = 256;
 
-/// How long one is used after it was asked for: the batch may have to wait for its turn in the node.
-const GOOD: Duration = Duration::from_millis(TXN_NAME_MS_MAX / 2);
+/// How long a block is used after it was requested: half of its validity, because the batch may have to wait in the node.
+const BLOCK_LIFETIME: Duration = Duration::from_millis(TXN_NAME_MS_MAX / 2);
 
-/// Names that are ready; all clones of a client share them.
+/// The prefetched IDs, shared by all clones of a client.
 #[derive(Default)]
-pub(crate) struct Names(tokio::sync::Mutex<Ready>);
+pub(crate) struct BatchIds(tokio::sync::Mutex<Ready>);
 
 #[derive(Default)]
 struct Ready {
     next: Timestamp,
     left: u32,
-    good_until: Option<Instant>,
+    expires: Option<Instant>,
 }
 
 impl Ready {
     fn pop(&mut self) -> Option<Timestamp> {
-        if self.left == 0 || self.good_until.is_none_or(|until| Instant::now() >= until) {
+        if self.left == 0 || self.expires.is_none_or(|until| Instant::now() >= until) {
             return None;
         }
         let name = self.next;
@@ -45,10 +44,10 @@ impl Ready {
     }
 }
 
-impl Names {
-    /// The next one. Those who find none wait for one request together.
+impl BatchIds {
+    /// Returns the next ID. If there is none, concurrent callers share one request.
     ///
-    /// After a restart or a reshape, nodes refuse older names with a conflict. So the rest of the `refused` name's block is discarded.
+    /// After a restart or a reshape, nodes refuse older IDs with a conflict. The rest of the `refused` ID's block is therefore discarded.
     pub(super) async fn take(
         &self,
         dispatch: &Arc<Dispatch>,
@@ -57,16 +56,16 @@ impl Names {
     ) -> Result<Timestamp, Error> {
         let late = || Error::unavailable("timed out waiting for a batch id");
         let mut ready = timeout_at(deadline, self.0.lock()).await.map_err(|_| late())?;
-        if refused.is_some_and(|name| ready.next <= name.plus(AT_ONCE.into())) {
+        if refused.is_some_and(|name| ready.next <= name.plus(BLOCK_SIZE.into())) {
             ready.left = 0;
         }
         if let Some(name) = ready.pop() {
             return Ok(name);
         }
         let asked = Instant::now();
-        match ask(dispatch, TxnRequest::Names { count: AT_ONCE }, Target::Any, deadline, None).await? {
+        match ask(dispatch, TxnRequest::Names { count: BLOCK_SIZE }, Target::Any, deadline, None).await? {
             TxnResponse::Names { first, count } => {
-                *ready = Ready { next: first.begin, left: count, good_until: Some(asked + GOOD) };
+                *ready = Ready { next: first.begin, left: count, expires: Some(asked + BLOCK_LIFETIME) };
                 ready.pop().ok_or_else(late)
             }
             other => Err(mismatch(&Response::Txn(other))),

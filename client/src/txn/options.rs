@@ -1,4 +1,4 @@
-//! What can be set about a transaction.
+//! The options of a transaction.
 
 use std::time::Duration;
 use trandb_cluster::Timestamp;
@@ -18,10 +18,10 @@ pub struct TxnOptions {
 }
 
 impl TxnOptions {
-    /// Opens one, for the `run`-th time.
+    /// The request that begins run number `run` of a transaction.
     pub(crate) fn begin(self, run: u32) -> TxnRequest {
         let idle_timeout_ms = self.idle_timeout.map_or(0, |timeout| {
-            // Zero would mean the node's own.
+            // Zero would select the node's default.
             u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1)
         });
         TxnRequest::Begin {

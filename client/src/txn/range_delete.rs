@@ -1,6 +1,6 @@
 //! Range deletes.
 
-use super::{Lost, Txn};
+use super::{Txn, WriteGuard};
 use crate::client::Client;
 use trandb_cluster::txn::TxnOp;
 use trandb_cluster::wire::ScanRequest;
@@ -37,7 +37,7 @@ impl Txn {
         let (mut pages, mut deleted) = (self.pages(range.for_deletion()?), 0);
 
         // A part of the range must not commit.
-        let incomplete = Lost(Some(&self.inner));
+        let incomplete = WriteGuard(Some(&self.inner));
         while let Some(page) = pages.next().await? {
             deleted += page.entries.len() as u64;
             self.op(TxnOp::delete_all(page.entries, keyspace.as_deref())).await.map_err(
@@ -47,7 +47,7 @@ impl Txn {
                 },
             )?;
         }
-        incomplete.found();
+        incomplete.disarm();
         Ok(deleted)
     }
 }

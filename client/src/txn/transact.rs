@@ -1,7 +1,7 @@
-//! Transactions that are run until they come through.
+//! Runs a transaction closure, and reruns it after conflicts.
 
 use super::abort::Aborting;
-use super::{Pace, Txn, TxnOptions};
+use super::{TimeLimit, Txn, TxnOptions};
 use crate::client::Client;
 use crate::routing::Target;
 use std::time::Duration;
@@ -97,21 +97,21 @@ impl Client {
     }
 }
 
-/// The part of its time that a transaction or batch does not begin another run in: what the last one's commit came to
-/// may have to be asked for, while nodes look for a new leader.
+/// No new run of a transaction or batch starts in the last `1 / SETTLING` of its timeout. That time may be needed to query the outcome of
+/// the last commit while the nodes elect a new leader.
 const SETTLING: u32 = 8;
 
-/// Until when another run of what has to be done by `deadline`, within `timeout`, may begin.
-pub(super) fn again_until(deadline: Instant, timeout: Duration) -> Instant {
+/// The latest time at which another run may begin, for a call with this `deadline` and `timeout`.
+pub(super) fn rerun_until(deadline: Instant, timeout: Duration) -> Instant {
     deadline - timeout / SETTLING
 }
 
-/// The runs of one transaction, one after the other.
+/// The successive runs of one transaction.
 pub(crate) struct Runs {
     client: Client,
     options: TxnOptions,
     deadline: Instant,
-    again_until: Instant,
+    rerun_until: Instant,
     runs: u32,
     /// The abort of the last run that failed.
     aborting: Aborting,
@@ -120,23 +120,23 @@ pub(crate) struct Runs {
 impl Runs {
     pub(crate) fn new(client: &Client, options: TxnOptions) -> Self {
         let deadline = Instant::now() + client.timeout;
-        let again_until = again_until(deadline, client.timeout);
+        let rerun_until = rerun_until(deadline, client.timeout);
         Self {
             client: client.clone(),
             options,
             deadline,
-            again_until,
+            rerun_until,
             runs: 0,
             aborting: Aborting::default(),
         }
     }
 
-    /// Opens the next one.
+    /// Begins the next run.
     pub(crate) async fn begin(&mut self) -> Result<Txn, Error> {
         let run = self.runs;
         self.runs += 1;
         let attempt = self.client.dispatch.options.attempt_timeout;
-        self.client.open(self.options, run, Pace::Until(self.deadline, attempt), Target::Any).await
+        self.client.open(self.options, run, TimeLimit::Until(self.deadline, attempt), Target::Any).await
     }
 
     /// Waits until the last run has released its locks.
@@ -162,26 +162,27 @@ impl Runs {
         self.end::<()>(txn, Err(cause)).await.map(|_| Err(own))
     }
 
-    /// Commits it, if `result` says so. None after the pause when it is to be run again.
+    /// Commits the run if `result` is `Ok`. Returns none, after the backoff, if the transaction must be rerun.
     pub(crate) async fn end<T>(&mut self, txn: Txn, result: Result<T, Error>) -> Option<Result<T, Error>> {
         let error = match result {
             Ok(value) if txn.has_ended() => return Some(Ok(value)),
             Ok(value) => match txn.finish(self.deadline).await {
                 Ok(_) => {
-                    self.client.dispatch.transacted();
+                    self.client.dispatch.record_commit();
                     return Some(Ok(value));
                 }
                 Err(error) => error,
             },
             Err(error) => error,
         };
-        // Before the pause, and even if the caller has kept a handle, so that its locks are free for others.
+        // Abort before the backoff, even if the caller has kept a handle, so that the locks are released.
         self.aborting = txn.inner.abandon();
-        // Of these each says that nothing was written.
-        let again =
+        // Each of these codes means that nothing was written.
+        let may_retry =
             matches!(error.code, ErrorCode::Conflict | ErrorCode::Unavailable | ErrorCode::Overloaded);
-        let pause =
-            again.then(|| self.client.dispatch.pause_after_conflict(self.runs, self.again_until)).flatten();
+        let pause = may_retry
+            .then(|| self.client.dispatch.pause_after_conflict(self.runs, self.rerun_until))
+            .flatten();
         match pause {
             Some(pause) => {
                 tokio::time::sleep(pause).await;

@@ -3,11 +3,11 @@
 use super::*;
 use trandb_client::{Batch, ClusterId};
 
-/// Well nodes at these addresses, each in the cluster of that number.
+/// Healthy nodes at these addresses, each in the cluster with the given number.
 fn net_of(nodes: &[(&str, u128)]) -> Net {
     let net = Net::default();
     for (index, (addr, cluster)) in nodes.iter().enumerate() {
-        net.set(addr, index as u64 + 1, well());
+        net.set(addr, index as u64 + 1, healthy());
         net.set_cluster(addr, Some(ClusterId(*cluster)));
     }
     net
@@ -53,7 +53,7 @@ async fn a_tie_between_clusters_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn refuses_a_new_cluster_at_the_same_address_without_sending_credentials() {
     let net = net_of(&[("a", 7)]);
-    let client = builder(&net).user("ada", "secret").connect("a").await.expect("lets it in");
+    let client = builder(&net).user("ada", "secret").connect("a").await.expect("connects");
     net.set_cluster("a", Some(ClusterId(8)));
     net.silence_connections();
     let asked = net.asked(|_| true).len();
@@ -130,14 +130,14 @@ async fn follows_seeds_that_move() {
         net.set(addrs[1], 2, script);
     };
     serve(["a", "b"]);
-    let client = builder(&net).connect("a,b").await.expect("lets it in");
+    let client = builder(&net).connect("a,b").await.expect("connects");
     net.stop("a");
     serve(["c", "b"]);
-    client.topology().await.expect("the second node tells");
+    client.topology().await.expect("from the second node");
     net.stop("b");
     serve(["c", "d"]);
     client.get("k").await.expect("at a new address");
-    client.topology().await.expect("the first node tells");
+    client.topology().await.expect("from the first node");
     net.stop("c");
     client.get("k").await.expect("at the other new address");
 }
@@ -146,7 +146,7 @@ async fn follows_seeds_that_move() {
 async fn replaces_silent_connections() {
     for (addrs, pool) in [("a", 1), ("a", 2), ("a,b", 1)] {
         let net = net_of(&[("a", 7), ("b", 7)]);
-        let client = builder(&net).connections_per_node(pool).connect(addrs).await.expect("lets it in");
+        let client = builder(&net).connections_per_node(pool).connect(addrs).await.expect("connects");
         for _ in 0..3 {
             keep_writing(&client).await;
             net.silence_connections();
@@ -170,7 +170,7 @@ async fn keeps_a_connection_that_answers_pings_while_a_request_waits() {
             _ => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let (held, released) = tokio::join!(client.put("k", "v"), async {
         tokio::time::sleep(Duration::from_secs(4)).await;
         client.delete("k").await
@@ -186,7 +186,7 @@ async fn an_oversized_batch_is_refused_at_once() {
         1,
         script(move |request| Reaction::Answer(coordinator.answer(request).unwrap_or(Ok(echo(request))))),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let batch = |puts| (0..puts).fold(Batch::new(), |batch, i| batch.put(format!("k{i}"), vec![7; 100_000]));
     let start = Instant::now();
     assert_eq!(client.batch(batch(50)).await.expect_err("5 MB").code, ErrorCode::TooLarge);
@@ -198,7 +198,7 @@ async fn an_oversized_batch_is_refused_at_once() {
 async fn the_longest_durations_do_not_overflow() {
     let net = net_of(&[("a", 7)]);
     let endless = builder(&net).timeout(Duration::MAX).attempt_timeout(Duration::MAX);
-    let client = endless.connect_timeout(Duration::MAX).connect("a").await.expect("lets it in");
+    let client = endless.connect_timeout(Duration::MAX).connect("a").await.expect("connects");
     client.get("k").await.expect("answered");
     client.with_timeout(Duration::MAX).put("k", "v").await.expect("answered");
 }

@@ -1,4 +1,4 @@
-//! Transactions as a node answers them, over a map: enough to tell what was done once, twice, or not at all.
+//! A fake coordinator over a map. It is enough to detect whether an operation was applied once, twice or not at all.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_client::{Entry, Error, NodeId, Page, Request, Response, Timestamp, TxnId, TxnOutcome, Versioned};
 use trandb_cluster::txn::{TxnOp, TxnRequest, TxnResponse};
 
-/// A clone is the same one.
+/// Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Coordinator {
     node: NodeId,
@@ -46,7 +46,7 @@ impl State {
 }
 
 impl Coordinator {
-    /// One on that node.
+    /// Creates a coordinator on that node.
     pub(crate) fn new(node: u64) -> Self {
         Self { node: NodeId(node), state: Arc::default() }
     }
@@ -65,7 +65,7 @@ impl Coordinator {
         self.state().open.len()
     }
 
-    /// Aborts all that are open, as a coordinator's death does.
+    /// Aborts all open transactions, as the failure of a coordinator does.
     pub(crate) fn abort_all(&self) {
         let mut state = self.state();
         for txn in std::mem::take(&mut state.open).into_keys() {
@@ -133,7 +133,7 @@ fn op_of(state: &mut State, txn: TxnId, op: &TxnOp) -> Result<TxnResponse, Error
         TxnOp::Lock(_) | TxnOp::Statement => Ok(TxnResponse::Done),
         TxnOp::Checked(op) => op_of(state, txn, op),
         TxnOp::Write(write) => {
-            let open = state.open.get_mut(&txn).expect("looked at above");
+            let open = state.open.get_mut(&txn).expect("checked above");
             open.writes.insert(write.key.key.clone(), write.value.clone());
             Ok(TxnResponse::Done)
         }

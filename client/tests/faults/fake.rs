@@ -1,5 +1,5 @@
-//! Nodes that misbehave on purpose: they speak the real wire types over in-memory streams, and a script says
-//! how they react to each request. Time is paused, so waiting costs nothing and nothing depends on luck.
+//! Fake nodes that inject faults. They speak the real wire protocol over in-memory streams, and a script determines their reaction to each
+//! request. Time is paused, so waits are free and tests are deterministic.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -20,37 +20,37 @@ use trandb_cluster::extension::{Extension, ExtensionFrame};
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Hello, PROTOCOL};
 
-/// What a node does about a frame.
+/// A node's reaction to a frame.
 pub(crate) enum Reaction {
     /// Answers.
     Answer(Result<Response, Error>),
-    /// Answers, and lets the client know that another node did the work.
+    /// Answers, and marks the response as forwarded.
     Forwarded(Response),
     /// Closes the connection.
     Close,
-    /// Answers, then closes the connection when [`Net::leave`] says so.
-    Farewell(Result<Response, Error>),
+    /// Answers, then closes the connection when [`Net::leave`] is called.
+    AnswerThenClose(Result<Response, Error>),
     /// Does nothing.
     Silence,
-    /// Announces the end of the connection; a little later answers all that is held and this one.
+    /// Announces the end of the connection, and shortly afterwards answers all held requests and this one.
     Refuse(Error),
     /// Sends these bytes as they are, outside of any frame.
     Raw(Vec<u8>),
     /// Keeps the request until the script answers `Release`.
     Hold,
-    /// Answers all that are held, the last one first, then this one.
+    /// Answers all held requests and this one, in reverse order of arrival.
     Release,
 }
 
-/// Decides about the request; `None` stands for the Hello, whose `Answer` means Welcome.
+/// Chooses the reaction to a request. `None` stands for the Hello, for which `Answer` means Welcome.
 pub(crate) type Script = Arc<dyn Fn(Option<&Request>) -> Reaction + Send + Sync>;
 
-/// Makes a script of a closure for requests; the Hello is always welcome.
+/// Builds a script from a closure for requests. The Hello is always accepted.
 pub(crate) fn script(react: impl Fn(&Request) -> Reaction + Send + Sync + 'static) -> Script {
     Arc::new(move |request| request.map_or(Reaction::Answer(Ok(Response::Pong)), &react))
 }
 
-/// A network of fake nodes by address, and what they were sent.
+/// A network of fake nodes by address, with a log of their requests.
 #[derive(Clone, Default)]
 pub(crate) struct Net {
     nodes: Arc<Mutex<BTreeMap<String, (NodeId, Script)>>>,
@@ -58,7 +58,7 @@ pub(crate) struct Net {
     in_flight_max: Option<u32>,
     leave: Arc<Notify>,
     cut_off: Arc<Mutex<Option<String>>>,
-    /// Of addresses outside of the usual cluster.
+    /// The clusters of the addresses that are not in the default one.
     clusters: Arc<Mutex<BTreeMap<String, Option<ClusterId>>>>,
     delays: Arc<Mutex<BTreeMap<String, Duration>>>,
     /// Connections of an earlier generation drop all data.
@@ -66,7 +66,7 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// A network whose nodes take that many requests at once.
+    /// A network whose nodes allow this many requests in flight.
     pub(crate) fn with_in_flight_max(in_flight_max: u32) -> Self {
         Self { in_flight_max: Some(in_flight_max), ..Self::default() }
     }
@@ -79,12 +79,12 @@ impl Net {
             .insert(addr.to_owned(), (NodeId(id), script));
     }
 
-    /// Ends a connection that has said its farewell, or is about to.
+    /// Closes a connection that is waiting in `Reaction::AnswerThenClose`, or is about to.
     pub(crate) fn leave(&self) {
         self.leave.notify_one();
     }
 
-    /// Who dials there hears nothing at all, not even a refusal.
+    /// Makes connection attempts to this address hang, without even a refusal.
     pub(crate) fn cut_off(&self, addr: &str) {
         *self.cut_off.lock().expect("no test thread panics with it") = Some(addr.to_owned());
     }
@@ -99,7 +99,7 @@ impl Net {
         clusters.get(addr).copied().unwrap_or(Some(ClusterId(1)))
     }
 
-    /// Dialling there takes so long.
+    /// Delays connection attempts to this address.
     pub(crate) fn delay(&self, addr: &str, delay: Duration) {
         self.delays.lock().expect("no test thread panics with it").insert(addr.to_owned(), delay);
     }
@@ -109,18 +109,18 @@ impl Net {
         self.generation.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Nothing listens there any more.
+    /// Stops listening at this address.
     pub(crate) fn stop(&self, addr: &str) {
         self.nodes.lock().expect("no test thread panics with it").remove(addr);
     }
 
-    /// The nodes that got requests which `wanted` picks, in order.
+    /// The nodes that received the requests matching `wanted`, in order.
     pub(crate) fn asked(&self, wanted: impl Fn(&Request) -> bool) -> Vec<u64> {
         let log = self.log.lock().expect("no test thread panics with it");
         log.iter().filter(|(_, request)| wanted(request)).map(|(node, _)| *node).collect()
     }
 
-    /// Serves the node `addr` over real TCP within `runtime`; answers where, and lets know of each end of a connection.
+    /// Serves the node `addr` over real TCP in `runtime`. Returns its address, and a channel that signals each closed connection.
     pub(crate) fn listen(&self, addr: &str, runtime: &Runtime) -> (String, Receiver<()>) {
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).expect("loopback has free ports");
         let bound = listener.local_addr().expect("is bound").to_string();
@@ -146,7 +146,7 @@ impl Net {
             if generation != self.generation.load(Ordering::Relaxed) {
                 continue;
             }
-            // Looked up each time, so that a test can change its mind.
+            // Looked up each time, so that a test can replace the script.
             let (node, script) =
                 self.nodes.lock().expect("no test thread panics with it").get(&addr)?.clone();
             if !greeted {
@@ -183,7 +183,7 @@ impl Net {
                 Reaction::Answer(result) => send(&mut framed, answer(id, false, result)).await?,
                 Reaction::Forwarded(response) => send(&mut framed, answer(id, true, Ok(response))).await?,
                 Reaction::Close => return None,
-                Reaction::Farewell(result) => {
+                Reaction::AnswerThenClose(result) => {
                     send(&mut framed, answer(id, false, result)).await?;
                     self.leave.notified().await;
                     return None;
@@ -249,8 +249,8 @@ pub(crate) fn echo(request: &Request) -> Response {
     }
 }
 
-/// Answers everything at once.
-pub(crate) fn well() -> Script {
+/// A script that answers every request at once.
+pub(crate) fn healthy() -> Script {
     script(|request| Reaction::Answer(Ok(echo(request))))
 }
 
@@ -275,7 +275,7 @@ impl Dialer for Net {
     }
 }
 
-/// Bytes that no codec of ours ever made.
+/// A frame that cannot be decoded.
 pub(crate) fn garbage() -> Vec<u8> {
     let mut bytes = BytesMut::from(&b"\x00\x00\x00\x05"[..]);
     bytes.extend_from_slice(b"\xff\xfe\xc1\xc1\xc1");

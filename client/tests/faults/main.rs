@@ -1,11 +1,11 @@
-//! The client against nodes that fail in every way a network knows.
+//! Tests of the client against node and network failures.
 
 mod clusters;
 mod coordinator;
 mod fake;
 mod txn;
 
-use fake::{Net, Reaction, echo, garbage, script, well};
+use fake::{Net, Reaction, echo, garbage, healthy, script};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -23,7 +23,7 @@ fn is_data(request: &Request) -> bool {
     !matches!(request, Request::Topology | Request::Ping)
 }
 
-/// A script that does `first` to the first request other than for the map, and is well afterwards.
+/// A script that reacts with `first` to the first data request, and is healthy afterwards.
 fn once(first: impl Fn() -> Reaction + Send + Sync + 'static) -> fake::Script {
     let count = AtomicUsize::new(0);
     script(move |request| match is_data(request) && count.fetch_add(1, Ordering::Relaxed) == 0 {
@@ -33,21 +33,21 @@ fn once(first: impl Fn() -> Reaction + Send + Sync + 'static) -> fake::Script {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_there_is_unavailable() {
-    let error = builder(&Net::default()).connect("a,b").await.expect_err("nobody listens");
+async fn unreachable_nodes_are_unavailable() {
+    let error = builder(&Net::default()).connect("a,b").await.expect_err("not listening");
     assert_eq!(error.code, ErrorCode::Unavailable);
     assert!(error.message.contains("nothing listens"), "{error}");
     assert_eq!(Client::connect("").await.expect_err("no address").code, ErrorCode::Invalid);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_refuses_is_passed_over() {
+async fn a_node_that_refuses_is_skipped() {
     let net = Net::default();
     net.set("a", 1, Arc::new(|_| Reaction::Refuse(Error::overloaded("10000 connections are open"))));
     let error = builder(&net).connect("a").await.expect_err("refused");
     assert_eq!(error.message, "a refused the connection: overloaded: 10000 connections are open");
-    net.set("b", 2, well());
-    let client = builder(&net).connect("a,b").await.expect("the other one lets it in");
+    net.set("b", 2, healthy());
+    let client = builder(&net).connect("a,b").await.expect("the other node accepts");
     for _ in 0..10 {
         client.put("k", "v").await.expect("done by the other");
     }
@@ -55,7 +55,7 @@ async fn a_node_that_refuses_is_passed_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_denied_client_is_told_at_once() {
+async fn denial_is_returned_without_retries() {
     let net = Net::default();
     net.set("a", 1, Arc::new(|_| Reaction::Refuse(Error::denied("who are you?"))));
     let client = builder(&net).build("a").expect("an address");
@@ -68,7 +68,7 @@ async fn a_denied_client_is_told_at_once() {
 async fn a_write_cut_off_after_sending_is_unknown_and_not_repeated() {
     let net = Net::default();
     net.set("a", 1, once(|| Reaction::Close));
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let error = client.put("k", "v").await.expect_err("cut off");
     assert_eq!(error.code, ErrorCode::Unknown);
     assert_eq!(net.asked(is_data).len(), 1);
@@ -79,8 +79,8 @@ async fn a_write_cut_off_after_sending_is_unknown_and_not_repeated() {
 async fn a_read_cut_off_after_sending_is_repeated() {
     let net = Net::default();
     net.set("a", 1, once(|| Reaction::Close));
-    let client = builder(&net).connect("a").await.expect("lets it in");
-    assert_eq!(client.get("k").await.expect("asked again").expect("echoed").value, "k");
+    let client = builder(&net).connect("a").await.expect("connects");
+    assert_eq!(client.get("k").await.expect("retried").expect("echoed").value, "k");
     assert_eq!(net.asked(is_data).len(), 2);
 }
 
@@ -90,7 +90,7 @@ async fn garbage_and_giant_frames_end_the_connection_only() {
         let net = Net::default();
         let raw = bytes.clone();
         net.set("a", 1, once(move || Reaction::Raw(raw.clone())));
-        let client = builder(&net).connect("a").await.expect("lets it in");
+        let client = builder(&net).connect("a").await.expect("connects");
         assert_eq!(client.put("k", "v").await.expect_err("garbled").code, ErrorCode::Unknown);
         client.put("k", "v").await.expect("a new connection");
 
@@ -102,7 +102,7 @@ async fn garbage_and_giant_frames_end_the_connection_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_welcome_ends_in_time() {
+async fn a_missing_welcome_times_out() {
     let net = Net::default();
     net.set("a", 1, Arc::new(|_| Reaction::Silence));
     let start = Instant::now();
@@ -122,13 +122,13 @@ async fn a_silent_node_costs_a_write_its_deadline_and_a_read_one_attempt() {
             false => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).leader_hints(false).connect("a,b").await.expect("lets it in");
+    let client = builder(&net).leader_hints(false).connect("a,b").await.expect("connects");
     let start = Instant::now();
     let error = client.with_timeout(Duration::from_secs(1)).put("k", "v").await.expect_err("silence");
     assert_eq!((error.code, start.elapsed().as_millis()), (ErrorCode::Unknown, 1000));
 
-    // One read waits in vain, moves on, and finds the other node; the next ones go there directly.
-    net.set("b", 2, well());
+    // One read times out and moves to the other node. Later ones go there directly.
+    net.set("b", 2, healthy());
     tokio::time::sleep(Duration::from_secs(3)).await;
     let start = Instant::now();
     let both = [client.get("x").await, client.get("y").await];
@@ -142,7 +142,7 @@ async fn a_silent_node_costs_a_write_its_deadline_and_a_read_one_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unavailable_is_retried_until_it_is_not() {
+async fn unavailable_is_retried_until_success_or_timeout() {
     let net = Net::default();
     let start = Instant::now();
     net.set(
@@ -153,19 +153,19 @@ async fn unavailable_is_retried_until_it_is_not() {
             false => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     client.put("k", "v").await.expect("the leader is there at last");
     let waited_ms = start.elapsed().as_millis();
     assert!((800..1200).contains(&waited_ms), "{waited_ms} ms");
 
     let error = client.with_timeout(Duration::from_millis(300));
     net.set("a", 1, script(|_| Reaction::Answer(Err(Error::unavailable("no leader")))));
-    let error = error.put("k", "v").await.expect_err("in vain");
+    let error = error.put("k", "v").await.expect_err("times out");
     assert_eq!(error, Error::unavailable("no leader"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_was_refused_does_not_end_as_unknown_for_want_of_time() {
+async fn a_refused_write_is_not_retried_close_to_its_deadline() {
     for seed in 1..20 {
         let net = Net::default();
         let start = Instant::now();
@@ -180,17 +180,17 @@ async fn a_write_that_was_refused_does_not_end_as_unknown_for_want_of_time() {
         );
         let client =
             builder(&net).seed(seed).timeout(Duration::from_millis(300)).build("a").expect("an address");
-        let error = client.put("k", "v").await.expect_err("in vain");
+        let error = client.put("k", "v").await.expect_err("times out");
         assert_eq!(error, Error::unavailable("no leader"), "seed {seed}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn errors_that_retries_cannot_mend_are_returned_at_once() {
+async fn non_retryable_errors_are_returned_at_once() {
     for code in [ErrorCode::Invalid, ErrorCode::ConditionFailed, ErrorCode::Unknown, ErrorCode::Internal] {
         let net = Net::default();
         net.set("a", 1, once(move || Reaction::Answer(Err(Error { code, ..Error::internal("") }))));
-        let client = builder(&net).connect("a").await.expect("lets it in");
+        let client = builder(&net).connect("a").await.expect("connects");
         assert_eq!(client.put("k", "v").await.expect_err("as answered").code, code);
         assert_eq!(net.asked(is_data).len(), 1, "{code}");
     }
@@ -199,8 +199,8 @@ async fn errors_that_retries_cannot_mend_are_returned_at_once() {
 #[tokio::test(start_paused = true)]
 async fn bad_keys_and_values_are_refused_before_they_are_sent() {
     let net = Net::default();
-    net.set("a", 1, well());
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    net.set("a", 1, healthy());
+    let client = builder(&net).connect("a").await.expect("connects");
     assert_eq!(client.get("").await.expect_err("empty").code, ErrorCode::Invalid);
     assert_eq!(client.get(vec![b'k'; 1025]).await.expect_err("long").code, ErrorCode::Invalid);
     assert_eq!(client.get([0xff]).await.expect_err("not UTF-8").code, ErrorCode::Invalid);
@@ -212,7 +212,7 @@ async fn bad_keys_and_values_are_refused_before_they_are_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_share_a_connection_and_answers_find_their_callers() {
+async fn responses_on_a_shared_connection_reach_their_callers() {
     let net = Net::default();
     let count = AtomicUsize::new(0);
     net.set(
@@ -224,7 +224,7 @@ async fn requests_share_a_connection_and_answers_find_their_callers() {
             _ => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).connections_per_node(1).connect("a").await.expect("lets it in");
+    let client = builder(&net).connections_per_node(1).connect("a").await.expect("connects");
     let gets = (0..50).map(|i| {
         let client = client.clone();
         async move { (i, client.get(format!("k{i}")).await) }
@@ -235,7 +235,7 @@ async fn requests_share_a_connection_and_answers_find_their_callers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_requests_are_in_flight_than_the_node_takes() {
+async fn requests_in_flight_respect_the_nodes_limit() {
     let net = Net::with_in_flight_max(3);
     net.set(
         "a",
@@ -245,7 +245,7 @@ async fn no_more_requests_are_in_flight_than_the_node_takes() {
             _ => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).connections_per_node(1).connect("a").await.expect("lets it in");
+    let client = builder(&net).connections_per_node(1).connect("a").await.expect("connects");
     let short = client.with_timeout(Duration::from_millis(500));
     let gets = (0..10).map(|i| {
         let short = short.clone();
@@ -258,7 +258,7 @@ async fn no_more_requests_are_in_flight_than_the_node_takes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_stopping_answers_what_it_has_and_gets_nothing_more() {
+async fn a_stopping_node_finishes_its_requests_and_gets_no_new_ones() {
     let net = Net::default();
     let stopping = AtomicBool::new(false);
     net.set(
@@ -275,7 +275,7 @@ async fn a_node_that_is_stopping_answers_what_it_has_and_gets_nothing_more() {
         }),
     );
     let client = builder(&net).connect("a,b").await.expect("in");
-    net.set("b", 2, well());
+    net.set("b", 2, healthy());
     let start = Instant::now();
     let (held, last, next) = tokio::join!(client.put("held", "v"), client.put("last", "v"), async {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -299,7 +299,7 @@ fn map(leader: u64) -> Response {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_go_to_the_leader_and_a_detour_makes_the_client_look_again() {
+async fn requests_go_to_the_leader_and_forwarding_refreshes_the_map() {
     let net = Net::default();
     let leader = Arc::new(AtomicUsize::new(2));
     for (addr, id) in [("a", 1), ("b", 2)] {
@@ -317,7 +317,7 @@ async fn requests_go_to_the_leader_and_a_detour_makes_the_client_look_again() {
             }),
         );
     }
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     for _ in 0..5 {
         client.put("k", "v").await.expect("done");
     }
@@ -342,10 +342,10 @@ async fn a_dead_leader_is_hidden_from_callers_and_used_again_when_back() {
     };
     net.set("a", 1, answers());
     net.set("b", 2, answers());
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     client.put("k", "v").await.expect("done");
     net.stop("b");
-    // The connection ends when its node next looks at it: that write is unknown, no other fails.
+    // The node closes the connection at its next frame. That write's outcome is unknown, and no other fails.
     assert_eq!(client.put("k", "v").await.expect_err("cut off").code, ErrorCode::Unknown);
     for _ in 0..50 {
         client.put("k", "v").await.expect("the other node forwards");
@@ -373,7 +373,7 @@ async fn only_the_first_requests_wait_for_a_leader_that_is_cut_off() {
             _ => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let start = Instant::now();
     let (first, ()) = tokio::join!(client.put("k", "v"), async {
         tokio::time::sleep(Duration::from_millis(400)).await;
@@ -415,7 +415,7 @@ async fn scans_follow_their_cursor_and_conditions_are_sent() {
             _ => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let (entries, more) = client.pages(ScanRequest::default()).collect(100).await.expect("pages");
     let keys: Vec<_> = entries.iter().map(|entry| entry.key.clone()).collect();
     assert_eq!(
@@ -434,34 +434,34 @@ async fn scans_follow_their_cursor_and_conditions_are_sent() {
 }
 
 #[test]
-fn the_blocking_client_does_without_a_runtime_around_it() {
+fn the_blocking_client_needs_no_outer_runtime() {
     let net = Net::default();
-    net.set("a", 1, well());
-    let client = trandb_client::blocking::Client::connect_with(builder(&net), "a").expect("lets it in");
+    net.set("a", 1, healthy());
+    let client = trandb_client::blocking::Client::connect_with(builder(&net), "a").expect("connects");
     client.put("k", "v").expect("done");
     assert_eq!(client.get("k").expect("done").expect("echoed").value, "k");
     assert_eq!(client.get("").expect_err("empty").code, ErrorCode::Invalid);
 }
 
 #[test]
-fn the_blocking_client_notices_a_farewell_between_calls() {
+fn the_blocking_client_notices_a_disconnect_between_calls() {
     let net = Net::default();
     net.set(
         "a",
         1,
         script(|request| match is_data(request) {
-            true => Reaction::Farewell(Ok(echo(request))),
+            true => Reaction::AnswerThenClose(Ok(echo(request))),
             false => Reaction::Answer(Ok(echo(request))),
         }),
     );
-    // Not in the client's own runtime, which stands still between calls.
+    // Not in the client's own runtime, which makes no progress between calls.
     let elsewhere = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()
         .expect("a runtime");
     let (addr, ends) = net.listen("a", &elsewhere);
-    let client = trandb_client::blocking::Client::connect(addr).expect("lets it in");
+    let client = trandb_client::blocking::Client::connect(addr).expect("connects");
     for _ in 0..5 {
         client.put("k", "v").expect("not sent on the connection that has ended");
         net.leave();

@@ -6,14 +6,14 @@ use trandb_client::{Change, Increment, blocking};
 
 fn one_node() -> (Net, Coordinator) {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
-    net.set("a", 1, straight(&coordinator));
+    net.set("a", 1, faultless(&coordinator));
     (net, coordinator)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_commit_or_abort_ends_the_transaction() {
     let (net, coordinator) = one_node();
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     assert!(client.begin().await.expect("opened").commit().now_or_never().is_none());
     assert!(client.begin().await.expect("opened").abort().now_or_never().is_none());
     settle().await;
@@ -23,24 +23,24 @@ async fn a_cancelled_commit_or_abort_ends_the_transaction() {
 #[tokio::test(start_paused = true)]
 async fn an_abort_is_repeated_until_the_coordinator_is_back() {
     let (net, coordinator) = one_node();
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     net.stop("a");
     drop(txn);
     tokio::time::sleep(Duration::from_secs(5)).await;
-    net.set("a", 1, straight(&coordinator));
+    net.set("a", 1, faultless(&coordinator));
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(coordinator.open(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_coordinator_hears_of_an_abort_that_another_node_has_settled() {
+async fn the_coordinator_is_notified_of_an_abort_settled_elsewhere() {
     for ending in ["drop", "abort", "commit"] {
         let (net, coordinator) = one_node();
-        let client = builder(&net).connect("a,b").await.expect("lets it in");
+        let client = builder(&net).connect("a,b").await.expect("connects");
         let txn = client.begin().await.expect("opened");
         net.stop("a");
-        net.set("b", 2, straight(&Coordinator::new(2)));
+        net.set("b", 2, faultless(&Coordinator::new(2)));
         match ending {
             "abort" => txn.abort().await.expect("the other node settles it"),
             "commit" => drop(txn.commit().await.expect_err("the other node settles it")),
@@ -48,7 +48,7 @@ async fn the_coordinator_hears_of_an_abort_that_another_node_has_settled() {
         }
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(coordinator.open(), 1);
-        net.set("a", 1, straight(&coordinator));
+        net.set("a", 1, faultless(&coordinator));
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(coordinator.open(), 0, "{ending}");
     }
@@ -57,7 +57,7 @@ async fn the_coordinator_hears_of_an_abort_that_another_node_has_settled() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_run_is_aborted_although_a_handle_is_kept() {
     let (net, coordinator) = one_node();
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let mut kept = Vec::new();
     let run = |txn| {
         kept.push(txn);
@@ -71,7 +71,7 @@ async fn a_failed_run_is_aborted_although_a_handle_is_kept() {
 #[test]
 fn the_blocking_client_aborts_before_it_returns() {
     let (net, coordinator) = one_node();
-    let client = blocking::Client::connect_with(builder(&net), "a").expect("lets it in");
+    let client = blocking::Client::connect_with(builder(&net), "a").expect("connects");
     let failed = client.transact(|txn| txn.lock("k").and(Err::<(), _>(Error::invalid("insufficient funds"))));
     assert_eq!((failed.is_err(), coordinator.open()), (true, 0));
 
@@ -85,9 +85,9 @@ fn the_blocking_client_aborts_before_it_returns() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrent_changes_and_writes_of_a_key_take_turns() {
+async fn concurrent_changes_and_writes_of_a_key_are_serialized() {
     let (net, coordinator) = one_node();
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let (txn, one) = (client.begin().await.expect("opened"), Change::Increment(Increment { by: 1 }));
     tokio::try_join!(txn.change("n", &one), txn.change("n", &one)).expect("buffered");
     tokio::try_join!(txn.change("m", &one), txn.put("m", "10")).expect("buffered");

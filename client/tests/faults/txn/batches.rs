@@ -1,4 +1,4 @@
-//! Batches: where they are sent, and that a lost answer leaves nothing unknown.
+//! Batches: their routing, and the resolution of their outcome after a lost response.
 
 use super::*;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ fn batch() -> Batch {
     Batch::new().put("k", "v").get("k").delete("gone").scan(ScanRequest::default())
 }
 
-/// The names that a node's batches came with.
+/// The IDs of the batches that a node has received.
 #[derive(Clone, Default)]
 struct Seen(Arc<Mutex<Vec<TxnId>>>);
 
@@ -27,7 +27,7 @@ impl Seen {
 }
 
 #[tokio::test(start_paused = true)]
-async fn batches_go_to_the_first_keys_leader_and_are_named_after_it() {
+async fn batches_go_to_the_first_keys_leader_and_carry_its_id() {
     let (net, coordinator, seen) = (Net::default(), Coordinator::new(2), Seen::default());
     for (addr, id) in [("a", 1), ("b", 2)] {
         let (coordinator, seen) = (coordinator.clone(), seen.clone());
@@ -44,7 +44,7 @@ async fn batches_go_to_the_first_keys_leader_and_are_named_after_it() {
             }),
         );
     }
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let done = client.batch(batch()).await.expect("done");
     assert_eq!(done.results.len(), 4);
     assert!(matches!(&done.results[1], BatchResult::Value(Some(found)) if found.value == "v"));
@@ -64,7 +64,7 @@ async fn batches_go_to_the_first_keys_leader_and_are_named_after_it() {
     }
     assert_eq!(net.asked(is_batch).len(), 1, "not sent");
 
-    // The leader no longer lets anybody in: the other node does it, under its own name.
+    // The leader accepts no more connections. The other node runs the batch, and its ID names that node.
     net.stop("b");
     client.get("k").await.expect("is read from the other one");
     let done = client.batch(batch()).await.expect("done");
@@ -72,7 +72,7 @@ async fn batches_go_to_the_first_keys_leader_and_are_named_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn names_are_fetched_many_at_a_time_and_do_not_grow_old() {
+async fn batch_ids_are_fetched_in_blocks_that_expire() {
     let (net, coordinator, seen) = (Net::default(), Coordinator::new(1), Seen::default());
     let noted = seen.clone();
     net.set(
@@ -83,7 +83,7 @@ async fn names_are_fetched_many_at_a_time_and_do_not_grow_old() {
             None
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let batches = (0..300).map(|_| client.batch(Batch::new().put("k", "v")));
     for done in futures_util::future::join_all(batches).await {
         done.expect("done");
@@ -96,7 +96,7 @@ async fn names_are_fetched_many_at_a_time_and_do_not_grow_old() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_whose_reply_is_lost_is_found_to_be_done() {
+async fn a_batch_whose_reply_is_lost_resolves_as_committed() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let lost = coordinator.clone();
     net.set(
@@ -107,7 +107,7 @@ async fn a_batch_whose_reply_is_lost_is_found_to_be_done() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let Committed { txn, at, results } = client.batch(batch()).await.expect("it was done");
     let lost = BatchResult::Lost;
     assert_eq!(results, [BatchResult::Done, lost.clone(), BatchResult::Done, lost]);
@@ -116,7 +116,7 @@ async fn a_batch_whose_reply_is_lost_is_found_to_be_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_that_never_arrived_is_done_under_another_name() {
+async fn a_batch_that_never_arrived_is_rerun_with_a_new_id() {
     let (net, coordinator, seen) = (Net::default(), Coordinator::new(1), Seen::default());
     let noted = seen.clone();
     net.set(
@@ -127,7 +127,7 @@ async fn a_batch_that_never_arrived_is_done_under_another_name() {
             (matches!(request, TxnRequest::Batch(_)) && before < 3).then_some(Reaction::Close)
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let done = client.batch(batch()).await.expect("the fourth time");
     assert!(matches!(done.results[1], BatchResult::Value(Some(_))), "it was answered");
     let names = seen.names();
@@ -138,7 +138,7 @@ async fn a_batch_that_never_arrived_is_done_under_another_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_that_only_reads_is_sent_again_without_asking() {
+async fn a_read_only_batch_is_retried_without_an_outcome_query() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -147,14 +147,14 @@ async fn a_batch_that_only_reads_is_sent_again_without_asking() {
             (matches!(request, TxnRequest::Batch(_)) && before < 2).then_some(Reaction::Close)
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let done = client.batch(Batch::new().get("k")).await.expect("the third time");
     assert_eq!(done.results, [BatchResult::Value(None)]);
     assert_eq!(net.asked(is_outcome), [0; 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_falls_silent_leaves_time_to_ask_another() {
+async fn a_silent_node_leaves_time_to_query_another() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let frozen = coordinator.clone();
     let silent = AtomicBool::new(false);
@@ -169,17 +169,17 @@ async fn a_node_that_falls_silent_leaves_time_to_ask_another() {
             silent.load(Ordering::Relaxed).then_some(Reaction::Silence)
         }),
     );
-    let client = builder(&net).connect("a,b").await.expect("lets it in");
-    net.set("b", 2, straight(&coordinator));
+    let client = builder(&net).connect("a,b").await.expect("connects");
+    net.set("b", 2, faultless(&coordinator));
     let start = Instant::now();
-    // The first node may be the second's turn: both know of it in the end.
+    // The batch may go to either node. Both know its outcome in the end.
     let done = client.batch(Batch::new().put("k", "v")).await.expect("known");
     assert_eq!(client.outcome(done.txn).await, Ok(TxnOutcome::Committed(done.at)));
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_is_unknown_only_when_nobody_tells_in_time() {
+async fn a_batch_is_unknown_only_if_outcome_queries_time_out() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -188,16 +188,16 @@ async fn a_batch_is_unknown_only_when_nobody_tells_in_time() {
             matches!(request, TxnRequest::Batch(_) | TxnRequest::Outcome { .. }).then_some(Reaction::Close)
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let start = Instant::now();
-    let error = client.batch(batch()).await.expect_err("in vain");
+    let error = client.batch(batch()).await.expect_err("times out");
     assert_eq!(error.code, ErrorCode::Unknown);
     assert_eq!(error.txn_id(), Some("1-1".parse().unwrap()), "it can be asked for later: {error}");
     assert!((4900..5200).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_that_loses_is_sent_again_in_time() {
+async fn a_conflicting_batch_is_retried_until_the_timeout() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let conflicts = |count| {
         move |request: &TxnRequest, before| {
@@ -206,7 +206,7 @@ async fn a_batch_that_loses_is_sent_again_in_time() {
         }
     };
     net.set("a", 1, node(&coordinator, conflicts(3)));
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     client.batch(Batch::new().put("k", "v")).await.expect("the fourth time");
     assert_eq!(coordinator.value("k").expect("visible"), "v");
     net.set("a", 1, node(&coordinator, conflicts(usize::MAX)));

@@ -1,9 +1,9 @@
-//! Replies that get lost, and callers that do not wait for them.
+//! Lost responses and cancelled calls.
 
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_whose_reply_is_lost_is_found_to_be_done() {
+async fn a_commit_whose_reply_is_lost_resolves_as_committed() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let lost = coordinator.clone();
     net.set(
@@ -14,7 +14,7 @@ async fn a_commit_whose_reply_is_lost_is_found_to_be_done() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     txn.put("k", "v").await.expect("buffered");
     let id = txn.id();
@@ -33,7 +33,7 @@ async fn a_commit_that_never_arrived_is_sent_again() {
             (matches!(request, TxnRequest::Commit { .. }) && before < 3).then_some(Reaction::Close)
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     txn.put("k", "v").await.expect("buffered");
     txn.commit().await.expect("in the end");
@@ -56,14 +56,14 @@ async fn a_lost_commit_that_was_aborted_is_a_conflict() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     let message = format!("transaction {} was aborted: its coordinator was lost", txn.id());
     assert_eq!(txn.commit().await, Err(Error::conflict(message)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_outcome_is_asked_of_another_node_when_the_coordinators_is_silent() {
+async fn the_outcome_is_queried_elsewhere_if_the_coordinator_is_silent() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let lost = coordinator.clone();
     let silent = AtomicBool::new(false);
@@ -78,10 +78,10 @@ async fn the_outcome_is_asked_of_another_node_when_the_coordinators_is_silent() 
             silent.load(Ordering::Relaxed).then_some(Reaction::Silence)
         }),
     );
-    let client = builder(&net).connect("a,b").await.expect("lets it in");
+    let client = builder(&net).connect("a,b").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     txn.put("k", "v").await.expect("buffered");
-    net.set("b", 2, straight(&coordinator));
+    net.set("b", 2, faultless(&coordinator));
     let start = Instant::now();
     txn.commit().await.expect("the other node knows");
     assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
@@ -89,7 +89,7 @@ async fn the_outcome_is_asked_of_another_node_when_the_coordinators_is_silent() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_is_unknown_only_when_nobody_tells_in_time() {
+async fn a_commit_is_unknown_only_if_outcome_queries_time_out() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -99,17 +99,17 @@ async fn a_commit_is_unknown_only_when_nobody_tells_in_time() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     let start = Instant::now();
-    assert_eq!(txn.commit().await.expect_err("in vain").code, ErrorCode::Unknown);
+    assert_eq!(txn.commit().await.expect_err("times out").code, ErrorCode::Unknown);
     assert!((4900..5200).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());
     settle().await;
-    assert_eq!(net.asked(is_abort), [0; 0], "it may be committed, so nobody asks to abort it");
+    assert_eq!(net.asked(is_abort), [0; 0], "it may have committed, so it is not aborted");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_that_nobody_could_take_is_unavailable_and_not_unknown() {
+async fn a_commit_that_no_node_accepted_is_unavailable() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -121,7 +121,7 @@ async fn a_commit_that_nobody_could_take_is_unavailable_and_not_unknown() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     assert_eq!(txn.commit().await, Err(Error::unavailable("n7 is down")));
     settle().await;
@@ -129,7 +129,7 @@ async fn a_commit_that_nobody_could_take_is_unavailable_and_not_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_write_leaves_only_aborting() {
+async fn a_lost_write_forces_an_abort() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let lost = coordinator.clone();
     net.set(
@@ -142,7 +142,7 @@ async fn a_lost_write_leaves_only_aborting() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     txn.put("kept", "v").await.expect("buffered");
     let error = txn.put("lost", "v").await.expect_err("no answer");
@@ -158,7 +158,7 @@ async fn a_lost_write_leaves_only_aborting() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_was_given_up_leaves_only_aborting() {
+async fn a_cancelled_write_forces_an_abort() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -167,15 +167,15 @@ async fn a_write_that_was_given_up_leaves_only_aborting() {
             matches!(request, TxnRequest::Op { op: TxnOp::Write(_), .. }).then_some(Reaction::Silence)
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     tokio::time::timeout(Duration::from_millis(100), txn.put("k", "v")).await.expect_err("silence");
-    assert_eq!(txn.commit().await.expect_err("nobody knows of what").code, ErrorCode::Conflict);
+    assert_eq!(txn.commit().await.expect_err("the write set is unknown").code, ErrorCode::Conflict);
     assert_eq!(net.asked(is_commit), [0; 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_and_locks_that_are_lost_are_asked_again() {
+async fn lost_reads_and_locks_are_retried() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -185,7 +185,7 @@ async fn reads_and_locks_that_are_lost_are_asked_again() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("the second time");
     assert_eq!(txn.get("k").await, Ok(None));
     assert_eq!(txn.get_for_update("k").await, Ok(None));
@@ -195,7 +195,7 @@ async fn reads_and_locks_that_are_lost_are_asked_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_that_nobody_answered_leaves_nothing_in_doubt() {
+async fn an_unanswered_read_is_unavailable_and_not_unknown() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let start = Instant::now();
     net.set(
@@ -207,7 +207,7 @@ async fn a_read_that_nobody_answered_leaves_nothing_in_doubt() {
                 .then(|| Reaction::Answer(Err(Error::unknown("no answer within the deadline"))))
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.with_timeout(Duration::from_millis(200)).begin().await.expect("opened");
     assert_eq!(txn.get("k").await.expect_err("not yet").code, ErrorCode::Unavailable);
     txn.abort().await.expect("aborted");

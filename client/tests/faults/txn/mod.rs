@@ -1,4 +1,4 @@
-//! Transactions: what is sent where, and what handles do.
+//! Transactions: request routing, and the behavior of handles.
 
 mod abandoned;
 mod batches;
@@ -10,11 +10,11 @@ use super::*;
 use trandb_client::{Batch, BatchResult, Txn, TxnOptions, TxnOutcome};
 use trandb_cluster::txn::{TxnOp, TxnRequest};
 
-/// A node with its coordinator, whose reaction to the transactions' requests `bend` may bend: it gets the request and
-/// how often one of its kind was asked before.
+/// A node with a coordinator. `intercept` can override the reaction to a transaction request: it gets the request and the number of earlier
+/// requests of the same kind.
 fn node(
     coordinator: &Coordinator,
-    bend: impl Fn(&TxnRequest, usize) -> Option<Reaction> + Send + Sync + 'static,
+    intercept: impl Fn(&TxnRequest, usize) -> Option<Reaction> + Send + Sync + 'static,
 ) -> fake::Script {
     let coordinator = coordinator.clone();
     let counts: [AtomicUsize; 7] = Default::default();
@@ -30,18 +30,18 @@ fn node(
             TxnRequest::Names { .. } => 6,
         };
         let before = counts[kind].fetch_add(1, Ordering::Relaxed);
-        match bend(asked, before) {
+        match intercept(asked, before) {
             Some(reaction) => reaction,
             None => Reaction::Answer(coordinator.answer(request).expect("is about transactions")),
         }
     })
 }
 
-fn straight(coordinator: &Coordinator) -> fake::Script {
+fn faultless(coordinator: &Coordinator) -> fake::Script {
     node(coordinator, |_, _| None)
 }
 
-/// Does what is asked, and closes the connection instead of saying so.
+/// Executes the request, and closes the connection instead of responding.
 fn done_and_lost(coordinator: &Coordinator, request: &TxnRequest) -> Option<Reaction> {
     let _ = coordinator.answer(&Request::Txn(request.clone()));
     Some(Reaction::Close)
@@ -71,7 +71,7 @@ fn is_names(request: &Request) -> bool {
     matches!(request, Request::Txn(TxnRequest::Names { .. }))
 }
 
-/// Lets what goes on in the background happen.
+/// Lets background tasks run.
 async fn settle() {
     tokio::time::sleep(Duration::from_millis(50)).await;
 }
@@ -79,8 +79,8 @@ async fn settle() {
 #[tokio::test(start_paused = true)]
 async fn a_transaction_reads_what_it_wrote_and_commits() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
-    net.set("a", 1, straight(&coordinator));
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    net.set("a", 1, faultless(&coordinator));
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     assert_eq!(txn.get("k").await, Ok(None));
     txn.put("k", "v").await.expect("buffered");
@@ -98,8 +98,8 @@ async fn a_transaction_reads_what_it_wrote_and_commits() {
 #[tokio::test(start_paused = true)]
 async fn dropping_the_last_handle_aborts() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
-    net.set("a", 1, straight(&coordinator));
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    net.set("a", 1, faultless(&coordinator));
+    let client = builder(&net).connect("a").await.expect("connects");
     let txn = client.begin().await.expect("opened");
     let other = txn.with_keyspace("other");
     drop(txn);
@@ -125,7 +125,7 @@ async fn dropping_the_last_handle_aborts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transactions_requests_go_to_its_coordinators_node_while_that_is_there() {
+async fn requests_go_to_the_coordinator_while_it_is_reachable() {
     let net = Net::default();
     let coordinators = [Coordinator::new(1), Coordinator::new(2)];
     for (addr, id) in [("a", 1u64), ("b", 2)] {
@@ -148,7 +148,7 @@ async fn a_transactions_requests_go_to_its_coordinators_node_while_that_is_there
             }),
         );
     }
-    let client = builder(&net).connect("a,b").await.expect("lets it in");
+    let client = builder(&net).connect("a,b").await.expect("connects");
     for _ in 0..6 {
         let txn = client.begin().await.expect("opened");
         let before = net.asked(is_op).len();
@@ -160,7 +160,7 @@ async fn a_transactions_requests_go_to_its_coordinators_node_while_that_is_there
     let begun = net.asked(|request| matches!(request, Request::Txn(TxnRequest::Begin { .. })));
     assert!(begun.contains(&1) && begun.contains(&2), "nodes take turns: {begun:?}");
 
-    // Its node no longer lets anybody in; the others lead requests there.
+    // Its node accepts no more connections, so the others forward requests to it.
     let txn = loop {
         let txn = client.begin().await.expect("opened");
         if txn.id().node == NodeId(2) {
@@ -178,8 +178,8 @@ async fn a_transactions_requests_go_to_its_coordinators_node_while_that_is_there
 #[tokio::test(start_paused = true)]
 async fn keyspaces_and_options_are_sent() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
-    net.set("a", 1, straight(&coordinator));
-    let client = builder(&net).connect("a").await.expect("lets it in").with_keyspace("mine");
+    net.set("a", 1, faultless(&coordinator));
+    let client = builder(&net).connect("a").await.expect("connects").with_keyspace("mine");
     let options = TxnOptions {
         isolation: trandb_client::Isolation::Snapshot,
         idle_timeout: Some(Duration::from_micros(1)),
@@ -222,8 +222,8 @@ async fn keyspaces_and_options_are_sent() {
 #[tokio::test(start_paused = true)]
 async fn pages_within_a_transaction_follow_their_cursor() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
-    net.set("a", 1, straight(&coordinator));
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    net.set("a", 1, faultless(&coordinator));
+    let client = builder(&net).connect("a").await.expect("connects");
     client.batch(Batch::new().put("a", "1").put("b", "2").put("c", "3")).await.expect("done");
     let txn = client.begin().await.expect("opened");
     let (entries, more) = txn.pages(ScanRequest::default()).collect(10).await.expect("pages");
@@ -244,11 +244,11 @@ fn the_blocking_client_has_transactions_too() {
             _ => None,
         }),
     );
-    let client = trandb_client::blocking::Client::connect_with(builder(&net), "a").expect("lets it in");
+    let client = trandb_client::blocking::Client::connect_with(builder(&net), "a").expect("connects");
     let txn = client.begin().expect("opened");
     txn.put("k", "v").expect("buffered");
     assert_eq!(txn.get("k").expect("read").expect("its own").value, "v");
-    txn.commit().expect("found to be done");
+    txn.commit().expect("resolved as committed");
     let mut runs = 0;
     let value = client.transact(|txn| {
         runs += 1;

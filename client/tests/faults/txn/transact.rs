@@ -1,4 +1,4 @@
-//! Transactions that are run until they come through.
+//! Transaction closures and their reruns.
 
 use super::*;
 
@@ -22,7 +22,7 @@ async fn a_counter_is_exact_though_commit_replies_are_lost() {
                 _ => None,
             }),
         );
-        let client = builder(&net).timeout(Duration::from_secs(60)).connect("a").await.expect("lets it in");
+        let client = builder(&net).timeout(Duration::from_secs(60)).connect("a").await.expect("connects");
         let increments = (0..8).map(|_| {
             let client = client.clone();
             async move {
@@ -45,7 +45,7 @@ async fn a_counter_is_exact_though_commit_replies_are_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transaction_that_loses_is_run_again_until_there_is_no_time() {
+async fn a_conflicting_transaction_is_rerun_until_the_timeout() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -55,7 +55,7 @@ async fn a_transaction_that_loses_is_run_again_until_there_is_no_time() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let runs = AtomicUsize::new(0);
     let run = || {
         client.transact(|txn| {
@@ -66,7 +66,7 @@ async fn a_transaction_that_loses_is_run_again_until_there_is_no_time() {
             }
         })
     };
-    assert_eq!(run().await, Ok(5), "what the run that came through has returned");
+    assert_eq!(run().await, Ok(5), "the result of the run that committed");
 
     net.set(
         "a",
@@ -95,7 +95,7 @@ async fn the_budget_of_conflicts_bounds_the_rate_of_runs() {
         }),
     );
     let budget = trandb_client::RetryBudget { burst: 3, per_second: 2.0, per_success: 0.0 };
-    let client = builder(&net).conflict_budget(budget).connect("a").await.expect("lets it in");
+    let client = builder(&net).conflict_budget(budget).connect("a").await.expect("connects");
     let error = client.transact(|_| async { Ok(()) }).await.expect_err("always lost");
     assert_eq!(error.code, ErrorCode::Conflict);
     let tries = net.asked(is_commit).len();
@@ -103,10 +103,10 @@ async fn the_budget_of_conflicts_bounds_the_rate_of_runs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_decides_by_what_it_returns() {
+async fn the_closures_result_decides_between_commit_and_abort() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
-    net.set("a", 1, straight(&coordinator));
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    net.set("a", 1, faultless(&coordinator));
+    let client = builder(&net).connect("a").await.expect("connects");
     let poor = Error::invalid("not enough money");
     let result: Result<(), _> = client
         .transact(|txn| {
@@ -135,7 +135,7 @@ async fn a_run_decides_by_what_it_returns() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transaction_whose_coordinator_is_gone_is_run_again_in_time() {
+async fn a_transaction_is_rerun_after_losing_its_coordinator() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     net.set(
         "a",
@@ -147,12 +147,12 @@ async fn a_transaction_whose_coordinator_is_gone_is_run_again_in_time() {
             _ => None,
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     let start = Instant::now();
     let change = client.clone();
     let (done, ()) = tokio::join!(client.transact(|txn| async move { txn.put("k", "v").await }), async {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        net.set("a", 1, straight(&coordinator));
+        net.set("a", 1, faultless(&coordinator));
         drop(change);
     });
     done.expect("the next run");
@@ -160,7 +160,7 @@ async fn a_transaction_whose_coordinator_is_gone_is_run_again_in_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn opening_a_transaction_is_tried_for_all_of_the_time() {
+async fn begin_is_retried_for_the_whole_timeout() {
     let (net, coordinator) = (Net::default(), Coordinator::new(1));
     let start = Instant::now();
     net.set(
@@ -172,13 +172,13 @@ async fn opening_a_transaction_is_tried_for_all_of_the_time() {
                 .then(|| Reaction::Answer(Err(Error::unavailable("no timestamps"))))
         }),
     );
-    let client = builder(&net).connect("a").await.expect("lets it in");
+    let client = builder(&net).connect("a").await.expect("connects");
     client.transact(|txn| async move { txn.put("k", "v").await }).await.expect("in the end");
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn whatever_happens_to_requests_each_run_counts_once_or_not_at_all() {
+async fn transactions_apply_at_most_once_under_random_faults() {
     for seed in 0..150 {
         let (net, coordinator) = (Net::default(), Coordinator::new(1));
         let (chance, lost) = (chances(seed), coordinator.clone());
@@ -191,7 +191,7 @@ async fn whatever_happens_to_requests_each_run_counts_once_or_not_at_all() {
                 2 => Some(Reaction::Answer(Err(Error::unavailable("not now")))),
                 3 => Some(Reaction::Answer(Err(Error::unknown("no answer from the leader")))),
                 4 => {
-                    // Done, and told that nobody knows.
+                    // Executed, but reported as unknown.
                     let _ = lost.answer(&Request::Txn(request.clone()));
                     Some(Reaction::Answer(Err(Error::unknown("no answer from the leader"))))
                 }
