@@ -1,4 +1,8 @@
 //! The messages and services of the gRPC package `trandb.v1`.
+//!
+//! `build.rs` generates them from `descriptors.binpb`, which `proto/generate` compiles from `trandb/v1/*.proto`. The services are
+//! `KvService`, `SqlService` and `ClusterService`, and the gateway's module `grpc` implements them.
+//! Read `proto/README.md` first, and then `kv.proto`.
 
 #![allow(missing_docs, unused_qualifications, clippy::all, clippy::unwrap_used, reason = "generated code")]
 
