@@ -1,4 +1,5 @@
 //! The SQL catalog, and the stored form of rows and indexes.
+//! [`catalog::Catalog`] holds all objects as of one version, and [`catalog::Table`] defines a table. Read `catalog/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!

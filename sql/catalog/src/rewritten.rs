@@ -20,7 +20,7 @@ impl SparseRow {
     /// For the columns at these places.
     ///
     /// # Errors
-    /// As of [`RowReader::new`].
+    /// See [`RowReader::new`].
     pub fn new(table: &Table, places: BTreeSet<usize>) -> Result<Self> {
         let places: Vec<usize> = places.into_iter().filter(|place| *place < table.columns.len()).collect();
         let values = vec![Value::Null; table.columns.len()];
@@ -58,7 +58,7 @@ impl<'a> RowRewriter<'a> {
     /// The caller sets the columns at the places `changed`, and for that reads those at the places `read`.
     ///
     /// # Errors
-    /// As of [`RowReader::new`].
+    /// See [`RowReader::new`].
     pub fn new(
         before: &Table,
         table: &'a Table,

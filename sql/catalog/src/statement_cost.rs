@@ -8,15 +8,15 @@ use std::time::Duration;
 #[derive(Debug, Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Cost {
-    /// How often it was run.
+    /// The number of executions.
     pub calls: u64,
-    /// How often it failed.
+    /// The number of failed executions.
     pub failures: u64,
-    /// How often it had to be planned for that.
+    /// The number of times that it was planned.
     pub plans: u64,
-    /// Rows that it has answered or changed.
+    /// The rows that it has returned or changed.
     pub rows: u64,
-    /// All time together.
+    /// The total execution time.
     pub total: Duration,
     /// The fastest run.
     pub least: Duration,

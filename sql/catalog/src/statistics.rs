@@ -1,4 +1,4 @@
-//! What statements cost that the sessions of this node have run. Clients read it in `pg_stat_statements`.
+//! The statistics of the statements that this node has run, for `pg_stat_statements`.
 //!
 //! Statements that differ only in their constants count as one, so no values are kept. Each user's runs are counted separately.
 
@@ -11,10 +11,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use crate::statement_cost::{Cost, Counted};
 
-/// Statements that are kept at the most. Beyond it, those that were run least often make room.
+/// The limit on tracked statements. At the limit, the least often executed ones are evicted.
 const STATEMENTS_MAX: usize = 2000;
 
-/// Of a longer statement only the beginning is kept.
+/// A longer text is truncated.
 const TEXT_MAX: usize = 2000;
 
 /// A node reports its costliest statements to other nodes up to this size. Each counts as its text and a fixed size.
@@ -41,7 +41,7 @@ impl Builds {
     }
 }
 
-/// A statement's text without its constants, and by what it is found.
+/// A statement's text without its constants, and its lookup key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Text {
     hash: u64,
@@ -72,7 +72,7 @@ impl Statements {
         all.insert(key, Counted { text: text.text.clone(), user: user.into(), cost });
     }
 
-    /// All that are known, by their texts.
+    /// All tracked statements, by text.
     pub fn list(&self) -> Vec<Counted> {
         let mut all: Vec<_> = self.all().values().cloned().collect();
         all.sort_by(|left, right| (&left.text, &left.user).cmp(&(&right.text, &right.user)));
@@ -92,7 +92,7 @@ impl Statements {
         all
     }
 
-    /// Begins anew.
+    /// Resets the statistics.
     pub fn clear(&self) {
         self.all().clear();
         self.workload.clear();
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_seldom_run_makes_room() {
+    fn rarely_run_statements_are_evicted() {
         let statements = Statements::default();
         let cost = Cost::of_run(Duration::from_millis(2), 1, Some(3));
         let often = without_constants("often");

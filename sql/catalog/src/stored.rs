@@ -1,4 +1,4 @@
-//! Between rows as statements see them and keys and values as the store has them.
+//! Converts between SQL rows and stored key-value pairs.
 
 use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::encoding::{
@@ -16,12 +16,12 @@ use trandb_sql_types::value::{Row, Value, from_text};
 /// A key and its value.
 pub type Entry<'a> = (&'a [u8], &'a [u8]);
 
-/// A row with what belongs to it.
+/// A decoded row with its key and metadata.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredRow {
     /// Its key.
     pub key: Bytes,
-    /// All columns at their places.
+    /// All columns, by position.
     pub values: Row,
     /// Columns that this node does not know.
     pub others: Vec<(u64, Bytes)>,
@@ -45,7 +45,7 @@ impl StoredRow {
     /// Its encoding with all values inline, and with the version that it has.
     ///
     /// # Errors
-    /// As of [`row_value`].
+    /// See [`row_value`].
     pub fn value(&self, table: &Table) -> Result<Bytes> {
         versioned_value(table, &self.values, &self.others, self.version)
     }
@@ -75,7 +75,7 @@ pub fn build_key(table: &Table, index: &Index, values: &[Value], key: &mut KeyBu
     }
 }
 
-/// The key of a row's entry in an index, and the entry's value. Where equal entries may be, the row's key is part of the entry's.
+/// The key and value of a row's index entry. If duplicates are allowed, the entry's key includes the row's key.
 #[inline]
 pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) -> (Bytes, Bytes) {
     let mut key = index_key(table, index, values);
@@ -95,7 +95,7 @@ pub fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
         && (index.options.nulls_not_distinct || !index.columns.iter().any(|part| is_null(part.column)))
 }
 
-/// The value that a row without a version is stored as.
+/// Encodes a row without a version.
 ///
 /// # Errors
 /// `0A000` for values that cannot be stored.
@@ -107,7 +107,7 @@ pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Re
 /// The same with a version. It follows the columns, so that readers of these do not pass it.
 ///
 /// # Errors
-/// As of [`row_value`].
+/// See [`row_value`].
 #[inline]
 pub fn versioned_value(
     table: &Table,
@@ -135,7 +135,7 @@ pub(crate) fn encode_columns(
 /// [`versioned_value`] for a new row, in a buffer that was used before.
 ///
 /// # Errors
-/// As of [`row_value`].
+/// See [`row_value`].
 pub fn build_value(table: &Table, values: &[Value], version: RowVersion, out: &mut Vec<u8>) -> Result<()> {
     out.clear();
     append_columns(table, (values, &[]), version, &[], out)
@@ -164,16 +164,16 @@ fn append_columns(
     append_row(table.columns.iter().zip(values).filter_map(cell).chain([version]), others, out)
 }
 
-/// Reads some columns of a table's rows, and makes rows of these alone.
+/// Decodes a subset of a table's columns into rows that have only these columns.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RowReader {
-    /// Where the columns stand in the table.
+    /// The positions of the columns in the table.
     pub places: Vec<usize>,
-    /// What is there before anything is read.
+    /// The initial row, with the values of absent columns.
     empty: Row,
-    /// Places and types of columns in the value, by their numbers.
+    /// The output position and type of each column in the stored value, by column number.
     columns: Vec<Option<(usize, Type)>>,
-    /// The parts of the key, and the places of those that are read.
+    /// The parts of the key, and the output positions of those that are read.
     key: Option<(Vec<Part>, Vec<Option<usize>>)>,
     /// The numbers of the columns whose large values a fragment does not load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -181,10 +181,10 @@ pub struct RowReader {
 }
 
 impl RowReader {
-    /// One for the columns at these places.
+    /// Creates a reader for the columns at these positions.
     ///
     /// # Errors
-    /// `XX001` where the catalog has a value that cannot be read.
+    /// `XX001` if the catalog has a value that cannot be parsed.
     pub fn new(table: &Table, places: &[usize]) -> Result<Self> {
         let mut columns = Vec::new();
         let mut empty = Vec::with_capacity(places.len());
@@ -254,7 +254,7 @@ impl RowReader {
         Ok(StoredRow::with_key(key, values))
     }
 
-    /// The same into a row that was used before. `memory` contains the value.
+    /// The same, reusing the allocation of an existing row. `memory` contains the value.
     pub fn read_into(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
         spend(value.len())?;
         values.clear();
@@ -284,7 +284,7 @@ impl RowReader {
         Some(Source::Key(part, parts[part].ty))
     }
 
-    /// Returns what finds the encoded output columns in a row's value.
+    /// Returns a locator for the encoded output columns in a row's value.
     #[inline]
     pub fn locator(&self) -> Locator {
         Locator::new(&self.columns)
@@ -308,7 +308,7 @@ pub enum Source {
     Key(usize, Type),
 }
 
-/// Reads a row with everything in it. One with large values must be [resolved](crate::encoding::resolve) first.
+/// Decodes a complete row. One with large values must be [resolved](crate::encoding::resolve) first.
 ///
 /// # Errors
 /// `XX001`.

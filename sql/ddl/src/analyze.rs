@@ -1,4 +1,4 @@
-//! `ANALYZE`: looks at the rows of tables, so that plans can go by what is there.
+//! `ANALYZE`: samples the rows of tables, and collects statistics for the planner.
 
 use super::validation::evaluate;
 use super::{Schema, SchemaHost};
@@ -19,10 +19,10 @@ use trandb_sql_types::value::Value;
 /// Rows that are read together.
 const ROWS_AT_ONCE: usize = 4096;
 
-/// Finds out about the rows of a table.
+/// Collects the statistics of a table.
 ///
 /// # Errors
-/// Those of the database.
+/// Database errors.
 pub fn sample_table<'f>(
     host: &'f mut dyn SchemaHost,
     table: &'f Table,
@@ -102,10 +102,10 @@ async fn collect_extended(
 }
 
 impl Schema<'_> {
-    /// Remembers what was found out about tables, if they are still there.
+    /// Stores the statistics of the tables that still exist.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub fn remember(&mut self, found: Vec<(ObjectId, TableStatistics)>) -> Result<()> {
         for (id, statistics) in found {
             if let Some(table) = self.catalog.table(id) {

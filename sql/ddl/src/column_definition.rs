@@ -11,7 +11,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ColumnDef, ColumnValue, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
 
-/// The type behind `serial` and its kin.
+/// The underlying type of `serial` and its variants.
 pub(crate) fn serial(ty: &TypeName) -> Option<Type> {
     match ty.name.name() {
         _ if !ty.modifiers.is_empty() || ty.is_array => None,
@@ -85,7 +85,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// The text of a default after making sure that it can be one.
+    /// Validates a default, and returns its stored text.
     pub(super) fn default_text(&self, expr: &ast::Expr, column: &Column) -> Result<String> {
         let binder = Binder::new(self.environment, Vec::new());
         let bound = binder.expr(expr, &Scope::default()).map_err(|error| match error.state() {

@@ -1,4 +1,4 @@
-//! Databases: each has schemas of its own, and a connection sees those of one.
+//! Databases. Each has its own schemas, and a connection sees those of one database.
 
 use super::Schema;
 use super::collation::{refresh_version, set_database_locale};
@@ -67,10 +67,10 @@ fn set_option(
 }
 
 impl Schema<'_> {
-    /// Makes a database with the schema `public`.
+    /// Creates a database with the schema `public`.
     ///
     /// # Errors
-    /// `42P04` where there is one of that name.
+    /// `42P04` if the name is taken.
     pub(crate) async fn create_database(
         &mut self,
         name: &str,
@@ -209,7 +209,7 @@ impl Schema<'_> {
         is_built_in(name) || self.catalog.databases().iter().any(|(_, known)| known == name)
     }
 
-    /// Gives a database another name. Sessions that are connected to it find no tables any more, as if it was dropped.
+    /// Renames a database. Sessions that are connected to it no longer find any tables, as if it had been dropped.
     ///
     /// # Errors
     /// `3D000` if there is none, `42P04` if the name is taken, `0A000` for the session's own and the built-in one.
@@ -238,10 +238,10 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Drops a database with all that it has.
+    /// Drops a database with all its objects.
     ///
     /// # Errors
-    /// `3D000` where there is none, `55006` for the one that the session is connected to.
+    /// `3D000` if it does not exist, `55006` if the session is connected to it.
     pub(super) async fn drop_database(&mut self, name: &QualifiedName, if_exists: bool) -> Result<()> {
         let name = name.name().to_owned();
         if name == self.catalog.database_name() {

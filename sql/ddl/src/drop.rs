@@ -61,7 +61,7 @@ impl Schema<'_> {
         Ok(Some(target))
     }
 
-    /// Drops a foreign key because what it refers to goes.
+    /// Drops a foreign key whose referenced object is being dropped.
     pub(super) async fn drop_foreign_key(&mut self, from: &Arc<Table>, key: ObjectId) -> Result<()> {
         let mut from = (**self.catalog.table(from.id).unwrap_or(from)).clone();
         let name = from.foreign_keys.iter().find(|other| other.id == key).map_or("", |key| &key.name);

@@ -1,4 +1,4 @@
-//! What schema changes owe to foreign keys: existing rows must have their parents, and the parent must keep its unique index.
+//! Foreign keys in schema changes: existing rows must have their parents, and the parent must keep its unique index.
 
 use super::Schema;
 use super::validation::{PAGE_ROWS, reader_of};

@@ -1,7 +1,8 @@
-//! Statements that change what there is: tables, indexes, views, sequences and schemas.
+//! Schema changes: the statements that create, alter and drop tables, indexes, views, sequences and schemas.
+//! The main type is [`Schema`]. Read `statement.rs` first, which dispatches each statement to its module.
 //!
-//! They change the transaction's copy of the catalog, whose records the session writes at commit. Keyspaces are not
-//! part of transactions: new ones are made before the commit, and dropped again if it does not come; old ones are dropped after it.
+//! They change the transaction's copy of the catalog, whose records the session writes at commit. Keyspaces are not transactional: new ones
+//! are created before the commit and dropped on rollback, and old ones are dropped after the commit.
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
@@ -89,18 +90,18 @@ use trandb_sql_exec::sequences::Sequences;
 use trandb_sql_types::parse::ast::{LockMode, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
 
-/// The key of the number that the next object gets.
+/// The key of the OID counter.
 pub const NEXT_ID: &[u8] = b"next-id";
 
 /// The length of an identifier.
 const NAME_BYTES_MAX: usize = 63;
 
-/// What a statement does to keyspaces.
+/// The keyspaces that a statement creates and drops.
 #[derive(Debug, Default, Clone)]
 pub struct Keyspaces {
-    /// Made for it: they go if the transaction does not commit.
+    /// The created ones, which are dropped unless the transaction commits.
     pub made: Vec<String>,
-    /// Not needed after the commit.
+    /// The ones to drop after the commit.
     pub dropped: Vec<String>,
 }
 
@@ -109,7 +110,7 @@ impl Keyspaces {
         KeyspacesMark { made: self.made.len(), dropped: self.dropped.len() }
     }
 
-    /// Goes back to a savepoint: keyspaces that were to be dropped since then are needed again, and those that were made are not.
+    /// Rolls back to a savepoint: keyspaces that were to be dropped since then are needed again, and those created since then are not.
     pub fn back_to(&mut self, then: KeyspacesMark) {
         self.dropped.truncate(then.dropped);
         self.dropped.extend_from_slice(&self.made[then.made..]);
@@ -129,7 +130,7 @@ pub struct KeyspacesMark {
     dropped: usize,
 }
 
-/// Changes what there is, within a transaction.
+/// Applies schema changes within a transaction.
 pub struct Schema<'a> {
     /// The transaction.
     pub store: Transaction<'a>,
@@ -141,21 +142,21 @@ pub struct Schema<'a> {
     pub oids: Arc<OidAllocator>,
     /// The session.
     pub environment: &'a Environment,
-    /// What there is, with all changes so far.
+    /// The catalog, with all changes so far.
     pub catalog: Catalog,
-    /// What happens to keyspaces.
+    /// The keyspaces to create and drop.
     pub keyspaces: Keyspaces,
-    /// What people are told.
+    /// The notices for the client.
     pub notices: Vec<String>,
-    /// How it gets along with the writers of existing tables.
+    /// How it coordinates with the writers of existing tables.
     pub writers: Writers,
-    /// Tables that this transaction has made: nobody else has rows in them.
+    /// The tables that this transaction has created, in which no other transaction has rows.
     pub own: Vec<ObjectId>,
     /// The objects that were created, changed or dropped.
     pub changed: BTreeSet<ObjectId>,
 }
 
-/// What the names of all keyspaces of a table begin with, up to a dot: rights on this name are rights on all of them.
+/// The common prefix, up to a dot, of the names of a table's keyspaces. A grant on this name covers all of them.
 pub(crate) fn keyspace_of_table(id: ObjectId) -> String {
     format!("sql-{id}")
 }
@@ -166,7 +167,7 @@ pub fn keyspace_name(table: ObjectId, number: ObjectId) -> String {
 }
 
 impl Schema<'_> {
-    /// A number for a new object.
+    /// Allocates the OID of a new object.
     async fn next_id(&self) -> Result<ObjectId> {
         self.oids.allocate(self.database).await
     }
@@ -247,7 +248,7 @@ impl Schema<'_> {
         self.catalog.remove(id);
     }
 
-    /// Makes a keyspace for the rows of a table, or for one of its indexes.
+    /// Creates a keyspace for the rows of a table, or for one of its indexes.
     async fn keyspace(&mut self, table: &Table, id: ObjectId, placement: Placement) -> Result<Arc<str>> {
         if table.schema == TEMPORARY {
             return Ok(temporary_keyspace(id));
@@ -299,7 +300,7 @@ impl Schema<'_> {
         Ok(keyspace)
     }
 
-    /// A name that is not taken yet, made of these parts.
+    /// Generates an unused name from these parts.
     fn free_name(&self, schema: ObjectId, parts: &[&str], ending: &str, taken: &[String]) -> String {
         self.free_name_where(schema, parts, ending, |name| !taken.contains(name))
     }

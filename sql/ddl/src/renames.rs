@@ -18,7 +18,7 @@ fn is_symbol(tokens: &[Token<'_>], at: Option<usize>, symbols: &[&str]) -> bool 
     at.and_then(|at| tokens.get(at)).is_some_and(|token| symbols.contains(&token.text))
 }
 
-/// Renames a column in an expression. Names of functions, tables and types stay. It goes by tokens alone, so the caller checks the result.
+/// Renames a column in an expression. Names of functions, tables and types stay. It uses only tokens, so the caller checks the result.
 pub(super) fn with_column_renamed(text: &str, old: &str, new: &str) -> String {
     let (tokens, new): (Vec<Token<'_>>, _) = (tokens(text).collect(), quote_name(new));
     let follows = |at: usize, symbols: [&str; 2]| {

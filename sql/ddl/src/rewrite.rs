@@ -1,4 +1,4 @@
-//! Changes for which all rows of a table are written anew: with another key, or with another value in a column.
+//! Table rewrites: changes that copy all rows, to give them another key or another value in a column.
 
 use super::Schema;
 use super::errors::{missing_schema, wrong_object};
@@ -27,9 +27,9 @@ use trandb_sql_types::types::Modifier;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::zone::Clock;
 
-/// Where the new value of a column comes from.
+/// The source of a column's new value.
 pub(super) enum Source {
-    /// From the row as it was.
+    /// An expression on the old row.
     Expr(Box<Expr>),
     /// The next value of a sequence that the statement has created, which the session does not know yet.
     Sequence(Arc<Sequence>),
@@ -58,7 +58,7 @@ fn rewriter<'t>(
 }
 
 impl Schema<'_> {
-    /// What an expression of a table's column stands for.
+    /// The source for the expression of a table's column.
     pub(super) fn source_of(&self, table: &Table, place: usize, text: String) -> Result<Source> {
         let column = &table.columns[place];
         let number = text.strip_prefix("nextval(").and_then(|rest| rest.strip_suffix("::regclass)"));
@@ -72,8 +72,8 @@ impl Schema<'_> {
         Ok(Source::Expr(Box::new(of_row(table, &text, Some(wanted), self.environment)?)))
     }
 
-    /// Writes all rows of a table to places of their own. `before` says how they were, `table` how they are from now on, and `new` which columns
-    /// get other values. All of these are computed from the old row.
+    /// Rewrites all rows of a table into new keyspaces. `before` is the old definition, `table` the new one, and `new` lists the columns
+    /// that get new values. All of these are computed from the old row.
     pub(super) async fn rewrite_table(
         &mut self,
         before: &Table,
@@ -95,7 +95,7 @@ impl Schema<'_> {
                 self.sequences.release(sequence, self.database).await?;
             }
         }
-        // What an index has says where the rows were.
+        // The existing index entries point to the old rows.
         for place in 0..table.indexes.len() {
             let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;
             table.indexes[place].keyspace = keyspace;

@@ -1,4 +1,4 @@
-//! Sequences, and the columns that take their numbers from them.
+//! Sequences, and the columns that draw their values from them.
 
 use super::Schema;
 use super::names::Target;
@@ -78,7 +78,7 @@ impl Schema<'_> {
     /// Changes a sequence.
     ///
     /// # Errors
-    /// `42P01` where there is none, and `22023`.
+    /// `42P01` if it does not exist, and `22023`.
     pub(crate) async fn alter_sequence(
         &mut self,
         name: &ast::QualifiedName,
@@ -123,7 +123,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Stores a sequence that continues from where `before` stands.
+    /// Stores a sequence that continues from the position of `before`.
     async fn change_sequence(&mut self, before: &Sequence, mut sequence: Sequence) -> Result<()> {
         // Values that this node holds must not count against new bounds.
         self.sequences.release(before, self.database).await?;
@@ -175,7 +175,7 @@ impl Schema<'_> {
         Ok((table.id, table.column_named(column).ok_or_else(missing)?.id))
     }
 
-    /// Has a column take its numbers from a sequence of its own.
+    /// Creates a sequence that a column owns and draws its values from.
     pub(super) async fn number(
         &mut self,
         table: &Table,
@@ -238,7 +238,7 @@ fn new_sequence(id: ObjectId, schema: ObjectId, name: String, ty: Type) -> Seque
     }
 }
 
-/// The same with what a statement says of it. The rest stays as it is, unless it is new.
+/// Applies a statement's options to a sequence. The other properties stay unchanged, unless the sequence is new.
 fn with_options(
     mut sequence: Sequence,
     options: &[SequenceOption],

@@ -10,7 +10,7 @@ use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl};
 /// A table that the session still has to fill with the rows of a query.
 pub struct Fill {
     pub table: ast::QualifiedName,
-    /// None where it stays empty.
+    /// None if the table stays empty.
     pub query: Option<Box<ast::Query>>,
     /// It becomes a materialized view afterwards.
     pub holds: Option<MaterializedView>,

@@ -15,7 +15,7 @@ use trandb_sql_types::parse::ast::{
 };
 use trandb_sql_types::types::{Modifier, Type};
 
-/// Columns of one table at the most, as in PostgreSQL.
+/// The limit on columns in a table, as in PostgreSQL.
 const COLUMNS_MAX: usize = 1600;
 
 /// The name of the hidden column in tables without a primary key.

@@ -54,7 +54,7 @@ pub fn truncated_tables(
 }
 
 impl Schema<'_> {
-    /// Has a table begin without rows again.
+    /// Removes all rows of a table.
     pub(super) async fn empty(&mut self, table: &Table, holds: Option<Box<MaterializedView>>) -> Result<()> {
         let mut empty = Table { statistics: None, holds, ..table.clone() };
         for index in std::iter::once(&mut empty.rows).chain(&mut empty.indexes) {

@@ -1,4 +1,4 @@
-//! Views, also those that hold their rows, and `CREATE SCHEMA`.
+//! Views, materialized views, and `CREATE SCHEMA`.
 
 use super::Schema;
 use std::sync::Arc;
@@ -36,10 +36,10 @@ fn column_position(view: &View, name: &str) -> Result<usize> {
 }
 
 impl Schema<'_> {
-    /// Makes a view, or replaces one.
+    /// Creates or replaces a view.
     ///
     /// # Errors
-    /// Those of the query, and `42P07`.
+    /// Errors in the query, and `42P07`.
     pub(crate) async fn create_view(&mut self, create: &ast::CreateView) -> Result<()> {
         let name = self.catalog.object_name(&create.name)?;
         let fields = {
@@ -204,7 +204,7 @@ impl Schema<'_> {
     /// Finds the materialized view of a `REFRESH`.
     ///
     /// # Errors
-    /// `0A000` for something else.
+    /// `0A000` if it is another kind of object.
     pub(crate) fn view_to_refresh(
         &self,
         name: &ast::QualifiedName,
@@ -221,14 +221,14 @@ impl Schema<'_> {
                 return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
             }
         };
-        let held = table.holds.clone().unwrap_or_else(|| unreachable!("it was just looked at"));
+        let held = table.holds.clone().unwrap_or_else(|| unreachable!("it was just checked"));
         Ok((table, *held))
     }
 
     /// Makes a table a materialized view.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub fn hold(&mut self, name: &ast::QualifiedName, held: MaterializedView) -> Result<()> {
         if let Relation::Table(table) =
             self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path)?
@@ -239,7 +239,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Makes a schema.
+    /// Creates a schema.
     ///
     /// # Errors
     /// `42P06`.

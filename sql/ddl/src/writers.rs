@@ -6,12 +6,12 @@ use trandb_sql_catalog::store::{Amendment, Reading};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
 
-/// How a statement gets along with the writers of a table whose rows it needs.
+/// How a statement coordinates with the writers of a table whose rows it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writers {
     /// It locks them out before it reads the rows.
     Excluded,
-    /// They go on, and the statement reads no rows.
+    /// They keep running, and the statement reads no rows.
     Running {
         /// It has left new indexes and constraints for the session to build and check.
         has_deferred: bool,
@@ -23,7 +23,7 @@ pub enum Writers {
 }
 
 impl Schema<'_> {
-    /// Whether nobody else has rows in a table.
+    /// Whether no other transaction has rows in a table.
     pub(super) fn is_own(&self, table: &Table) -> bool {
         table.schema == TEMPORARY || table.is_partitioned() || self.own.contains(&table.id)
     }
@@ -53,8 +53,8 @@ impl Schema<'_> {
         }
     }
 
-    /// Precedes a scan that must see all committed rows, even those that are newer than the transaction's snapshot.
-    /// Returns how to read them, which is `own` if nobody else has rows in the table.
+    /// Precedes a scan that must see all committed rows, even those that are newer than the transaction's snapshot. Returns how to read
+    /// them, which is `own` if no other transaction has rows in the table.
     pub(super) async fn prepare_scan(
         &mut self,
         table: &Table,

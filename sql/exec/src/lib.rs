@@ -1,4 +1,5 @@
 //! The SQL executor.
+//! [`exec::Exec`] is the context in which a plan runs, and [`kv::Database`] is its interface to the cluster. Read `exec/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!

@@ -1,4 +1,5 @@
 //! SQL functions, expressions and plans, and their evaluation without a transaction.
+//! The main types are [`plan::Plan`], [`plan::Expr`] and [`pushdown::Fragment`]. Read `plan/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!

@@ -1,6 +1,8 @@
 //! SQL functions with large dependencies: spatial algorithms, full-text search, JSON path and JSON Schema.
 //!
 //! No other layer of the engine imports this crate. The binder finds its functions by name, after [`register`].
+//!
+//! Each module defines tables of functions. `EXTENSIONS` below lists them, so read it first.
 
 mod json_schema;
 mod jsonpath;

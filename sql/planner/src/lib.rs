@@ -1,4 +1,5 @@
 //! The SQL binder and optimizer.
+//! [`bind::Binder`] turns a syntax tree into a logical plan, and [`optimize::Optimizer`] rewrites it. Read `bind/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!

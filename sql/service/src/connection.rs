@@ -21,15 +21,15 @@ const LOG_TARGET: &str = "trandb_gateway::session";
 /// Why a connection ended.
 #[derive(Debug)]
 pub enum Closed {
-    /// The client went, with nothing left to answer.
+    /// The client disconnected with no request in flight.
     ByClient,
-    /// It was told to, with this reason.
+    /// The node closed it, for this reason.
     Ordered(Error),
-    /// The client broke the rules of the protocol.
+    /// The client violated the protocol.
     Fault(Error),
     /// The network failed.
     Io(io::Error),
-    /// A fault of ours.
+    /// An internal error caused a panic.
     Panicked,
 }
 
@@ -38,11 +38,11 @@ pub struct Session;
 
 /// A message to a session's actor.
 pub enum SessionMessage {
-    /// By the listener when the node stops: answer what is in flight, then close for this reason.
+    /// Sent by the listener when the node stops: finish the requests in flight, then close for this reason.
     Close(Error),
-    /// By its pump: the connection is over.
+    /// Sent by the pump when the connection has ended.
     Ended(Closed),
-    /// By its pump: the client has opened an SQL session.
+    /// Sent by the pump when the client has opened an SQL session.
     Opened(Arc<SqlControl>),
     /// Returns the SQL session's row of `pg_stat_activity`, after delivering the signal if there is one. The sender has checked the privilege.
     Inspect(Option<Signal>, RpcReplyPort<Activity>),
@@ -143,7 +143,7 @@ impl Actor for Session {
         let pump = state.create_pump.take().expect("an actor starts once")(myself.clone());
         let task = tokio::spawn(async move {
             let closed = AssertUnwindSafe(pump).catch_unwind().await.unwrap_or(Closed::Panicked);
-            // The actor is gone only when it was stopped, and then nobody wants to know.
+            // The send fails only if the actor was stopped, and then the result is not needed.
             let _ = myself.cast(SessionMessage::Ended(closed));
         });
         state.pump = Some(Pump(task));
@@ -186,7 +186,7 @@ impl Actor for Session {
     }
 }
 
-/// Logs how a connection ended: loudly only when somebody should look.
+/// Logs why a connection ended, at debug level unless the cause needs an operator's attention.
 fn note(protocol: &'static str, peer: &str, closed: &Closed) {
     match closed {
         Closed::ByClient => {

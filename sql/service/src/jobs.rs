@@ -29,9 +29,9 @@ const RUNNING_MAX: usize = 4;
 /// The messages of the scheduler.
 #[derive(Debug)]
 enum SqlJobsMessage {
-    /// It is time to look for due jobs.
+    /// Poll for due jobs.
     Tick,
-    /// A poll has found these.
+    /// The due jobs that a poll has found.
     Due(Vec<DueJob>),
 }
 

@@ -1,4 +1,8 @@
 //! Runs the SQL engine on a node's [`Backend`](trandb_backend::Backend). Nothing here knows a wire protocol.
+//!
+//! [`SqlEngine`] holds the SQL state of a node. A protocol opens a [`session::ClientSession`] for each client, so read [`session`] first.
+//! `kv` implements the engine's storage traits, `forwarding` runs autocommit statements at their leader, and `jobs` schedules SQL jobs.
+//! [`sql_service`] serves the key-value node's calls into SQL.
 
 #![recursion_limit = "256"]
 

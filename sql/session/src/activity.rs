@@ -1,4 +1,4 @@
-//! What a session reports about itself: to `pg_stat_activity`, and to the audit log.
+//! A session's reports to `pg_stat_activity` and to the audit log.
 
 use super::{Answer, Prepared, Session, Status};
 use std::sync::Arc;

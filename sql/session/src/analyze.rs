@@ -13,7 +13,7 @@ use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast;
 
 impl Session {
-    /// Finds out about the rows of a table, or of all tables.
+    /// Collects statistics for a table, or for all tables.
     pub(super) async fn analyze(
         &mut self,
         names: &[ast::QualifiedName],

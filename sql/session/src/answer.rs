@@ -10,19 +10,19 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{OutputStyle, Row, Value};
 
-/// Takes rows of a query while the others are still being looked for, so that an answer may be larger than memory.
+/// Receives the rows of a query while it is still running, so that a result may exceed memory.
 pub trait Receiver: Send {
     /// Takes the next rows.
     ///
     /// # Errors
-    /// Why no more can be taken: the statement ends then.
+    /// The reason why no more rows can be accepted, which ends the statement.
     fn take<'a>(
         &'a mut self,
         fields: &'a [Field],
         rows: Vec<Row>,
         names: Option<&'a Environment>,
     ) -> BoxFuture<'a, Result<()>>;
-    /// Takes rows for a file, each as a message: so many columns in binary form or not.
+    /// Takes rows of `COPY TO`, one message each, with `width` columns in text or binary format.
     ///
     /// # Errors
     /// The same.
@@ -30,7 +30,7 @@ pub trait Receiver: Send {
     -> BoxFuture<'_, Result<()>>;
 }
 
-/// What a statement answers.
+/// The result of a statement.
 #[derive(Debug)]
 pub enum Answer {
     /// Rows.
@@ -39,35 +39,35 @@ pub enum Answer {
         fields: Vec<Field>,
         /// The rows.
         rows: Vec<Row>,
-        /// What was done, as clients are told.
+        /// The command tag.
         tag: String,
-        /// What numbers of objects are called, where there are any.
+        /// Resolves OIDs to names, if the result has any.
         names: Option<Arc<Environment>>,
-        /// How many rows before these a [`Receiver`] has taken.
+        /// The number of earlier rows that a [`Receiver`] has taken.
         taken: u64,
     },
-    /// Something was done.
+    /// A statement without rows has completed.
     Done(String),
     /// There was no statement.
     Empty,
-    /// The client sends rows now, by [`super::Session::copy_data`].
+    /// The client now sends rows, through [`super::Session::copy_data`].
     CopyIn(Box<CopyIn>),
-    /// Rows for a file.
+    /// The rows of `COPY TO`.
     CopyOut {
-        /// How many columns they have.
+        /// The number of columns.
         width: usize,
-        /// Whether they are in binary form.
+        /// Whether they are in binary format.
         is_binary: bool,
         /// Each row as a message of its own.
         messages: Vec<Vec<u8>>,
-        /// What was done.
+        /// The command tag.
         tag: String,
         /// Whether a [`Receiver`] has taken rows before these.
         has_begun: bool,
     },
 }
 
-/// A value as text, with the names of objects instead of their numbers.
+/// Formats a value as text, with object names in place of OIDs.
 pub fn shown(value: &Value, ty: Type, names: Option<&Environment>) -> String {
     match value {
         Value::Int(number) if ty.is_object_number() && ty != Type::Oid => name_of(*number, ty, names),

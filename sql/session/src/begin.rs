@@ -1,6 +1,6 @@
 //! Begins transactions.
 
-use super::channels::Wanted;
+use super::channels::ChannelActions;
 use super::ingest::Ingesting;
 use super::modified_rows::UncommittedRows;
 use super::{Open, Session};
@@ -88,7 +88,7 @@ impl Session {
         let mut store = self.shared.database.begin(Begin { at, isolation, ..begin }).await?;
         store.charge_to(&self.account);
         if has_past_catalog {
-            // An index that was made later has no entries of then.
+            // An index that was created later has no entries at that time.
             let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut *store, &catalog)).await?));
             catalog =
                 Arc::new(Arc::unwrap_or_clone(past).with_temporary_of(&catalog).with_access_of(&catalog));
@@ -141,7 +141,7 @@ impl Session {
             own: Vec::new(),
             savepoints: Vec::new(),
             descriptors: Default::default(),
-            wanted: Wanted::default(),
+            wanted: ChannelActions::default(),
             notified: None,
             deferred: Arc::default(),
             modified_rows: UncommittedRows::default(),

@@ -68,10 +68,10 @@ impl CatalogCopy {
 }
 
 impl Shared {
-    /// All objects; with `now`, as of this moment.
+    /// Returns the catalog. With `now`, it is verified to be current.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         if now {
             // Unless the version has changed, this needs no snapshot.
@@ -126,7 +126,7 @@ impl Shared {
     /// Verifies the node's copies of the catalog and of sequence generations before they expire.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub fn renew(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let epoch = self.database.catalog_epoch();
@@ -139,7 +139,7 @@ impl Shared {
     /// Returns the unused values of sequences that are no longer busy.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub fn release_idle_sequences(&self) -> BoxFuture<'_, Result<()>> {
         let catalog = self.copy().catalog.clone();
         Box::pin(async move { self.sequences.release_idle(&catalog, &*self.database).await })
@@ -148,7 +148,7 @@ impl Shared {
     /// Returns the unused values of all sequences.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub fn release_all_sequences(&self) -> BoxFuture<'_, Result<()>> {
         let catalog = self.copy().catalog.clone();
         Box::pin(async move { self.sequences.release_all(&catalog, &*self.database).await })

@@ -1,4 +1,4 @@
-//! `LISTEN` and `NOTIFY`. Both count from the commit on.
+//! `LISTEN` and `NOTIFY`. Both take effect at commit.
 
 use super::{Answer, Session, Status};
 use std::collections::BTreeSet;
@@ -6,37 +6,38 @@ use trandb_memory::Kind;
 use trandb_sql_catalog::store::{Notification, check_notification};
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// Channels that a session listens to, and changes to them in one transaction.
+/// The limit on the channels that a session listens to, and on the changes to them in one transaction.
 const CHANNELS_MAX: usize = 10_000;
 
-/// What a transaction does to channels.
+/// A transaction's pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Wanted {
-    /// Channels that are listened to from now on, or not any more; none: all of them.
-    pub(super) heard: Vec<(Option<String>, bool)>,
-    /// What is told.
+pub(super) struct ChannelActions {
+    /// Each channel, and whether listening starts or stops. `None` stands for all channels.
+    pub(super) listen_changes: Vec<(Option<String>, bool)>,
+    /// The notifications to send.
     pub(super) notifications: Vec<Notification>,
 }
 
-impl Wanted {
-    /// How much there is, for a savepoint.
+impl ChannelActions {
+    /// The lengths of both lists, for a savepoint.
     pub(super) fn mark(&self) -> (usize, usize) {
-        (self.heard.len(), self.notifications.len())
+        (self.listen_changes.len(), self.notifications.len())
     }
 
-    pub(super) fn back_to(&mut self, (heard, notifications): (usize, usize)) {
-        self.heard.truncate(heard);
+    pub(super) fn back_to(&mut self, (listen_changes, notifications): (usize, usize)) {
+        self.listen_changes.truncate(listen_changes);
         self.notifications.truncate(notifications);
     }
 }
 
 impl Session {
-    /// Whether it listens to anything, or will if its transaction is committed.
+    /// Whether it listens to any channel, or will if its transaction commits.
     pub fn wants_notifications(&self) -> bool {
-        !self.channels.is_empty() || self.open.as_ref().is_some_and(|open| !open.wanted.heard.is_empty())
+        !self.channels.is_empty()
+            || self.open.as_ref().is_some_and(|open| !open.wanted.listen_changes.is_empty())
     }
 
-    /// Whether it listens to that.
+    /// Whether it listens to this channel.
     pub fn hears(&self, database: Option<&str>, channel: &str) -> bool {
         self.database.as_deref() == database
             && self.channels.contains(channel)
@@ -44,17 +45,17 @@ impl Session {
     }
 
     pub(super) async fn listen(&mut self, channel: Option<String>, starts: bool) -> Result<Answer> {
-        let changes = self.open.as_ref().map_or(0, |open| open.wanted.heard.len());
+        let changes = self.open.as_ref().map_or(0, |open| open.wanted.listen_changes.len());
         if starts && self.channels.len().max(changes) >= CHANNELS_MAX {
             let message = format!("a session listens to at most {CHANNELS_MAX} channels");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        let wanted = Wanted { heard: vec![(channel, starts)], ..Wanted::default() };
-        self.want(wanted).await?;
+        let wanted = ChannelActions { listen_changes: vec![(channel, starts)], ..ChannelActions::default() };
+        self.queue_channel_actions(wanted).await?;
         Ok(Answer::Done(if starts { "LISTEN" } else { "UNLISTEN" }.to_owned()))
     }
 
-    /// Tells who listens, once the transaction is committed.
+    /// Notifies the listeners when the transaction commits.
     pub(super) async fn notify(&mut self, notifications: Vec<(String, String)>) -> Result<()> {
         let before = self.open.as_ref().map_or(0, |open| open.wanted.notifications.len());
         let mut all = Vec::with_capacity(notifications.len());
@@ -66,12 +67,13 @@ impl Session {
         if all.is_empty() {
             Ok(())
         } else {
-            self.want(Wanted { notifications: all, ..Wanted::default() }).await
+            self.queue_channel_actions(ChannelActions { notifications: all, ..ChannelActions::default() })
+                .await
         }
     }
 
-    /// Remembers it for the commit, or does it at once.
-    async fn want(&mut self, mut wanted: Wanted) -> Result<()> {
+    /// Queues the actions until the commit, or applies them at once outside of a transaction.
+    async fn queue_channel_actions(&mut self, mut wanted: ChannelActions) -> Result<()> {
         match &mut self.open {
             Some(open) => {
                 let (bytes, charge) =
@@ -82,17 +84,20 @@ impl Session {
                     .map(|it| size_of::<Notification>() + it.payload.len())
                     .sum::<usize>();
                 charge.resize(*bytes).map_err(trandb_sql_exec::exec::out_of_memory)?;
-                open.wanted.heard.append(&mut wanted.heard);
+                open.wanted.listen_changes.append(&mut wanted.listen_changes);
                 open.wanted.notifications.append(&mut wanted.notifications);
                 Ok(())
             }
-            None => self.get(wanted).await,
+            None => self.apply_channel_actions(wanted).await,
         }
     }
 
-    /// Does what a transaction wanted that is committed.
-    pub(super) async fn get(&mut self, Wanted { heard, notifications }: Wanted) -> Result<()> {
-        for (channel, starts) in heard {
+    /// Applies the actions of a committed transaction.
+    pub(super) async fn apply_channel_actions(
+        &mut self,
+        ChannelActions { listen_changes, notifications }: ChannelActions,
+    ) -> Result<()> {
+        for (channel, starts) in listen_changes {
             match channel {
                 Some(channel) if starts => drop(self.channels.insert(channel)),
                 Some(channel) => drop(self.channels.remove(&channel)),
@@ -102,14 +107,14 @@ impl Session {
         if notifications.is_empty() {
             return Ok(());
         }
-        // The same is told once.
+        // Duplicate notifications are sent once.
         let mut known = BTreeSet::new();
         let new: Vec<Notification> =
             notifications.into_iter().filter(|one| known.insert(one.clone())).collect();
         self.shared.database.notify(new).await
     }
 
-    /// Whether it may be told now what others tell: between transactions.
+    /// Whether notifications can be delivered now, which is only between transactions.
     pub fn takes_notifications(&self) -> bool {
         !self.channels.is_empty() && self.status() == Status::Idle
     }

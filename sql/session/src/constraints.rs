@@ -1,4 +1,4 @@
-//! `SET CONSTRAINTS`, foreign keys that are looked at before a commit, and keys that somebody else has added first.
+//! `SET CONSTRAINTS`, the deferred checks before a commit, and errors for keys that another transaction has inserted first.
 
 use super::table_locks::Wait;
 use super::write_buffer::Key;
@@ -79,7 +79,7 @@ impl Session {
         done
     }
 
-    /// Makes sure before a commit that all foreign keys hold, and that the rows agree with the catalog.
+    /// Checks before a commit that all foreign keys hold, and that the rows agree with the catalog.
     pub(super) async fn check_for_commit(&mut self) -> Result<()> {
         let Some(open) = &self.open else { return Ok(()) };
         if !open.writes() && open.deferred.is_empty() {
@@ -125,8 +125,8 @@ impl Session {
         Ok(())
     }
 
-    /// The error of a commit that met somebody else's: if both have added the same key, what PostgreSQL says of that.
-    pub(super) async fn why_not(&self, error: SqlError, new: Vec<(Key, Taken)>) -> SqlError {
+    /// Converts a commit's conflict into PostgreSQL's unique violation if both transactions have inserted the same key.
+    pub(super) async fn explain_conflict(&self, error: SqlError, new: Vec<(Key, Taken)>) -> SqlError {
         if error.state() != state::SERIALIZATION_FAILURE || new.is_empty() {
             return error;
         }

@@ -1,4 +1,4 @@
-//! Statements about the session itself: its transaction, its settings, and statements with names.
+//! Session control statements: transactions, settings and prepared statements.
 
 use super::{Answer, Open, Prepared, Session, Status, text_field};
 use trandb_sql_catalog::store::{Begin, Isolation};
@@ -13,7 +13,7 @@ use trandb_sql_types::value::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The columns that such a statement answers.
+/// The result columns of such a statement.
 pub(super) fn fields_of(statement: &Statement) -> Option<Vec<Field>> {
     match statement {
         Statement::Show(name) => Some(text_field(name)),
@@ -22,7 +22,7 @@ pub(super) fn fields_of(statement: &Statement) -> Option<Vec<Field>> {
     }
 }
 
-/// The isolation level and whether it only reads, where a statement says that of a transaction.
+/// The isolation level and the read-only mode, if a statement specifies them.
 type Modes = (Option<Isolation>, Option<bool>);
 
 fn modes(modes: TransactionModes) -> Modes {
@@ -60,7 +60,7 @@ pub(super) fn done(tag: &str) -> Result<Answer> {
 }
 
 impl Session {
-    /// Runs a statement about the session; none if it is another one.
+    /// Runs a session control statement. Returns `None` for any other statement.
     pub(super) async fn control(
         &mut self,
         statement: &Statement,
@@ -197,7 +197,7 @@ impl Session {
             return done("BEGIN");
         }
         let (isolation, read_only) = modes(wanted);
-        // Statements before it in the same message belong to it.
+        // Earlier statements of the same message become part of the block.
         match &mut self.open {
             Some(open) => {
                 open.is_implicit = false;
@@ -209,7 +209,7 @@ impl Session {
         done("BEGIN")
     }
 
-    /// Changes the transaction that is open. Before its first query it begins anew for that.
+    /// Changes the modes of the open transaction. Before its first query, this restarts it.
     pub(super) async fn set_transaction(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
         let Some(open) = &mut self.open else {
             self.notices

@@ -18,8 +18,8 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::value::{Row, Value, weight};
 
-/// Bytes of rows from which on an answer is handed on while it is made. Smaller ones can be made again if something comes between.
-pub(super) const HANDED_ON_FROM: usize = 4 << 20;
+/// The result size from which rows are streamed during execution. A smaller result is buffered, so its statement can be retried.
+pub(super) const STREAMED_FROM: usize = 4 << 20;
 
 /// A statement that has its snapshot and its plan.
 struct Ready {
@@ -313,7 +313,7 @@ impl Session {
             (None, None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
             (None, None, Some((receiver, taken))) => {
                 let names = summary.shows_names.then_some(&**environment);
-                (Box::pin(hand_on(&mut exec, query, names, receiver, taken)).await?, *taken)
+                (Box::pin(stream_rows(&mut exec, query, names, receiver, taken)).await?, *taken)
             }
         };
         self.do_as_told(environment).await?;
@@ -351,7 +351,7 @@ impl Session {
         Ok(Executed { rows, count: changed.count, taken, suspended: None })
     }
 
-    /// Sets what functions of a statement have set, and tells channels what these have told them.
+    /// Applies the statement's pending `set_config` and `pg_notify` calls.
     pub(super) async fn do_as_told(&mut self, environment: &Environment) -> Result<()> {
         let pending_settings =
             std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
@@ -426,8 +426,8 @@ async fn read_returned(
     Ok((Vec::new(), *taken))
 }
 
-/// Runs a query, and hands rows on as soon as they are many. Answers the last ones.
-pub(super) async fn hand_on(
+/// Runs a query, and streams its rows once they are numerous. Returns the remaining rows.
+pub(super) async fn stream_rows(
     exec: &mut Exec<'_>,
     query: &Query,
     names: Option<&Environment>,
@@ -441,7 +441,7 @@ pub(super) async fn hand_on(
         exec.charge(weight)?;
         bytes += weight;
         rows.append(&mut more);
-        if bytes >= HANDED_ON_FROM.min(exec.spill_bytes() / 2) {
+        if bytes >= STREAMED_FROM.min(exec.spill_bytes() / 2) {
             *taken += rows.len() as u64;
             receiver.take(&query.fields, std::mem::take(&mut rows), names).await?;
             exec.release(std::mem::take(&mut bytes));

@@ -7,10 +7,10 @@ use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
-    /// Goes to another database than the one that is always there.
+    /// Connects the session to a database other than the built-in one.
     ///
     /// # Errors
-    /// `3D000` where there is none of that name.
+    /// `3D000` if the database does not exist.
     pub fn enter<'f>(&'f mut self, database: &'f str) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             for now in [false, true] {
@@ -28,14 +28,14 @@ impl Session {
 }
 
 impl Shared {
-    /// The catalog as a database has it.
+    /// The catalog as one database sees it.
     pub(super) fn of_database(&self, catalog: Arc<Catalog>, database: Option<&String>) -> Arc<Catalog> {
         let Some(name) = database else { return catalog };
         let mut views = self.of_node.databases.lock().unwrap_or_else(PoisonError::into_inner);
         match views.get(name) {
             Some(view) if view.stamp() == catalog.stamp() => view.clone(),
             _ => {
-                // Those that were dropped need no copy any more.
+                // Evict the cached views of dropped databases.
                 let known = catalog.databases();
                 views.retain(|name, _| known.iter().any(|(_, known)| known == name));
                 let view = Arc::new(catalog.of_database(Some(name.clone())));

@@ -416,7 +416,7 @@ impl Session {
     }
 }
 
-/// A change of what there is.
+/// A schema change.
 pub(super) enum Definition<'a> {
     Statement(&'a Ddl),
     /// A statement within `CREATE SCHEMA`, and that schema.
@@ -424,11 +424,11 @@ pub(super) enum Definition<'a> {
     /// A statement about roles or privileges.
     Access(&'a ast::Access),
     Subscription(&'a SubscriptionChange),
-    /// What was found out about the rows of tables.
+    /// The statistics that `ANALYZE` has collected.
     Statistics(Vec<(ObjectId, TableStatistics)>),
-    /// A table has the rows that it is to hold as a materialized view.
+    /// Turns a filled table into a materialized view.
     MaterializedView(&'a ast::QualifiedName, MaterializedView),
-    /// A table's rows move to new keyspaces, unless it has changed since it was this.
+    /// Moves a table's rows to new keyspaces, unless its definition differs from this one.
     Rewrite(&'a Table),
     /// A built-in routine's change of these objects.
     Edit(&'a [ObjectId], &'a Edit<'a>),

@@ -35,10 +35,10 @@ impl Session {
         self.open.as_ref().is_some_and(|open| open.is_implicit)
     }
 
-    /// Ends the transaction of statements that stand alone, if there is one.
+    /// Commits the implicit transaction, if there is one.
     ///
     /// # Errors
-    /// As of a commit.
+    /// The errors of a commit.
     pub fn end_implicit(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.has_implicit_transaction() {
             true => Box::pin(self.commit()),
@@ -97,7 +97,7 @@ impl Session {
         } = open;
         let settled = store.prepare_commit(&keyspaces.dropped).await;
         let mut tables = std::mem::take(&mut store.locks.tables);
-        // What stood alone runs again after a conflict.
+        // An implicit transaction is retried after a conflict.
         let new = if is_implicit { Vec::new() } else { store.take_new() };
         let done = match settled {
             Ok(()) => KvTransaction::commit(store).await,
@@ -111,13 +111,13 @@ impl Session {
         let database = catalog.placement_id();
         if let Err(error) = done {
             self.publish_counts(database, Event::Rollback);
-            let error = Box::pin(self.why_not(error, new)).await;
+            let error = Box::pin(self.explain_conflict(error, new)).await;
             self.settings = settings;
             self.end_cursors(false);
             if changes_schema {
                 self.shared.database.wait_for_nodes().await;
             }
-            // Whether it was done is not known: what was made for it may be in use.
+            // If the outcome is unknown, the new keyspaces may be in use.
             if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
                 self.drop_keyspaces(keyspaces.made).await;
             } else if let Some(companion) = tables.companion.take() {
@@ -154,8 +154,8 @@ impl Session {
             self.notices
                 .push(("WARNING", format!("the database's replication slots were not dropped: {error}")));
         }
-        // It is committed, whoever hears of it.
-        if let Err(error) = self.get(wanted).await {
+        // The transaction has committed, even if its notifications cannot be delivered.
+        if let Err(error) = self.apply_channel_actions(wanted).await {
             self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
         }
         if !to_place.is_empty() {
@@ -172,7 +172,7 @@ impl Session {
         self.release_table_locks(tables).await;
     }
 
-    /// Something of a statement went wrong outside of it: as if the statement had failed.
+    /// Fails the transaction after an error outside of a statement, as if the statement had failed.
     pub fn fail(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             match &self.open {
@@ -203,7 +203,7 @@ impl Session {
         }
     }
 
-    /// Ends the transaction without effect.
+    /// Rolls the transaction back.
     pub fn roll_back(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.is_failed = false;
@@ -229,7 +229,7 @@ impl Session {
         for names in permanent.chunks(DROPPED_AT_ONCE) {
             let drops: Vec<_> = names.iter().map(|name| self.shared.database.drop_keyspace(name)).collect();
             for (name, dropped) in std::iter::zip(names, join_all(drops).await) {
-                // Its rows take memory, and nobody sees them.
+                // Its rows still take memory, although they are unreachable.
                 if let Err(error) = dropped {
                     let warning = format!(
                         "the keyspace {name} is not needed any more and could not be dropped: {error}"

@@ -12,7 +12,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Statement, Transaction};
 use trandb_sql_types::value::Value;
 
-/// How often a statement that stands alone is run again when it meets others.
+/// The limit on retries of an autocommit statement after conflicts.
 const RUNS_MAX: usize = 1000;
 
 /// The client is warned if a statement is repeated after so long, and gets the error instead after the second time.
@@ -26,11 +26,11 @@ const SNAPSHOT_TOO_OLD: &str = "72000";
 const DEADLOCK_PAUSE_MICROS: u64 = 50_000;
 
 impl Session {
-    /// Runs a statement. `is_alone`: nothing else belongs to its transaction, unless one was begun. A `receiver` gets the first rows of large
-    /// answers.
+    /// Runs a statement. With `is_alone`, it is a transaction of its own unless a block is open. A `receiver` gets the first rows of a
+    /// large result.
     ///
     /// # Errors
-    /// Those of the statement. A transaction that was begun has failed then.
+    /// The statement's error. An open transaction block has then failed.
     pub fn execute<'f, 'r: 'f>(
         &'f mut self,
         prepared: &'f Prepared,
@@ -178,7 +178,7 @@ impl Session {
                         self.shared.database.sleep(DEADLOCK_PAUSE_MICROS << run.min(4)).await;
                     }
                     if run > 1 {
-                        // A table may have been written to another place.
+                        // A table may have been rewritten into another keyspace.
                         self.shared.catalog(true).await?;
                     }
                 }
@@ -230,7 +230,7 @@ impl Session {
             .hint("A table has no history from before it was truncated, rewritten or dropped.")
     }
 
-    /// What a query reads that stands alone, if that is all it does.
+    /// The read scope of an autocommit query, or `None` if the statement does more than read.
     async fn once(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<Once>> {
         if !matches!(analyzed(statement).unwrap_or(statement), Statement::Query(_)) {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! `EXPLAIN`: how a statement is done, and what that took.
+//! `EXPLAIN`: shows the plan of a statement, and its actual costs.
 
 use super::advisor::Execution;
 use super::{Answer, Planned, Prepared, Session};
@@ -28,7 +28,7 @@ impl Session {
         with_waits(database, statement, None, Box::pin(self.run(prepared, statement, params, None)))
     }
 
-    /// Shows the plan of a statement. With `ANALYZE` the statement is run, and changes what it changes.
+    /// Shows the plan of a statement. With `ANALYZE` the statement is executed, including its changes.
     pub(super) async fn explain(
         &mut self,
         prepared: &Prepared,

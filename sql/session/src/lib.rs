@@ -1,7 +1,8 @@
-//! One connection: its transaction, its settings, and the statements that it runs.
+//! An SQL session: the transaction, the settings and the statements of one connection.
+//! The main type is [`Session`]: it runs a [`Prepared`] statement, and returns an [`Answer`]. Read `execute.rs` first.
 //!
-//! A statement that stands alone is a transaction of its own. If that meets another one, it is run again here, so at the usual isolation level
-//! clients never see the error 40001 for such statements.
+//! An autocommit statement is a transaction of its own. After a conflict it is retried here, so at the default isolation level clients
+//! never see the error 40001 for such statements.
 //!
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
@@ -88,7 +89,7 @@ pub use shared::{OfNode, Shared};
 pub use statement_cache::StatementKey;
 pub use table_locks::TableUsers;
 
-use channels::Wanted;
+use channels::ChannelActions;
 use futures_util::future::BoxFuture;
 use planning::Planned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,17 +119,17 @@ use trandb_sql_types::value::zone::OwnZone;
 use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
 use write_buffer::WriteBuffer;
 
-/// Statements that a session has prepared under a name at the most.
+/// The limit on a session's named prepared statements.
 const PREPARED_MAX: usize = 10_000;
 
-/// Where a session is.
+/// The transaction status of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
-    /// In no transaction.
+    /// No transaction is open.
     Idle,
-    /// In one.
+    /// A transaction is open.
     Open,
-    /// In one that can only be rolled back.
+    /// The transaction has failed, and can only be rolled back.
     Failed,
 }
 
@@ -138,13 +139,13 @@ struct Open {
     begin: Begin,
     /// Its commit validates its reads, even if it has become read-only since it began.
     validates_reads: bool,
-    /// The statement stands alone: it ends with it.
+    /// It was not started by `BEGIN`, and ends with its statement.
     is_implicit: bool,
     /// A statement has read or written something.
     has_run: bool,
     now: i64,
     catalog: Arc<Catalog>,
-    /// The catalog of its first statement, if all statements see that moment.
+    /// The catalog of its first statement, if all statements share one snapshot.
     first_catalog: Option<Arc<Catalog>>,
     /// The catalog that its written rows agree with.
     written_by: Arc<Catalog>,
@@ -165,15 +166,15 @@ struct Open {
     own: Vec<ObjectId>,
     savepoints: Vec<savepoints::Savepoint>,
     descriptors: large_objects::Descriptors,
-    /// What it does to channels once it is committed.
-    wanted: Wanted,
+    /// Its pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.
+    wanted: ChannelActions,
     /// The size of its notifications, once it has any.
     notified: Option<(usize, Charge)>,
     deferred: Arc<Deferred>,
     modified_rows: modified_rows::UncommittedRows,
     /// See [`OfNode::snapshot_schema_changes`].
     schema_change: Option<Arc<()>>,
-    /// Settings before the transaction: for `SET LOCAL`, and for the end without effect.
+    /// The settings before the transaction, for `SET LOCAL` and for a rollback.
     settings: Settings,
     /// Settings that stay after a commit.
     kept_settings: Settings,
@@ -207,9 +208,9 @@ pub struct Session {
     /// The text of the client's running statement.
     query: Option<Arc<str>>,
     seeded: Arc<SeededRandom>,
-    /// The database that it is connected to; none: the one that is always there.
+    /// The current database. `None` for the built-in one.
     database: Option<String>,
-    /// What it listens to.
+    /// The channels that it listens to.
     channels: BTreeSet<String>,
     settings: Settings,
     open: Option<Open>,
@@ -239,7 +240,7 @@ pub struct Session {
     notices: notices::Notices,
     /// Set while it runs a statement for a session of another node.
     forwarded: Option<Box<forwarding::Forwarded>>,
-    /// A setting has changed that clients are told of.
+    /// A setting that is reported to clients has changed.
     has_new_settings: bool,
     /// Its time zone, within which it has to be polled.
     pub zone: OwnZone,
@@ -306,7 +307,7 @@ impl Session {
         }
     }
 
-    /// Where it is.
+    /// Its transaction status.
     pub fn status(&self) -> Status {
         match &self.open {
             _ if self.is_failed => Status::Failed,
@@ -331,7 +332,7 @@ impl Session {
         self.given = Given::default();
     }
 
-    /// Gives back all that it holds. Its client is gone.
+    /// Rolls back and releases all resources, after the client has disconnected.
     pub fn end(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.roll_back().await;
@@ -345,7 +346,7 @@ impl Session {
         self.shared.database.now()
     }
 
-    /// Bytes of rows that a statement may gather.
+    /// The memory limit of a statement, in bytes.
     pub fn bytes_max(&self) -> usize {
         self.shared.statement_bytes_max
     }
@@ -355,12 +356,12 @@ impl Session {
         &self.settings
     }
 
-    /// What people are to be told since the last time, with a severity.
+    /// Takes the pending notices, each with its severity.
     pub fn take_notices(&mut self) -> Vec<(&'static str, SqlError)> {
         self.notices.take()
     }
 
-    /// Whether settings have changed that clients are told of, since the last time.
+    /// Whether a setting that is reported to clients has changed since the last call.
     pub fn takes_new_settings(&mut self) -> bool {
         self.follow_recovery();
         std::mem::take(&mut self.has_new_settings)
@@ -371,10 +372,10 @@ impl Session {
         self.has_new_settings |= self.settings.set_in_recovery(self.shared.database.is_in_recovery());
     }
 
-    /// Gives a setting its value, as a client may when it connects.
+    /// Changes a setting, as a client's startup parameters do.
     ///
     /// # Errors
-    /// As of [`Settings::set`].
+    /// See [`Settings::set`].
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         self.authorize_setting(name, Some(value))?;
         self.settings.set(name, Some(value)).map(drop)?;
@@ -432,7 +433,7 @@ impl Session {
         }
     }
 
-    /// All objects, as its transaction sees them.
+    /// The catalog as its transaction sees it.
     async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         match &self.open {
             Some(open) if open.has_new_catalog || self.nesting.is_catalog_fixed => Ok(open.catalog.clone()),
@@ -440,7 +441,7 @@ impl Session {
         }
     }
 
-    /// All objects, without what its transaction has changed.
+    /// The catalog without its transaction's changes.
     async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         let catalog = self.shared.catalog(now).await?;
         Ok(self.temporary.with(self.shared.of_database(catalog, self.database.as_ref())))
@@ -459,10 +460,10 @@ impl Session {
         })
     }
 
-    /// The value of a parameter that came as text.
+    /// Parses a parameter in text format.
     ///
     /// # Errors
-    /// Those of a text that is no value of the type.
+    /// The text is not a valid value of the type.
     pub fn read<'f>(&'f self, text: &'f str, ty: Type) -> BoxFuture<'f, Result<Value>> {
         Box::pin(async move {
             if ty.is_object_number() && ty != Type::Oid {
@@ -510,7 +511,7 @@ impl Session {
         })
     }
 
-    /// An error within a transaction leaves nothing but to roll it back.
+    /// Marks the open transaction as failed, so that it can only be rolled back.
     fn note_failure<T>(&mut self, result: Result<T>) -> Result<T> {
         if result.is_err() && self.open.as_ref().is_some_and(|open| !open.is_implicit) {
             self.is_failed = true;
@@ -533,7 +534,7 @@ fn failed() -> SqlError {
     SqlError::new(state::IN_FAILED_SQL_TRANSACTION, message)
 }
 
-/// The only column of an answer that is a text.
+/// Describes the only column of a text result.
 fn text_field(name: &str) -> Vec<Field> {
     vec![Field::new(name, Type::Text, Modifier::NONE)]
 }

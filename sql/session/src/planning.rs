@@ -26,7 +26,7 @@ use trandb_sql_types::value::Value;
 /// The cost of a generic plan, beyond its first round trips, from which on it pays to optimize for each execution.
 const CUSTOM_FROM: f64 = 800.0;
 
-/// How a statement is run.
+/// The executable form of a statement.
 #[derive(Debug, Clone)]
 pub(super) enum Planned {
     Query(Box<Query>),
@@ -126,7 +126,7 @@ impl Plans {
         self.summary.fields.get_or_init(|| self.generic.fields().into()).clone()
     }
 
-    /// Of a statement that needs none.
+    /// The plans of a statement that needs no planning.
     pub(super) fn none() -> Self {
         Self {
             generic: Arc::new(Planned::Other),
@@ -279,7 +279,7 @@ impl Session {
         params.iter().try_for_each(|ty| ty.check_defined())?;
         let (mut generic, binder) = self.bind_statement(statement, environment, params)?;
         let mut params = binder.params.take();
-        // As PostgreSQL does for parameters that can be anything.
+        // As in PostgreSQL, a parameter whose type cannot be inferred is `text`.
         params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);
 
         let reads_table = !matches!(generic.rows_mut(), None | Some(Plan::Values(_)));

@@ -1,4 +1,4 @@
-//! Statements that are ready to run, with their plans.
+//! Prepared statements and their cached plans.
 
 use super::planning::{Planned, Plans};
 use super::{Answer, PREPARED_MAX, Session, control, failed};
@@ -35,21 +35,21 @@ pub(super) struct PlanKey {
     reads_past: bool,
 }
 
-/// A statement that is ready to run, any number of times.
+/// A prepared statement, which can run any number of times.
 pub struct Prepared {
     pub(super) statement: Option<Statement>,
     /// Types of its parameters.
     pub params: Vec<Type>,
     /// The modifiers of the first parameters, which hold the domains that `PREPARE` has declared.
     pub(super) domains: Vec<Modifier>,
-    /// Its columns; none if it answers no rows.
+    /// Its result columns, or `None` if it returns no rows.
     pub fields: Option<Vec<Field>>,
-    /// The client was told the columns once, and reads all answers by them.
+    /// The client has received the column descriptions once, and decodes all results by them.
     keeps_fields: bool,
     plan: Mutex<Option<(PlanKey, Arc<Plans>)>>,
     /// Its plan is newer than its parameter types and columns.
     pub(super) is_replanned: AtomicBool,
-    /// How often it was planned since somebody asked.
+    /// How often it was planned since the count was last read.
     plans: AtomicU64,
     /// The bits of its latest plan's estimate of rows. NaN without one.
     estimated_rows: AtomicU64,
@@ -91,8 +91,8 @@ impl Prepared {
         }
     }
 
-    /// Whether the client can read the answers of a new plan.
-    fn answers_as(&self, planned: &Planned) -> bool {
+    /// Whether the client can decode the results of a new plan.
+    fn has_same_columns(&self, planned: &Planned) -> bool {
         let now = match (planned, &self.statement) {
             (Planned::Other, _) | (_, Some(Statement::Explain { .. })) => return true,
             (Planned::Query(query), _) => &query.fields,
@@ -155,7 +155,7 @@ impl Prepared {
         matches!(self.statement, Some(Statement::Prepare { .. }))
     }
 
-    /// What kind of statement it is.
+    /// The kind of statement.
     pub fn kind(&self) -> &'static str {
         match &self.statement {
             None => "empty",
@@ -258,10 +258,10 @@ impl Session {
         })
     }
 
-    /// Makes a statement ready. Types of parameters that the client does not say are found out.
+    /// Prepares a statement, and infers the parameter types that the client has not declared.
     ///
     /// # Errors
-    /// Those of names and types; `42601` for several statements.
+    /// Name and type errors, and `42601` for several statements.
     pub fn prepare<'f>(&'f mut self, text: &'f str, params: Vec<Type>) -> BoxFuture<'f, Result<Prepared>> {
         Box::pin(async move {
             let result = async {
@@ -279,10 +279,10 @@ impl Session {
         })
     }
 
-    /// Makes a statement ready that was read before.
+    /// Prepares a statement that is already parsed.
     ///
     /// # Errors
-    /// Those of names and types.
+    /// Name and type errors.
     pub fn prepare_statement(
         &mut self,
         statement: Option<Statement>,
@@ -331,7 +331,7 @@ impl Session {
                 authority = Authority::internal();
                 found = self.plan_as(parsed, &catalog, &authority, params.clone());
             }
-            // Another node may have made what is missing here.
+            // Another node may have just created the missing object.
             if found.as_ref().is_err_and(|error| {
                 error.state().starts_with("42") || error.state() == state::INVALID_SCHEMA_NAME
             }) {
@@ -364,7 +364,7 @@ impl Session {
         })
     }
 
-    /// What a cached plan must have been made for.
+    /// The key that a cached plan must match.
     pub(super) fn plan_key(&self, catalog: &Catalog, authority: &Arc<Authority>) -> PlanKey {
         PlanKey {
             stamp: catalog.stamp(),
@@ -415,7 +415,7 @@ impl Session {
         let Some(statement) = &prepared.statement else { return Ok(Arc::new(Plans::none())) };
         prepared.plans.fetch_add(1, Ordering::Relaxed);
         let plans = Arc::new(self.plan_as(statement, catalog, authority, prepared.params.clone())?.0);
-        if !prepared.answers_as(&plans.generic) {
+        if !prepared.has_same_columns(&plans.generic) {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
         prepared.set_estimated_rows(plans.estimated_rows);
@@ -449,7 +449,7 @@ impl Session {
                 == (catalog.stamp(), known.row_security, known.as_of.is_some())
     }
 
-    /// Counts a run of a statement. Answers how often it had to be planned.
+    /// Counts an execution of a statement. Returns how often it had to be planned.
     pub fn count(&self, prepared: &Prepared, took: Duration, result: &Result<Answer>) -> u64 {
         let rows = result.as_ref().ok().map(|answer| match answer {
             Answer::Rows { rows, taken, .. } => rows.len() as u64 + taken,

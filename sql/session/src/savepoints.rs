@@ -15,7 +15,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 const SAVEPOINT_BYTES: usize = 512;
 const CHARGED_TOGETHER: usize = 64;
 
-/// A place in a transaction to go back to.
+/// A savepoint of the open transaction.
 pub(super) struct Savepoint {
     /// Empty for a block with exception handlers.
     name: String,

@@ -5,8 +5,8 @@
 //! writer:   before each statement and before its commit, bring its own rows up to the newest catalog
 //! ```
 //!
-//! So each row is either committed before the changer looks, or written by the new definition. A writer's commit carries a [`Lease`], so the
-//! changer need not hear from its node.
+//! So each row is either committed before the schema change reads the table, or written under the new definition. A writer's commit carries
+//! a [`Lease`], so the schema change needs no response from the writer's node.
 
 use super::Session;
 use super::migration::{is_replaced, replaced, replaced_since, replaces_column};
@@ -23,8 +23,8 @@ use trandb_sql_exec::kv::{Database, KvTransaction, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::LockMode;
 
-/// How often a waiting schema change looks for a cancellation, in microseconds.
-const LOOK_MICROS: u64 = 200_000;
+/// How often a waiting schema change checks for cancellation, in microseconds.
+const CANCEL_CHECK_MICROS: u64 = 200_000;
 
 /// The indexes of a table that a later definition lacks, or has in another keyspace.
 fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a Index> {
@@ -126,7 +126,7 @@ impl Session {
     /// Brings the transaction's rows up to a catalog that others have committed.
     ///
     /// # Errors
-    /// Those of new constraints. `40001` if a table that it has written to was emptied or rewritten.
+    /// Violations of new constraints. `40001` if a table that it has written to was truncated or rewritten.
     pub(super) async fn follow(&mut self, now: &Arc<Catalog>) -> Result<()> {
         let Some(open) = self.open.as_mut().filter(|open| open.written_by.version < now.version) else {
             return Ok(());
@@ -194,7 +194,7 @@ impl Session {
         Ok(())
     }
 
-    /// For a transaction that sees one moment: the catalog without the indexes that were not filled at that moment. None if there are no such indexes.
+    /// For a transaction with one snapshot: the catalog without the indexes that were unfilled at that snapshot. None if there are none.
     pub(super) fn without_later_indexes(&mut self, catalog: &Arc<Catalog>) -> Option<Arc<Catalog>> {
         let open = self
             .open
@@ -233,7 +233,7 @@ impl Session {
     pub(super) async fn wait_for_writers(&self) -> Result<()> {
         let database = &self.shared.database;
         let mut commits = database.wait_for_commits();
-        while let Either::Right(_) = select(&mut commits, database.sleep(LOOK_MICROS)).await {
+        while let Either::Right(_) = select(&mut commits, database.sleep(CANCEL_CHECK_MICROS)).await {
             self.check_cancelled()?;
         }
         Ok(())

@@ -8,12 +8,12 @@ use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
 
-/// What all sessions of a node share.
+/// The state that all sessions of a node share.
 #[derive(Default)]
 pub struct OfNode {
     /// The node's copy of the catalog.
     catalog: Mutex<CatalogCopy>,
-    /// The same as other databases than the first have it.
+    /// Its cached views for the databases other than the built-in one.
     pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
     /// A version of the catalog, and a snapshot that had it.
     pub(super) catalog_since: Mutex<Option<(i64, u64)>>,
@@ -24,7 +24,7 @@ pub struct OfNode {
     pub(super) orphans: super::orphans::Orphans,
     /// The sessions that have taken table locks.
     pub table_users: super::TableUsers,
-    /// What statements have cost.
+    /// The statistics of statements.
     pub statements: Arc<Statements>,
     /// The progress of the automatic indexes that this node fills.
     pub(super) backfills: super::advisor::Backfills,
@@ -48,14 +48,14 @@ pub struct Shared {
     pub database: Arc<dyn Database>,
     /// The node's sequences.
     pub sequences: Arc<Sequences>,
-    /// Bytes that one statement may gather.
+    /// The memory limit of one statement, in bytes.
     pub statement_bytes_max: usize,
     /// The state of the whole node.
     pub of_node: Arc<OfNode>,
 }
 
 impl Shared {
-    /// With what all users of the node share.
+    /// Creates the handles from the node's shared state.
     pub fn new(database: Arc<dyn Database>, of_node: Arc<OfNode>, statement_bytes_max: usize) -> Self {
         Self { database, sequences: of_node.sequences.clone(), statement_bytes_max, of_node }
     }

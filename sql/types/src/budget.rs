@@ -1,9 +1,9 @@
 //! Counts the work of a statement, so that a heavy one can be stopped anywhere, even within one call of a function.
 //!
-//! Code that can run long or allocate much calls `spend`. The unit is about one byte read or made. After each million units the
-//! statement's [`Watch`] is asked whether it may go on. Light statements never get that far, so they run even on a node without free memory.
+//! Code that can run long or allocate much calls `spend`. The unit is about one byte read or produced. After each million units the
+//! statement's [`Watch`] decides whether it may go on. Light statements never get that far, so they run even on a node without free memory.
 //!
-//! The count belongs to a task ([`watched`]). Like the time zone, it is lent to the thread while the task is polled.
+//! The count belongs to a task ([`watched`]). Like the time zone, it is thread-local while the task is polled.
 
 use crate::error::{Result, SqlError, state};
 use std::cell::{Cell, RefCell};
@@ -13,15 +13,15 @@ use std::sync::Arc;
 /// The work of a small step, such as a call or a comparison.
 pub const STEP: usize = 16;
 
-/// Work between two questions to the watch.
+/// The work between two checks of the watch.
 const CHECK_AFTER: u64 = 1 << 20;
 
-/// Work after which a statement should let others have a turn: a few milliseconds.
+/// The work after which a statement should yield: a few milliseconds.
 pub const TURN: usize = 4 << 20;
 
 /// The node's view of a running statement.
 pub trait Watch: Send + Sync {
-    /// Decides whether the statement may go on, and take so many more bytes.
+    /// Decides whether the statement may continue, and allocate this many more bytes.
     ///
     /// # Errors
     /// `57014` if it was cancelled or its time is up. `53200` if the node lacks the memory.
@@ -59,7 +59,7 @@ impl Account {
     }
 }
 
-/// Takes an account back from the thread, also after a panic.
+/// Restores an account from the thread-local state, also after a panic.
 struct Lent<'a>(&'a mut Account);
 
 impl Drop for Lent<'_> {
@@ -88,7 +88,7 @@ pub fn watched<F: Future + Unpin>(
 /// Counts work.
 ///
 /// # Errors
-/// Those of [`Watch::check`].
+/// The errors of [`Watch::check`].
 #[inline]
 pub fn spend(units: usize) -> Result<()> {
     count(units, 0)
@@ -97,7 +97,7 @@ pub fn spend(units: usize) -> Result<()> {
 /// Counts work that is about to allocate so many bytes.
 ///
 /// # Errors
-/// Those of [`Watch::check`].
+/// The errors of [`Watch::check`].
 #[inline]
 pub fn reserve(bytes: usize) -> Result<()> {
     count(bytes, bytes)
@@ -106,7 +106,7 @@ pub fn reserve(bytes: usize) -> Result<()> {
 /// Reports a refusal that came where no error could be returned.
 ///
 /// # Errors
-/// Those of [`Watch::check`].
+/// The errors of [`Watch::check`].
 #[inline]
 pub fn check_refused() -> Result<()> {
     spend(0)
@@ -169,7 +169,7 @@ impl Allowance {
     }
 }
 
-/// Lets the other tasks of the thread run.
+/// Yields to the other tasks of the thread.
 pub async fn yield_now() {
     let mut has_yielded = false;
     std::future::poll_fn(|context| {

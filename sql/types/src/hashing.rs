@@ -5,7 +5,7 @@ use foldhash::quality::FixedState;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 
-/// A hasher for keys that are hashes already: it leaves them as they are.
+/// An identity hasher, for keys that are already hashes.
 #[derive(Default)]
 pub struct Same(u64);
 
@@ -37,16 +37,16 @@ pub fn hash(values: &[Value]) -> u64 {
     hasher.finish()
 }
 
-/// The places of rows in a list, by their hashes. Rows with one hash are chained, so that a row needs no allocation.
+/// The positions of rows in a list, by hash. Rows with equal hashes are chained, so that a row needs no allocation.
 #[derive(Debug, Default, PartialEq)]
 pub struct HashIndex {
     first: ByHash<usize>,
-    /// For each place the next one with the same hash; zero: there is none.
+    /// For each position, the next one with the same hash. Zero ends a chain.
     next: Vec<usize>,
 }
 
 impl HashIndex {
-    /// Of rows with these hashes.
+    /// Builds the index for rows with these hashes.
     pub fn new(hashes: impl DoubleEndedIterator<Item = u64> + ExactSizeIterator) -> Self {
         let mut index = Self {
             first: ByHash::with_capacity_and_hasher(hashes.len(), Default::default()),
@@ -64,7 +64,7 @@ impl HashIndex {
         self.first.len() == self.next.len()
     }
 
-    /// In order, the places of rows that may have these values.
+    /// The positions of the rows that may have these values, in order.
     #[inline]
     pub fn places(&self, values: &[Value]) -> impl Iterator<Item = usize> {
         let first = self.first.get(&hash(values)).copied();

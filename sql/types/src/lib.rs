@@ -1,4 +1,5 @@
 //! SQL types, values and errors.
+//! The main types are [`types::Type`], [`value::Value`] and [`error::SqlError`]. Read `types/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_types::value::Value;
 
-/// An index, or the place of a table's rows.
+/// A secondary index, or the primary index that stores a table's rows.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Index {
-    /// Its number.
+    /// Its OID.
     pub id: ObjectId,
     /// Its name.
     pub name: String,
@@ -16,7 +16,7 @@ pub struct Index {
     pub keyspace: Arc<str>,
     /// The columns of its key.
     pub columns: Vec<IndexColumn>,
-    /// No two rows have the same values in it, unless one of them is NULL.
+    /// No two rows have the same key, unless it contains a NULL.
     #[serde(default)]
     pub is_unique: bool,
     /// It belongs to a constraint.
@@ -32,7 +32,7 @@ pub struct Index {
     /// The progress of its load from a snapshot, while [`Self::only_deletes`] is set.
     #[serde(default, skip_serializing_if = "is_default")]
     pub load_state: LoadState,
-    /// It has only rows for which this column is true: a hidden one with the condition.
+    /// For a partial index: the hidden column that holds its predicate.
     #[serde(default)]
     pub only_if: Option<u32>,
     /// The index of the partitioned table that it is attached to.
@@ -41,7 +41,7 @@ pub struct Index {
     /// The advisor has created it. Only plans and writes see it: see [`Table::all_indexes`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_automatic: bool,
-    /// Its method and what goes with it.
+    /// Its access method and related options.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: IndexOptions,
     /// Set for a deferrable constraint. Its entries may be equal, so `is_unique` is false.
@@ -77,7 +77,7 @@ impl Index {
         self.deferral != Deferral::Never && !self.is_exclusion()
     }
 
-    /// The columns that it is made of.
+    /// The columns that it depends on.
     pub fn needs(&self) -> impl Iterator<Item = u32> {
         self.columns
             .iter()
@@ -95,7 +95,7 @@ pub struct IndexColumn {
     /// Greater values come first.
     #[serde(default)]
     pub descending: bool,
-    /// It was declared `NULLS FIRST` or `DESC NULLS LAST`. Entries lie in the usual order all the same, and a query that wants this one sorts.
+    /// Declared `NULLS FIRST` or `DESC NULLS LAST`. Entries keep the default order, so a query that needs the declared one sorts.
     #[serde(default)]
     pub moves_nulls: bool,
     /// The declared collation, if that is not the column's.
@@ -115,7 +115,7 @@ impl IndexColumn {
 /// A check constraint.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Check {
-    /// Its number.
+    /// Its OID.
     pub id: ObjectId,
     /// Its name.
     pub name: String,
@@ -132,24 +132,24 @@ pub struct Check {
     pub is_only_inherited: bool,
 }
 
-/// A row of another table that must be there.
+/// A foreign key constraint.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ForeignKey {
-    /// Its number.
+    /// Its OID.
     pub id: ObjectId,
     /// Its name.
     pub name: String,
-    /// The columns that refer.
+    /// The referencing columns.
     pub columns: Vec<u32>,
-    /// The other table.
+    /// The referenced table.
     pub to: ObjectId,
-    /// Its columns that are referred to.
+    /// The referenced columns.
     pub to_columns: Vec<u32>,
     /// The `ON DELETE` action.
     pub on_delete: OnChange,
     /// The `ON UPDATE` action.
     pub on_update: OnChange,
-    /// When it is looked at.
+    /// When it is checked.
     #[serde(default)]
     pub deferral: Deferral,
     /// Rows from before its creation may violate it.
@@ -166,20 +166,20 @@ pub struct ForeignKey {
     pub set_columns: Vec<u32>,
 }
 
-/// Whether a foreign key may be looked at when the transaction ends, and not after each statement.
+/// Whether a constraint may be checked at commit instead of after each statement.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deferral {
-    /// It may not.
+    /// `NOT DEFERRABLE`
     #[default]
     Never,
-    /// It is where the transaction asks for that.
+    /// `DEFERRABLE INITIALLY IMMEDIATE`
     OnDemand,
-    /// It is unless the transaction asks for the other.
+    /// `DEFERRABLE INITIALLY DEFERRED`
     Always,
 }
 
 impl ForeignKey {
-    /// The index of the other table by which its rows are found.
+    /// The index by which the referenced rows are looked up.
     pub fn index_of<'a>(&self, to: &'a Table) -> Option<&'a Index> {
         to.all_indexes().find(|index| {
             index.is_unique
@@ -192,12 +192,12 @@ impl ForeignKey {
 /// A foreign key's referential action.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnChange {
-    /// The change is refused, if there is still such a row at the end of the statement.
+    /// The change is rejected if a referencing row remains at the end of the statement.
     #[default]
     NoAction,
     /// The change is refused.
     Restrict,
-    /// The row changes with it, or is deleted.
+    /// The referencing row is updated or deleted too.
     Cascade,
     /// Its columns become NULL.
     SetNull,
@@ -206,7 +206,7 @@ pub enum OnChange {
 }
 
 impl OnChange {
-    /// Whether rows of its own table change.
+    /// Whether the action changes the referencing rows.
     pub fn changes(self) -> bool {
         !matches!(self, Self::NoAction | Self::Restrict)
     }

@@ -1,4 +1,4 @@
-//! The objects of an online schema change, which writers enforce and nobody else sees.
+//! The objects of an online schema change, which writers enforce but which are otherwise invisible.
 
 use super::{Catalog, Index, Mark, Object, ObjectId, Table};
 use serde::{Deserialize, Serialize};

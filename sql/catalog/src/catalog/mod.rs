@@ -1,7 +1,7 @@
-//! What there is: schemas, tables, views and sequences. Each is a record of its own in the keyspace [`CATALOG`](crate::store::CATALOG), written
-//! by the same transactions that write rows. So `CREATE TABLE` can be rolled back, together with what was put into the table.
+//! The catalog: schemas, tables, views and sequences. Each is a record in the keyspace [`CATALOG`](crate::store::CATALOG), written by the
+//! same transactions that write rows. So `CREATE TABLE` can be rolled back, together with the table's rows.
 //!
-//! A node keeps a copy of all records, and reads one number to learn whether it is still right (`trandb_sql_exec::kv::catalog::VERSION`).
+//! A node caches all records, and validates its copy by reading one version number (`trandb_sql_exec::kv::catalog::VERSION`).
 
 mod access;
 pub mod aggregates;
@@ -82,16 +82,16 @@ use std::sync::Arc;
 use trandb_collections::SharedMap;
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// Numbers from here on are given to new objects; those below are PostgreSQL's own.
+/// The first OID of user objects. Lower ones are PostgreSQL's built-in OIDs.
 pub const FIRST_ID: ObjectId = 16_384;
 
-/// The schemas that are always there.
+/// The built-in schemas.
 pub const PG_CATALOG: ObjectId = 11;
-/// The schema that tables are made in unless another one is named.
+/// The default schema of new tables.
 pub const PUBLIC: ObjectId = 2200;
-/// The schema of the SQL standard's tables about tables.
+/// The schema of the SQL standard's catalog views.
 pub const INFORMATION_SCHEMA: ObjectId = 13_000;
-/// The schema of temporary tables: each session has its own ones there.
+/// The schema of temporary tables, whose contents are private to each session.
 pub const TEMPORARY: ObjectId = 13_001;
 /// The schema of the views of the extension `timescaledb`. It exists only with the extension.
 pub const TIMESCALEDB_INFORMATION: ObjectId = 15_930;
@@ -104,11 +104,11 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// All objects, as of one version. A copy takes constant time, and shares all that does not change afterwards.
 #[derive(Debug, Default, Clone)]
 pub struct Catalog {
-    /// Grows with each change.
+    /// Incremented by each change.
     pub version: i64,
     /// The same for the session's temporary tables; zero without any.
     pub temporary: u64,
-    /// The database whose objects are seen; none: the one that is always there.
+    /// The database whose objects are visible. `None` for the built-in one.
     pub database: Option<String>,
     /// A committed version, and its random tag in the log of changes. See [`Self::tag`].
     pub tagged: Option<(i64, u64)>,
@@ -131,7 +131,7 @@ pub struct Catalog {
     in_force: Option<Arc<corrections::InForce>>,
 }
 
-/// Something that can stand in `FROM`.
+/// A relation that can appear in `FROM`.
 #[derive(Debug, Clone)]
 pub enum Relation {
     /// A table.
@@ -140,12 +140,12 @@ pub enum Relation {
     View(Arc<View>),
     /// A sequence.
     Sequence(Arc<Sequence>),
-    /// A table about tables.
+    /// A system table.
     System(&'static SystemTable),
 }
 
 impl Relation {
-    /// Its number.
+    /// Its OID.
     pub fn id(&self) -> ObjectId {
         match self {
             Self::Table(table) => table.id,
@@ -217,7 +217,7 @@ impl Catalog {
         self
     }
 
-    /// The same as another database has it.
+    /// The same catalog as another database sees it.
     #[must_use]
     pub fn of_database(&self, database: Option<String>) -> Self {
         Self { database, ..self.clone() }
@@ -291,7 +291,7 @@ impl Catalog {
         old
     }
 
-    /// The object of that number.
+    /// The object with this OID.
     pub fn object(&self, id: ObjectId) -> Option<&Object> {
         self.objects.get(&id)
     }
@@ -317,12 +317,12 @@ impl Catalog {
         tables.chain(self.all_large_objects().flat_map(LargeObjectStore::keyspaces))
     }
 
-    /// The table of that number.
+    /// The table with this OID.
     pub fn table(&self, id: ObjectId) -> Option<&Arc<Table>> {
         self.objects.get(&id)?.as_table()
     }
 
-    /// The sequence of that number.
+    /// The sequence with this OID.
     pub fn sequence(&self, id: ObjectId) -> Option<&Arc<Sequence>> {
         match self.objects.get(&id)? {
             Object::Sequence(sequence) => Some(sequence),
@@ -330,19 +330,19 @@ impl Catalog {
         }
     }
 
-    /// What a name in a schema stands for: a table, a view, a sequence or an index.
+    /// Looks up a table, view, sequence or index by its name in a schema.
     pub fn named(&self, schema: ObjectId, name: &str) -> Option<&Object> {
         let ((place, known), id) =
             self.names.last_where(|(place, known)| (*place, &**known) <= (schema, name))?;
         self.objects.get(id).filter(|_| (*place, &**known) == (schema, name))
     }
 
-    /// Whether a name is taken, by an index, too.
+    /// Whether a relation or an index has this name.
     pub fn is_taken(&self, schema: ObjectId, name: &str) -> bool {
         self.named(schema, name).is_some() || self.index_named(schema, name).is_some()
     }
 
-    /// The schemas in which a name is looked for, in order.
+    /// The schemas in which a name is searched, in order.
     pub fn schemas_of(&self, name: &Name, path: &[String]) -> Vec<ObjectId> {
         match &name.schema {
             Some(schema) => self.schema(schema).into_iter().collect(),
@@ -358,7 +358,7 @@ impl Catalog {
         }
     }
 
-    /// What a name in `FROM` stands for. Schemas in `path` are looked through in order, after temporary tables and `pg_catalog`.
+    /// Resolves a name in `FROM`. It searches temporary tables, `pg_catalog`, and then the schemas of `path` in order.
     ///
     /// # Errors
     /// `42P01`, and `3F000` for an unknown schema.
@@ -375,10 +375,10 @@ impl Catalog {
         })
     }
 
-    /// The same; none where there is no such relation.
+    /// The same, but returns `None` if the relation does not exist.
     ///
     /// # Errors
-    /// As of [`Self::relation`].
+    /// See [`Self::relation`].
     pub fn find_relation(&self, name: &Name, path: &[String]) -> Result<Option<Relation>> {
         let schemas = self.schemas_of(name, path);
         if schemas.is_empty() {
@@ -410,10 +410,10 @@ impl Catalog {
         Ok(found.or_else(|| self.extension_relation(name).map(Relation::System)))
     }
 
-    /// The schema in which a new object is made, and its name.
+    /// The schema in which a new object is created, and its name.
     ///
     /// # Errors
-    /// `3F000` where there is no such schema, `42501` in those that hold no objects of users.
+    /// `3F000` if the schema does not exist, `42501` if it cannot hold user objects.
     pub fn place(&self, name: &Name, path: &[String]) -> Result<(ObjectId, String)> {
         let schema = match &name.schema {
             Some(schema) => self.schema(schema).ok_or_else(|| {

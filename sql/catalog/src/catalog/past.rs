@@ -39,8 +39,8 @@ impl Table {
 }
 
 impl Catalog {
-    /// A past catalog with the roles, privileges and row security of the present one. Views and functions keep the owner who answered
-    /// for their definition.
+    /// A past catalog with the roles, privileges and row security of the present one. Views and functions keep the owner who was
+    /// responsible for their definition.
     #[must_use]
     pub fn with_access_of(mut self, present: &Arc<Self>) -> Self {
         let is_access = |record: &&Object| matches!(record, Object::Access(_));
@@ -58,7 +58,7 @@ impl Catalog {
             let restricted = |acl| record(ObjectAccess { acl: Some(acl), ..ObjectAccess::owned_by(owner) });
             replacements.push(match (object, present.object(id)) {
                 (_, None) => restricted(Vec::new()),
-                // The owner no longer lends its rights to this definition.
+                // The owner's privileges no longer apply to this definition.
                 (Object::Function(past), Some(Object::Function(now)))
                     if past.is_security_definer && past != now =>
                 {

@@ -38,7 +38,7 @@ impl Object {
         rmp_serde::from_slice(record)
     }
 
-    /// Its number.
+    /// Its OID.
     pub fn id(&self) -> ObjectId {
         match self {
             Self::Schema(schema) => schema.id,
@@ -52,7 +52,7 @@ impl Object {
         }
     }
 
-    /// Its schema and name; none for a schema.
+    /// Its schema and name, or `None` for a schema.
     pub fn qualified_name(&self) -> Option<(ObjectId, String)> {
         match self {
             Self::Schema(_) => None,
@@ -103,7 +103,7 @@ impl Object {
         matches!(self, Self::View(view) if view.graph.is_some())
     }
 
-    /// Whether only one session knows it.
+    /// Whether it is private to one session.
     pub fn is_temporary(&self) -> bool {
         self.schema() == TEMPORARY
     }
@@ -137,7 +137,7 @@ impl Object {
         format!("{} {}", self.kind(), name.split('\0').next().unwrap_or_default())
     }
 
-    /// What kind of object it is.
+    /// The kind of object.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Schema(_) => "schema",

@@ -18,7 +18,7 @@ const FIXED: [(ObjectId, &str); 4] = [
 const ADDED: (ObjectId, &str) = (TIMESCALEDB_INFORMATION, "timescaledb_information");
 
 impl Catalog {
-    /// Databases beside the one that is always there: number and name.
+    /// The OID and name of each database other than the built-in one.
     pub fn databases(&self) -> Vec<(ObjectId, String)> {
         let public =
             self.marked_records(Mark::Database).filter_map(|record| self.schema_records.get(&record.id()));
@@ -62,7 +62,7 @@ impl Catalog {
         (is_meant && self.has_extension("timescaledb")).then_some(ADDED)
     }
 
-    /// All schemas: number and name.
+    /// The OID and name of each schema.
     pub fn schemas(&self) -> Vec<(ObjectId, String)> {
         let mut made: Vec<(ObjectId, &str)> = self
             .own_schemas()

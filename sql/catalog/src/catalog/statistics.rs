@@ -1,4 +1,4 @@
-//! What `ANALYZE` has found out about the rows of a table. Plans go by it, and people see it in `pg_stats`.
+//! The table statistics that `ANALYZE` collects. The planner uses them, and `pg_stats` shows them.
 
 use super::{ExtendedStatistics, Table};
 use crate::encoding::unloaded_bytes;
@@ -8,48 +8,48 @@ use std::mem::discriminant;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Comparison, Row, Value, compare, from_text, to_text};
 
-/// Values that are listed with their shares, and parts into which the others are divided, at the most.
+/// The limit on most common values, and on histogram buckets.
 const LISTED_MAX: usize = 50;
 
-/// Bytes of a value that is listed.
+/// The size limit of a listed value, in bytes.
 const TEXT_MAX: usize = 200;
 
-/// How much more often than on average a value must be there to be listed.
+/// The factor by which a value's frequency must exceed the average to be listed.
 const COMMON: f64 = 1.25;
 
-/// Of a table.
+/// The statistics of a table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TableStatistics {
-    /// How many rows it had.
+    /// The number of rows.
     pub rows: u64,
-    /// When that was, in microseconds since 2000.
+    /// The time of collection, in microseconds since 2000.
     pub at: i64,
-    /// Of its columns.
+    /// The statistics of its columns.
     pub columns: Vec<ColumnStatistics>,
-    /// Of its statistics objects.
+    /// The data of its statistics objects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extended: Vec<ExtendedStatistics>,
 }
 
-/// Of a column. Values are written as texts.
+/// The statistics of a column. Values are stored as text.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ColumnStatistics {
     /// The column's number.
     pub column: u32,
-    /// Which share of the rows has none.
+    /// The fraction of rows that are NULL.
     pub nulls: f64,
-    /// How many bytes a value takes, on average.
+    /// The average size of a value, in bytes.
     pub width: u32,
-    /// How many different values there are.
+    /// The number of distinct values.
     pub distinct: f64,
-    /// Values that many rows have, the most common first, each with its share of all rows.
+    /// The most common values, each with its frequency, in descending order.
     pub common: Vec<(String, f64)>,
-    /// Values that divide the rows with others into equal parts, the least and the greatest among them.
+    /// The bounds of an equi-depth histogram of the other values, including the minimum and the maximum.
     pub bounds: Vec<String>,
 }
 
 impl TableStatistics {
-    /// Made of some of the rows, that were chosen by chance, and the number of all of them.
+    /// Computes statistics from a random sample and the total number of rows.
     pub fn new(table: &Table, sample: &[Row], rows: u64, at: i64) -> Self {
         let places = table.columns.iter().enumerate().filter(|(_, column)| !column.is_dropped);
         let columns = places.map(|(place, column)| {
@@ -67,7 +67,7 @@ impl TableStatistics {
         Self { rows, at, columns: columns.collect(), extended: Vec::new() }
     }
 
-    /// How many pages of 8 KiB its rows would fill.
+    /// The number of 8 KiB pages that its rows would fill.
     pub fn pages(&self) -> u64 {
         let width: u64 = self.columns.iter().map(|column| u64::from(column.width)).sum();
         (self.rows * (width + 24)).div_ceil(8192)
@@ -85,7 +85,7 @@ impl TableStatistics {
         bare
     }
 
-    /// Those of a column.
+    /// The statistics of a column.
     pub fn of(&self, column: u32) -> Option<&ColumnStatistics> {
         self.columns.iter().find(|statistics| statistics.column == column)
     }
@@ -159,13 +159,13 @@ impl ColumnStatistics {
         self.distinct > 1.0 && self.common.is_empty() && self.bounds.is_empty()
     }
 
-    /// The share of rows that have one of the values that are not listed.
+    /// The fraction of rows whose value is not among the most common ones.
     fn others(&self) -> f64 {
         let listed: f64 = self.common.iter().map(|(_, share)| share).sum();
         (1.0 - self.nulls - listed).max(0.0)
     }
 
-    /// The share of rows that have this value; none: one that is not known yet.
+    /// The selectivity of an equality with this value, or with an unknown one for `None`.
     pub fn equal(&self, value: Option<&Value>, ty: Type) -> f64 {
         let Some(value) = value else { return (1.0 - self.nulls) / self.distinct.max(1.0) };
         let is_it = |text: &str| order(text, value, ty).is_some_and(Ordering::is_eq);
@@ -175,7 +175,7 @@ impl ColumnStatistics {
         }
     }
 
-    /// The share of rows for which `<`, `<=`, `>` or `>=` with this value holds.
+    /// The selectivity of `<`, `<=`, `>` or `>=` with this value.
     pub fn compared(&self, op: Comparison, value: &Value, ty: Type) -> f64 {
         let holds = |text: &str| order(text, value, ty).is_some_and(|order| op.holds(order));
         let of_common: f64 = self.common.iter().filter(|(text, _)| holds(text)).map(|(_, share)| share).sum();
@@ -203,13 +203,13 @@ pub(super) fn listed_text(value: &Value, ty: Type) -> Option<String> {
     (!value.is_unloaded()).then(|| to_text(value, ty)).filter(|text| text.len() <= TEXT_MAX)
 }
 
-/// How a listed value stands to another one; none if they cannot be compared any more.
+/// Compares a listed value with another one. `None` if they are no longer comparable.
 fn order(text: &str, value: &Value, ty: Type) -> Option<Ordering> {
     let listed = from_text(text, ty).ok()?.collated(value.collator());
     (discriminant(&listed) == discriminant(value)).then(|| compare(&listed, value))
 }
 
-/// How many different values all rows have, as far as a part of them tells: by Haas and Stokes, as PostgreSQL has it.
+/// Estimates the number of distinct values from a sample with the Haas-Stokes estimator, as PostgreSQL does.
 pub(super) fn distinct(group_sizes: impl ExactSizeIterator<Item = usize>, sample: usize, rows: f64) -> f64 {
     let (found, sample) = (group_sizes.len() as f64, sample as f64);
     let once = group_sizes.filter(|size| *size == 1).count() as f64;
@@ -220,27 +220,27 @@ pub(super) fn distinct(group_sizes: impl ExactSizeIterator<Item = usize>, sample
     estimated.clamp(found, rows.max(found))
 }
 
-/// Rows by which statistics are made: each has the same chance to be among them.
+/// A uniform reservoir sample of a table's rows.
 #[derive(Debug, Default)]
 pub struct Sample {
     /// The rows.
     pub rows: Vec<Row>,
-    /// How many there were to choose from.
+    /// The number of rows seen.
     pub seen: u64,
 }
 
 impl Sample {
-    /// As many rows as are kept.
+    /// The size of the sample.
     pub const ROWS_MAX: usize = 10_000;
 
-    /// Where the next row is kept, if it is.
+    /// The slot for the next row, if it is sampled.
     pub fn next(&mut self, random: u64) -> Option<usize> {
         self.seen += 1;
         let at = if self.rows.len() < Self::ROWS_MAX { self.rows.len() as u64 } else { random % self.seen };
         Some(at as usize).filter(|at| *at < Self::ROWS_MAX)
     }
 
-    /// Keeps a row there.
+    /// Stores a row in that slot.
     pub fn keep(&mut self, at: usize, row: Row) {
         match self.rows.get_mut(at) {
             Some(kept) => *kept = row,
@@ -249,7 +249,7 @@ impl Sample {
     }
 }
 
-/// Whether so many changes are worth new statistics.
+/// Whether this many changes justify new statistics.
 pub fn is_due(table: &Table, changed: u64) -> bool {
     match &table.statistics {
         None => changed >= 500,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_estimated() {
+    fn selectivities_are_estimated() {
         let near =
             |estimate: f64, truth: f64| assert!((estimate - truth).abs() < 0.02, "{estimate}, not {truth}");
         let numbers = of(0..1000, 100_000);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn every_row_has_the_same_chance() {
+    fn sampling_is_uniform() {
         let mut sample = Sample::default();
         let mut random = 1_u64;
         for number in 0..5 * Sample::ROWS_MAX as i64 {

@@ -27,7 +27,7 @@ const FIRST_VIEW_ID: ObjectId = 10_000;
 
 /// A table whose rows are computed.
 pub struct SystemTable {
-    /// PostgreSQL's number for it, where it has a fixed one.
+    /// Its fixed OID in PostgreSQL, if it has one.
     pub id: ObjectId,
     /// The schema that it is in.
     pub schema: ObjectId,

@@ -12,15 +12,15 @@ use trandb_sql_types::value::Value;
 /// A table.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Table {
-    /// Its number.
+    /// Its OID.
     pub id: ObjectId,
     /// The schema that it is in.
     pub schema: ObjectId,
     /// Its name.
     pub name: String,
-    /// Its columns in order, dropped ones among them.
+    /// Its columns in order, including dropped ones.
     pub columns: Vec<Column>,
-    /// Where its rows are, by their key. One without a primary key has a hidden column for that.
+    /// The primary index, which stores the rows. A table without a primary key uses a hidden key column.
     pub rows: Index,
     /// Its other indexes.
     #[serde(default)]
@@ -31,19 +31,19 @@ pub struct Table {
     /// Its check constraints.
     #[serde(default)]
     pub checks: Vec<Check>,
-    /// Rows of other tables that must be there.
+    /// Its foreign keys.
     #[serde(default)]
     pub foreign_keys: Vec<ForeignKey>,
-    /// What somebody wrote about it, or about a column, an index or a constraint with that number.
+    /// The comments on it, and on its columns, indexes and constraints by their numbers.
     #[serde(default)]
     pub comments: Vec<(u32, String)>,
-    /// What `ANALYZE` has found out about its rows.
+    /// The statistics that `ANALYZE` has collected.
     #[serde(default)]
     pub statistics: Option<Arc<TableStatistics>>,
     /// The objects of `CREATE STATISTICS`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub statistics_objects: Vec<super::StatisticsObject>,
-    /// The query whose rows it holds, where it is a materialized view.
+    /// Set for a materialized view.
     #[serde(default)]
     pub holds: Option<Box<MaterializedView>>,
     /// Set for a materialized view that is a continuous aggregate.
@@ -65,7 +65,7 @@ pub struct Table {
     /// Rows were written before the commit that created it or its keyspaces, so an older snapshot could see some of them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_ingested: bool,
-    /// What becomes of a temporary table when a transaction has committed.
+    /// The `ON COMMIT` action of a temporary table.
     #[serde(skip)]
     pub at_commit: AtCommit,
     /// The tables that it inherits from, or the one table that it is a partition of.
@@ -122,7 +122,7 @@ pub struct MaterializedView {
     pub query: String,
     /// Tables and views that it reads.
     pub needs: Vec<ObjectId>,
-    /// It has its rows. One that has not cannot be read.
+    /// It is populated. An unpopulated view cannot be read.
     pub is_there: bool,
 }
 
@@ -155,12 +155,12 @@ impl ReplicaIdentity {
 /// See [`Table::at_commit`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum AtCommit {
-    /// It stays as it is.
+    /// `PRESERVE ROWS`
     #[default]
     Keep,
-    /// Its rows go.
+    /// `DELETE ROWS`
     Empty,
-    /// It goes.
+    /// `DROP`
     Drop,
 }
 
@@ -174,7 +174,7 @@ impl Table {
             .chain(self.continuous.iter().map(|continuous| &*continuous.log))
     }
 
-    /// Whether rows that were written by this definition are as a later one wants them: no index lacks them, and they keep to all rules.
+    /// Whether rows written under this definition are valid under a later one: no index lacks them, and they satisfy all constraints.
     #[inline]
     pub fn writes_as(&self, later: &Self) -> bool {
         self.writes_as_declared(later) && later.automatic_indexes().all(|index| self.maintains(index))
@@ -188,14 +188,14 @@ impl Table {
             && self.keeps_to_rules_of(later)
     }
 
-    /// Whether writers by this definition treat an index as a later definition wants.
+    /// Whether writers under this definition maintain an index as a later definition requires.
     #[inline]
     pub fn maintains(&self, index: &Index) -> bool {
         let state = |index: &Index| (index.only_deletes, index.load_state);
         self.indexes.iter().any(|known| known.keyspace == index.keyspace && state(known) == state(index))
     }
 
-    /// Whether it has all rules for rows that a later definition has.
+    /// Whether it enforces all constraints of a later definition.
     #[inline]
     pub fn keeps_to_rules_of(&self, later: &Self) -> bool {
         later.checks.iter().all(|check| self.checks.iter().any(|known| known.id == check.id))
@@ -239,7 +239,7 @@ impl Table {
         self.place(id).map(|place| &self.columns[place])
     }
 
-    /// Where a column stands among all of the table's columns.
+    /// The position of a column among all of the table's columns.
     #[inline]
     pub fn place(&self, id: u32) -> Option<usize> {
         let is_it = |column: &Column| column.id == id && !column.is_dropped;
@@ -338,7 +338,7 @@ impl Table {
         column.part(self.column(column.column))
     }
 
-    /// Whether a column's value stands in the row's key alone.
+    /// Whether a column's value is stored only in the row's key.
     #[inline]
     pub fn is_in_key(&self, column: &Column) -> bool {
         self.rows.columns.iter().any(|part| part.column == column.id)

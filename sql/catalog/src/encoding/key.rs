@@ -1,11 +1,11 @@
-//! Keys of rows and of index entries: bytes in the order of their columns' values.
+//! The order-preserving encoding of row keys and index keys.
 //!
 //! ```text
 //! first column, without any '/' in it │ '/' │ second column │ … │ for an entry that may have equals: the row's key
 //! ```
 //!
-//! The keyspace places keys by what stands before the first `/`. So rows lie together that share their first column, and so do the
-//! index entries that begin with the same value.
+//! A keyspace places each key by its prefix before the first `/`. So rows with the same first column are co-located, and so are the index
+//! entries that begin with that value.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,13 +16,13 @@ use trandb_sql_types::types::Type;
 use trandb_sql_types::value::range::cuts;
 use trandb_sql_types::value::{Array, Collator, Range, Value, without_blanks};
 
-/// What keyspaces of tables are told to place keys by.
+/// The separator by which the keyspaces of tables place their keys.
 pub const SEPARATOR: u8 = b'/';
 
-/// Stands for a separator, and for itself, in the first column.
+/// Escapes a separator, and itself, in the first column.
 const ESCAPE: u8 = SEPARATOR - 1;
 
-/// How the encoding of a column begins. NULL comes last.
+/// The first byte of an encoded column. NULL sorts last.
 mod tag {
     /// One below it, a negative number follows in one byte; one above it, a positive one.
     pub(super) const INT: u8 = 0x20;
@@ -72,7 +72,7 @@ impl Part {
     }
 }
 
-/// Whether a key tells the exact value of such a column, so that the row need not hold it again.
+/// Whether the exact value of such a column can be decoded from a key, so that the row need not store it again.
 pub fn is_exact(ty: Type) -> bool {
     !matches!(
         ty,
@@ -89,7 +89,7 @@ pub fn is_exact(ty: Type) -> bool {
         && !ty.is_record()
 }
 
-/// Whether there are keys of such columns.
+/// Checks that a type can be part of a key.
 ///
 /// # Errors
 /// `42704` for types without an order.
@@ -167,7 +167,7 @@ impl KeyBuilder {
     }
 }
 
-/// The first key after all that begin with these bytes.
+/// The least key that is greater than all keys with this prefix.
 pub fn after(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte < 0xff)?;
     Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
@@ -193,7 +193,7 @@ fn escape(bytes: &mut Vec<u8>) {
     }
 }
 
-/// Takes the first column apart from the rest.
+/// Splits off the first column, and unescapes it.
 fn unescape(key: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
     let end = key.iter().position(|byte| *byte == SEPARATOR)?;
     if !key[..end].contains(&ESCAPE) {
@@ -301,7 +301,7 @@ fn encode_ranges(ranges: &[Range], out: &mut Vec<u8>) {
     }
 }
 
-/// Small numbers take few bytes. The tag says how many follow, and grows with the number.
+/// A variable-length encoding. The tag gives the number of bytes that follow, and increases with the value.
 fn encode_int(number: i64, out: &mut Vec<u8>) {
     let bytes = number.to_be_bytes();
     let unsigned = if number < 0 { !number } else { number } as u64;
@@ -324,29 +324,29 @@ fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend([0, 1]);
 }
 
-/// Reads a key's columns. Values of types that are not [exact](is_exact) may differ from what was written, and stand for nothing but
-/// their length. What stands behind the columns is answered, too.
+/// Decodes a key's columns, and also returns the bytes after them. Values of types that are not [exact](is_exact) may differ from the
+/// original, and are decoded only to find their length.
 ///
 /// # Errors
-/// `XX001` for bytes that are no such key.
+/// `XX001` for a malformed key.
 pub fn decode_key<'a>(key: &'a [u8], parts: &[Part]) -> Result<(Vec<Value>, &'a [u8])> {
     let mut values = Vec::with_capacity(parts.len());
     let rest = each_key_column(key, parts, |_, value| values.push(value))?;
     Ok((values, rest))
 }
 
-/// The same without a list: `tell` gets each column's number and value.
+/// The same without a list: calls `visit` with each column's number and value.
 pub(crate) fn each_key_column<'a>(
     key: &'a [u8],
     parts: &[Part],
-    mut tell: impl FnMut(usize, Value),
+    mut visit: impl FnMut(usize, Value),
 ) -> Result<&'a [u8]> {
     let corrupt = || SqlError::new(state::DATA_CORRUPTED, "a stored key cannot be read");
     let (first, mut rest) = unescape(key).ok_or_else(corrupt)?;
     for (number, part) in parts.iter().enumerate() {
         let source = if number == 0 { &first[..] } else { rest };
         let mut reader = Reader { rest: source, mask: if part.descending { 0xff } else { 0 } };
-        tell(number, reader.value(part.ty).ok_or_else(corrupt)?);
+        visit(number, reader.value(part.ty).ok_or_else(corrupt)?);
         if number > 0 {
             rest = &rest[source.len() - reader.rest.len()..];
         }
@@ -356,7 +356,7 @@ pub(crate) fn each_key_column<'a>(
 
 struct Reader<'a> {
     rest: &'a [u8],
-    /// What is inverted in a descending column.
+    /// The XOR mask of a column, which inverts a descending one.
     mask: u8,
 }
 

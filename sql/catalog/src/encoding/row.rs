@@ -1,6 +1,6 @@
-//! Rows as they are stored: for each column its number, the length of its value, and the value. NULL is left out, but for columns that were
-//! added later with another value for older rows. So columns can be added and dropped without rewriting rows, and a node that does not know
-//! a new column yet keeps it when it changes a row.
+//! The stored row format: the number, length and value of each column. NULLs are omitted, except in a column that was added with a default
+//! for older rows. So columns can be added and dropped without a rewrite, and a node that does not know a new column yet preserves it when
+//! it updates a row.
 
 #[cfg(test)]
 mod codec_tests;
@@ -13,7 +13,7 @@ use trandb_sql_types::types::Type;
 use trandb_sql_types::value::spatial::wkb;
 use trandb_sql_types::value::{Decimal, Value, from_binary, to_binary};
 
-/// The room that is left after a text, so that its length and the row's version need no further allocation.
+/// The spare capacity after a text, so that its length and the row's version need no further allocation.
 const TAIL_BYTES: usize = 24;
 
 fn corrupt() -> SqlError {
@@ -53,7 +53,7 @@ fn take_long_number(bytes: &mut &[u8]) -> Result<u64> {
     Err(corrupt())
 }
 
-/// Writes a value that is not NULL. Whole numbers take no more bytes than they need.
+/// Encodes a non-NULL value. Integers take the minimum number of bytes.
 fn put_value(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     match value {
         Value::Int(number) | Value::Time(number) | Value::Timestamp(number) => put_int(*number, out),
@@ -74,7 +74,7 @@ fn put_value(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-/// Labels can get other names, their numbers stay.
+/// Labels can be renamed, but their numbers are stable.
 fn stored(ty: Type) -> Type {
     if let Type::Array(Type::Enum(_)) = ty { Type::Array(&Type::Int8) } else { ty }
 }
@@ -102,7 +102,7 @@ pub fn decode_decimal(mut cell: &[u8]) -> Option<(i64, u32)> {
     Some((decode_int(cell)?, scale))
 }
 
-/// Reads a value of a row; `bytes` is where it stands there.
+/// Decodes a value. `bytes` is its slice of the row.
 fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
     let int = |bytes: &[u8]| decode_int(bytes).ok_or_else(corrupt);
     Ok(match ty {
@@ -129,7 +129,7 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
 /// Decodes a value that is stored out of line.
 ///
 /// # Errors
-/// `XX001` for bytes that are no value of that type.
+/// `XX001` if the bytes are not a valid value of the type.
 pub fn decode_value(cell: &Bytes, ty: Type) -> Result<Value> {
     trandb_sql_types::budget::spend(cell.len())?;
     take_value(cell, cell, ty)
@@ -141,7 +141,7 @@ fn take_null(row: &[u8], cell: &[u8]) -> Result<Value> {
     if cell.is_empty() { Ok(Value::Null) } else { pointers::take_pointer(row, cell) }
 }
 
-/// A column that a row is written with.
+/// A column to encode.
 #[derive(Debug, Clone, Copy)]
 pub struct Cell<'a> {
     /// Its number.
@@ -150,16 +150,16 @@ pub struct Cell<'a> {
     pub ty: Type,
     /// Its value.
     pub value: &'a Value,
-    /// Rows without it are taken to have another value than NULL.
+    /// An absent cell would be read as a non-NULL default, so NULL must be written.
     pub writes_null: bool,
 }
 
-/// A column that is not in the row has its value. `id` stands here with a last bit that says whether it is NULL.
+/// A cell's header: `id`, followed by a low bit that is set for NULL.
 fn mark(id: u32, is_null: bool) -> u64 {
     u64::from(id) << 1 | u64::from(is_null)
 }
 
-/// Writes a row. `others` are columns that are unknown here, as they were read.
+/// Encodes a row. `others` are the cells of unknown columns, as they were read.
 ///
 /// # Errors
 /// `0A000` for values that cannot be stored.
@@ -211,11 +211,11 @@ pub(crate) fn append_row<'a>(
     Ok(())
 }
 
-/// Reads a row into `values`, which hold what columns have that are not in it. `place` says which column stands at which place, and of which
-/// type it is. Columns that it does not know are answered as they are.
+/// Decodes a row into `values`, which initially hold the values of absent columns. `place` maps a column to its position and type. Unknown
+/// columns are returned undecoded.
 ///
 /// # Errors
-/// `XX001` for bytes that are no row.
+/// `XX001` for a malformed row.
 pub fn decode_row(
     row: Bytes,
     values: &mut [Value],
@@ -234,10 +234,10 @@ pub fn decode_row(
     Ok(others)
 }
 
-/// The same for some of the columns: `columns` has place and type of each at its number. The row is a part of `memory`.
+/// The same for a subset: `columns` has the position and type of each column, at its number. The row is a slice of `memory`.
 ///
 /// # Errors
-/// `XX001` for bytes that are no row.
+/// `XX001` for a malformed row.
 pub fn decode_columns(
     (row, memory): (&[u8], &Bytes),
     values: &mut [Value],
@@ -315,7 +315,7 @@ mod tests {
     use trandb_sql_types::value::from_text;
 
     #[test]
-    fn rows_lead_back_and_keep_unknown_columns() {
+    fn rows_round_trip_and_keep_unknown_columns() {
         let columns = [
             (1, Type::Int8, "-129"),
             (2, Type::Text, "ä"),

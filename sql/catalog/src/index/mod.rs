@@ -46,7 +46,7 @@ pub fn entries(table: &Table, index: &Index, values: &[Value], row_key: &Bytes) 
     }
 }
 
-/// [`entries`] for a bulk load. `key` only lends its allocation.
+/// [`entries`] for a bulk load. `key` is only a reusable buffer.
 pub fn visit_entries(
     (table, index): (&Table, &Index),
     (values, row_key): (&[Value], &Bytes),

@@ -44,7 +44,7 @@ impl EntryReader {
     pub fn new(table: &Table, index: &Index, ordinals: &[usize]) -> Option<Self> {
         let mut is_read = vec![false; ordinals.len()];
         let keys = [index, &table.rows].map(|index| {
-            // Tokens and digests do not tell the values.
+            // Values cannot be recovered from tokens and digests.
             let mut parts = if index.options.method.is_ordered() { table.parts(index) } else { Vec::new() };
             let position = |(column, part): (&IndexColumn, &Part)| {
                 let ordinal = table.place(column.column).filter(|_| part.is_exact())?;

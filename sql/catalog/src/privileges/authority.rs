@@ -108,7 +108,7 @@ impl Authority {
         )
     }
 
-    /// For a cluster without users, where everybody is a superuser.
+    /// For a cluster without users, where every session is a superuser.
     pub fn unrestricted(all: impl FnOnce() -> Roles + Send + 'static) -> Self {
         Self::new(Login::Open, "", all)
     }
@@ -173,7 +173,7 @@ impl Authority {
         self.switch_to(self.directory(catalog).name(role))
     }
 
-    /// The role that the session has chosen, without the rights that views and functions lend it.
+    /// The role that the session has chosen, without the owner's privileges of views and functions.
     pub fn invoker(self: &Arc<Self>) -> Arc<Self> {
         match &self.identity.switched_from {
             Some(role) => self.derive(Identity::of([&self.identity.login, self.session_user(), role])),

@@ -2,7 +2,7 @@
 //!
 //! SQL reaches storage under an internal identity, so every check happens in this crate, against the session's [`Authority`]:
 //!
-//! | checked in | what |
+//! | checked in | subject |
 //! |---|---|
 //! | `bind/privileges.rs`, `bind/policies.rs` | the relations, columns and rows that a query reads, locks or modifies |
 //! | `exec/subplan.rs` | sequence functions, whose argument is known only at run time |

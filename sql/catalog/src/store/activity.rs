@@ -241,7 +241,7 @@ impl LockList {
 /// An entry of a [`LockList`].
 pub type ListedLock = Listed<(LockTarget, bool)>;
 
-/// What one session can do to another.
+/// A signal from one session to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Signal {
     /// `pg_cancel_backend`: ends its running statement.

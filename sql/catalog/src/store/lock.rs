@@ -1,4 +1,4 @@
-//! How keys are locked, and how long a statement waits for that.
+//! Lock modes, lock requests and lock timeouts.
 
 use bytes::Bytes;
 use std::sync::Arc;

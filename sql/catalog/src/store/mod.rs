@@ -37,22 +37,22 @@ pub enum Reading {
     Latest,
     /// As the snapshot, but with the commits that the statement has waited for: for constraints.
     Current,
-    /// As the last one, and it must not change before the transaction commits, whatever the isolation level.
+    /// Like `Current`, and validated at commit, whatever the isolation level.
     Checked,
 }
 
-/// Keys that are wanted.
+/// A key range to read.
 #[derive(Debug, Clone)]
 pub struct Range {
-    /// Where.
+    /// The keyspace.
     pub keyspace: Arc<str>,
-    /// The first one that may be.
+    /// The inclusive start.
     pub start: Bytes,
-    /// The first one behind them; none: up to the last, apart from the large values of a table.
+    /// The exclusive end. `None` reads to the last key, excluding the large values of a table.
     pub end: Option<Bytes>,
-    /// As many at the most.
+    /// The maximum number of keys.
     pub limit: usize,
-    /// How they are read.
+    /// The read mode.
     pub how: Reading,
 }
 
@@ -66,13 +66,13 @@ impl Range {
 /// A key that is to be written.
 #[derive(Debug, Clone)]
 pub struct Put {
-    /// Where.
+    /// The keyspace.
     pub keyspace: Arc<str>,
     /// The key.
     pub key: Bytes,
-    /// Its new value; none: it is removed.
+    /// The new value, or `None` to delete the key.
     pub value: Option<Bytes>,
-    /// Only if it has none.
+    /// The key must not exist yet.
     pub is_new: bool,
 }
 
@@ -83,10 +83,10 @@ impl Put {
     }
 }
 
-/// The error of a key that must be new and is not.
+/// Builds the duplicate error for a key that must be new but exists.
 pub type Taken = Box<dyn Fn() -> SqlError + Send + Sync>;
 
-/// For each of several keys its value, if it has one.
+/// The value of each of several keys, if it exists.
 pub type Values = Vec<Option<Bytes>>;
 
 /// Some keys of a range, in order.
@@ -94,7 +94,7 @@ pub type Values = Vec<Option<Bytes>>;
 pub struct Page {
     /// Keys and values.
     pub entries: Vec<(Bytes, Bytes)>,
-    /// The first key that was not looked at; none: there are no more.
+    /// The key at which to continue, or `None` at the end.
     pub next: Option<Bytes>,
 }
 
@@ -124,9 +124,9 @@ impl Page {
 /// See `KvTransaction::amend`.
 #[derive(Debug, Clone)]
 pub enum Amendment {
-    /// Set or release savepoints until there are so many.
+    /// Set or release savepoints until there are this many.
     Savepoints(usize),
-    /// Take back the writes and locks since the last savepoint, which stays.
+    /// Undo the writes and locks since the last savepoint, which stays.
     RollBack,
     /// Read at the statement snapshot of this nesting level. A new statement replaces it and the deeper ones, and keeps the others.
     Snapshot(usize),
@@ -140,7 +140,7 @@ pub enum Amendment {
     ExpectBulk,
     /// Double the size limits, to make room for automatic indexes. Repeating it has no effect.
     DoubleLimits,
-    /// Take back all writes to a keyspace, which may have been dropped.
+    /// Undo all writes to a keyspace, which may have been dropped.
     Discard(Arc<str>),
     /// Refuse to commit if another transaction commits a reference to one of these keys that [`Reading::Current`] does not show now. A lock in the mode
     /// [`LockMode::KeyShare`] counts as a reference.
@@ -165,15 +165,15 @@ pub fn table_of_keyspace(keyspace: &str) -> Option<u32> {
     keyspace.strip_prefix("sql-")?.split('.').next()?.parse().ok()
 }
 
-/// What others may do meanwhile, as PostgreSQL calls it.
+/// PostgreSQL's isolation levels.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
-    /// The same as the next one, by another name.
+    /// Behaves like `ReadCommitted`.
     ReadUncommitted,
     /// Each statement sees what was committed when it began.
     #[default]
     ReadCommitted,
-    /// All statements see one moment.
+    /// All statements share one snapshot.
     RepeatableRead,
     /// As if transactions ran one after the other.
     Serializable,
@@ -190,16 +190,16 @@ impl Isolation {
         }
     }
 
-    /// Whether all statements see one moment.
+    /// Whether all statements share one snapshot.
     pub fn has_single_snapshot(self) -> bool {
         matches!(self, Self::RepeatableRead | Self::Serializable)
     }
 }
 
-/// How a transaction begins.
+/// The options of a new transaction.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Begin {
-    /// What it may see of others.
+    /// The isolation level.
     pub isolation: Isolation,
     /// It writes nothing.
     pub read_only: bool,
@@ -237,24 +237,24 @@ impl Begin {
     }
 }
 
-/// What a query reads that is all of its transaction.
+/// The read scope of an autocommit query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Once {
-    /// Nothing.
+    /// It reads no key.
     Nothing,
-    /// One key at the most: as it is when it is read.
+    /// At most one key, in its latest version.
     Key,
-    /// More, all of one moment.
+    /// Several keys, from one snapshot.
     More,
 }
 
-/// Where the rows of a table and the entries of an index lie.
+/// How the rows of a table and the entries of an index are distributed.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Placement {
-    /// Together where their first column is the same, whatever table or index they are of.
+    /// Keys with the same first column are co-located, across tables and indexes.
     #[default]
     Column,
-    /// All in order.
+    /// All keys are stored in order.
     Range,
 }
 
@@ -267,7 +267,7 @@ pub const FORWARDING: &str = "moved/";
 /// How long such a record is kept. Only statements that began before it was written need it.
 pub const FORWARDING_LIFETIME: std::time::Duration = std::time::Duration::from_secs(7 * 24 * 3600);
 
-/// What the names of keyspaces begin with that only one session has, in its memory.
+/// The name prefix of the keyspaces that are private to one session, and held in its memory.
 const TEMPORARY: &str = "temporary-";
 
 /// The keyspace of a temporary table or of one of its indexes.
@@ -275,7 +275,7 @@ pub fn temporary_keyspace(id: u32) -> Arc<str> {
     format!("{TEMPORARY}{id}").into()
 }
 
-/// Whether a keyspace is one of those.
+/// Whether a keyspace is temporary.
 pub fn is_temporary(keyspace: &str) -> bool {
     keyspace.starts_with(TEMPORARY)
 }

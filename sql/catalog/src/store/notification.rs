@@ -1,33 +1,33 @@
-//! What `NOTIFY` tells, and how much of it.
+//! Notifications and their limits.
 
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// Bytes of what is told at once, as in PostgreSQL.
+/// The size limit of a payload, as in PostgreSQL.
 const PAYLOAD_BYTES_MAX: usize = 7999;
 
-/// Bytes of a channel's name, as in PostgreSQL.
+/// The size limit of a channel name, as in PostgreSQL.
 const CHANNEL_BYTES_MAX: usize = 63;
 
-/// Notifications of one transaction.
+/// The limit on notifications in one transaction.
 const NOTIFICATIONS_MAX: usize = 10_000;
 
-/// What `NOTIFY` tells those who listen.
+/// A message of `NOTIFY`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Notification {
-    /// The database; none: the one that is always there.
+    /// The database, or `None` for the built-in one.
     pub database: Option<String>,
-    /// What they listen to.
+    /// The channel.
     pub channel: String,
-    /// What they are told.
+    /// The payload.
     pub payload: String,
-    /// The connection that tells it.
+    /// The connection that sent it.
     pub connection: i32,
 }
 
-/// Refuses one that is too long, or comes after too many others of its transaction.
+/// Checks the size of a notification, and the number of notifications in its transaction.
 ///
 /// # Errors
-/// `22023` for the first, `54000` for the second.
+/// `22023` if it is too long, `54000` if there are too many.
 pub fn check_notification(channel: &str, payload: &str, before: usize) -> Result<()> {
     let refused = |what: &str| Err(SqlError::new(state::INVALID_PARAMETER_VALUE, what));
     if channel.is_empty() {

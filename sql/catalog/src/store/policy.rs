@@ -30,7 +30,7 @@ impl PolicyOptions {
         Self { leader_region: None, ..self }
     }
 
-    /// Takes what it leaves open from an enclosing object. That one's leader region applies only if it is among the own regions.
+    /// Inherits the unset options from an enclosing object. The inherited leader region applies only if it is among this policy's regions.
     #[must_use]
     pub fn inherit(self, outer: &Self) -> Self {
         let is_listed = |region: &String| {

@@ -142,7 +142,7 @@ pub fn targets(
     if objects.kind == GrantKind::Sequences {
         Requested::of(grant, objects.kind, AclKind::Sequence)?;
     }
-    // Everybody may use the system schemas and the languages, and that cannot be revoked.
+    // All roles may use the system schemas and the languages, and that cannot be revoked.
     let is_plain_usage = grant.is_grant
         && !grant.grant_option
         && grant.privileges.iter().all(|privilege| privilege.keyword == "USAGE");

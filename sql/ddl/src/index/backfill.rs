@@ -131,7 +131,7 @@ async fn fill_locked(
 /// Does a part of an index build in a transaction of its own, whose waits count as those of a session. Returns where the next page begins.
 ///
 /// # Errors
-/// `23505` where two rows have one key, `40001` if a client has locked a row, and those of the database.
+/// `23505` for a duplicate key, `40001` if a client has locked a row, and database errors.
 pub fn fill_next<'f>(
     (database, session): (&'f dyn Database, &'f TransactionList),
     table: &'f Table,

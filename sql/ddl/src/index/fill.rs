@@ -21,7 +21,7 @@ use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
 
-/// Rows that are put into an index by one transaction.
+/// The rows that one transaction indexes.
 pub const ROWS_AT_ONCE: usize = 500;
 
 /// Rows that a bulk pass reads together.
@@ -98,7 +98,7 @@ pub(super) async fn entries_of(
     Ok(puts)
 }
 
-/// Writes entries of an index, which may be there already.
+/// Writes index entries, which may already exist.
 ///
 /// # Errors
 /// `23505` if a unique one belongs to another row.
@@ -112,7 +112,7 @@ pub async fn write_entries(
         return store.write_all(puts).await.map(drop);
     }
     let done = store.write_all(puts.clone()).await?;
-    // Entries that are there may be those of these rows: a client has written them, or an earlier builder.
+    // Existing entries may belong to these same rows, if a client or an earlier builder has written them.
     let (entries, mut rest): (Vec<Put>, Vec<Put>) = puts.into_iter().skip(done).partition(|put| put.is_new);
     if !entries.is_empty() {
         let keys = entries.iter().map(|put| put.key.clone()).collect();
@@ -137,18 +137,18 @@ pub fn has_expressions(table: &Table, index: &Index) -> bool {
     index.needs().filter_map(|id| table.column(id)).any(|column| column.is_computed())
 }
 
-/// A reader of the columns that an index is made of.
+/// A reader of the columns that an index uses.
 ///
 /// # Errors
-/// `XX001` where the catalog has a value that cannot be read.
+/// `XX001` if the catalog has a value that cannot be parsed.
 pub fn indexed_columns(table: &Table, index: &Index) -> Result<SparseRow> {
     SparseRow::new(table, index.needs().filter_map(|id| table.place(id)).collect())
 }
 
-/// A page of a bulk pass, with the large values that an index is made of.
+/// A page of a bulk pass, with the large values that an index uses.
 ///
 /// # Errors
-/// Those of the store.
+/// Storage errors.
 pub async fn scan_indexed(
     store: &mut dyn KvTransaction,
     table: &Table,

@@ -1,4 +1,4 @@
-//! `CREATE INDEX`, and filling an index with the rows that are there.
+//! `CREATE INDEX`, and indexing the existing rows.
 //!
 //! The statement fills it under a table lock, unless it runs online. `session::building` then takes the index through its states.
 
@@ -54,10 +54,10 @@ impl Schema<'_> {
         self.fill_here(table, &index).await
     }
 
-    /// Makes an index.
+    /// Creates an index.
     ///
     /// # Errors
-    /// Those of names and types, and `0A000` by name for what is not supported.
+    /// Name and type errors, and `0A000` naming an unsupported feature.
     pub(crate) async fn create_index(&mut self, create: &ast::CreateIndex) -> Result<()> {
         let table_name = self.catalog.object_name(&create.table)?;
         let Relation::Table(table) = self.catalog.relation(&table_name, &self.environment.path)? else {
@@ -219,7 +219,7 @@ impl Schema<'_> {
 /// Creates an empty keyspace that is placed like that of an index. It is dropped as an orphan unless the catalog soon refers to it.
 ///
 /// # Errors
-/// Those of the database.
+/// Database errors.
 pub fn new_index_keyspace<'f>(
     database: &'f dyn Database,
     catalog: &'f Catalog,

@@ -27,7 +27,7 @@ impl Schema<'_> {
     /// Changes a type's labels.
     ///
     /// # Errors
-    /// `42704` where there is no such type, `42710` for a label that is there.
+    /// `42704` if the type does not exist, `42710` for a duplicate label.
     pub(crate) async fn alter_enum(&mut self, name: &ast::QualifiedName, action: &AlterEnum) -> Result<()> {
         let mut changed = (*self.user_type_named(name)?).clone();
         if changed.kind != TypeKind::Enum {

@@ -24,7 +24,7 @@ impl Exec<'_> {
     /// Evaluates one of these functions. They are strict.
     ///
     /// # Errors
-    /// As of [`Exec::lock`].
+    /// See [`Exec::lock`].
     pub(super) async fn lock_function(&mut self, function: LockFunction, args: &[Value]) -> Result<Value> {
         if args.iter().any(Value::is_null) {
             return Ok(Value::Null);

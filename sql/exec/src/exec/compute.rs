@@ -17,7 +17,7 @@ impl Exec<'_> {
     /// Evaluates any expression.
     ///
     /// # Errors
-    /// Those of the expression and of the database.
+    /// Expression and database errors.
     pub async fn compute(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
         if matches!(expr.kind, Kind::Const(_) | Kind::Param(_) | Kind::Column { .. }) {
             return self.value(expr, row, outer);

@@ -1,6 +1,6 @@
-//! One window function: its result for a row, and the frame of rows around it that count.
+//! Evaluates one window function over each row's frame.
 //!
-//! From row to row, frames only move forward. So each edge is looked for from where it was, and a sum goes on while its frame only grows.
+//! Frames only move forward. So the search for each edge resumes where it stopped, and an aggregate continues while its frame only grows.
 
 use super::gather::Each;
 use super::groups::keeps_all;
@@ -15,43 +15,42 @@ use trandb_sql_types::parse::ast::FrameExclusion;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Decimal, Row, Value};
 
-/// Rows of a partition that are equal in order.
+/// A peer group: the rows of a partition that have equal sort keys.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Peers {
     pub(super) first: usize,
-    /// Behind the last one.
+    /// The exclusive end.
     pub(super) end: usize,
-    /// So many groups of peers are before them.
+    /// The number of preceding peer groups.
     pub(super) group: usize,
 }
 
-/// A row in its partition.
+/// A row's position in its partition.
 pub(super) struct At<'a> {
     pub(super) place: usize,
     pub(super) peers: Peers,
-    /// Where each group of peers begins, if a frame is counted in groups.
+    /// The start of each peer group, if a frame is in `GROUPS` mode.
     pub(super) groups: &'a [usize],
     pub(super) members: &'a mut Members,
 }
 
-/// A function, and how far it has come in the present partition.
+/// A window function and its state in the current partition.
 pub(super) struct Column<'p> {
     call: &'p WindowCall,
     args: Each<'p>,
     filter: Each<'p>,
-    /// By how many rows or groups the frame's start and end are away.
+    /// The offsets of the frame's start and end, in rows or groups.
     offsets: [usize; 2],
-    /// Where the frame of the last row started and ended, if that is said by what rows are ordered by.
+    /// The start and end of the previous row's frame, for bounds with a `RANGE` offset.
     edges: [usize; 2],
     sum: Option<Sum>,
 }
 
-/// An aggregate over the rows of a frame.
 struct Sum {
     accumulator: Accumulator,
     start: usize,
     end: usize,
-    /// What it has gathered of the statement's memory.
+    /// The statement memory charged for it.
     bytes: usize,
 }
 
@@ -71,7 +70,7 @@ impl<'p> Column<'p> {
         }
     }
 
-    /// A new partition begins.
+    /// Resets the state for a new partition.
     pub(super) async fn begin(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<()> {
         self.edges = [0; 2];
         self.drop_sum(exec);
@@ -90,7 +89,6 @@ impl<'p> Column<'p> {
         exec.release(self.sum.take().map_or(0, |sum| sum.bytes));
     }
 
-    /// The function's result for a row.
     pub(super) async fn value(
         &mut self,
         at: &mut At<'_>,
@@ -157,7 +155,7 @@ impl<'p> Column<'p> {
         })
     }
 
-    /// An argument as the row in some place has it. One that was not given is NULL.
+    /// Evaluates an argument for the row at a position. An omitted argument is NULL.
     async fn arg(
         &self,
         number: usize,
@@ -187,7 +185,7 @@ impl<'p> Column<'p> {
         let (Range { start, end }, has_gaps) =
             (parts[0].clone(), self.call.frame.exclusion != FrameExclusion::NoOthers);
         if has_gaps || self.sum.as_ref().is_none_or(|sum| sum.start != start || sum.end > end) {
-            // Rows that were in the last frame as well are read again.
+            // Rows that were also in the previous frame are read again.
             let again = self.sum.as_ref().map_or(start, |sum| sum.end);
             if let Members::Disk(pages) = &*members
                 && !pages.can_hold(start, again)
@@ -228,7 +226,7 @@ impl<'p> Column<'p> {
         sum.accumulator.finish()
     }
 
-    /// The first row of a row's frame, and the one behind the last.
+    /// The start and the exclusive end of a row's frame.
     async fn frame(
         &mut self,
         at: &mut At<'_>,
@@ -248,7 +246,7 @@ impl<'p> Column<'p> {
         Ok(found.into())
     }
 
-    /// Where a frame starts or ends that reaches up to some value of what rows are ordered by.
+    /// The position of a frame bound that has a `RANGE` offset.
     async fn edge(
         &mut self,
         edge: &Expr,
@@ -261,7 +259,7 @@ impl<'p> Column<'p> {
         let ([key], Some(row)) = (by.keys, at.members.from(at.place, exec).await?.first()) else {
             return Err(SqlError::internal("a frame has no order"));
         };
-        // NULL is as far from everything else as can be.
+        // No offset reaches from NULL to another value, so the bound is that of the row's peer group.
         let own = exec.value(&key.expr, row, outer)?;
         if own.is_null() {
             return Ok(if is_end { at.peers.end } else { at.peers.first });
@@ -327,7 +325,7 @@ impl At<'_> {
         [0..excluded.start, exempt, excluded.end..end].map(|part| part.start.max(start)..part.end.min(end))
     }
 
-    /// Where a frame starts or ends that is counted in rows, groups or peers.
+    /// The position of a frame bound that is defined by rows, groups or peers.
     fn bound(&self, bound: &FrameBound, unit: FrameUnit, by: usize, is_end: bool) -> usize {
         let count = self.members.len();
         let row = self.place + usize::from(is_end);
@@ -347,7 +345,7 @@ impl At<'_> {
     }
 }
 
-/// The number of a row's bucket, where so many rows are put into so many buckets. The first ones have a row more if need be.
+/// The `ntile` bucket of a row. If the rows do not divide evenly, the first buckets have one more.
 fn bucket(place: i64, count: i64, buckets: i64) -> i64 {
     let (size, larger) = (count / buckets, count % buckets);
     let in_larger = larger * (size + 1);

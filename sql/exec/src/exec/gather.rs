@@ -1,4 +1,4 @@
-//! What sorting, grouping and window functions share: expressions that are computed for many rows, and the order of rows.
+//! Helpers shared by sorting, grouping and window functions: evaluation of expressions over many rows, and row comparison.
 
 use super::{Exec, Outer};
 use std::cmp::Ordering;
@@ -36,7 +36,7 @@ impl<'p> Each<'p> {
         Ok(values)
     }
 
-    /// The same into a row that was used before.
+    /// The same, reusing the allocation of an existing row.
     pub(super) async fn compute(
         &self,
         row: &[Value],

@@ -1,4 +1,4 @@
-//! Groups and their aggregates.
+//! Hash aggregation.
 
 use super::gather::{Each, compare_all, uncollate};
 use super::pushdown::send_groups;
@@ -14,7 +14,7 @@ use trandb_sql_types::hashing::{ByHash, hash};
 use std::borrow::Cow;
 use trandb_sql_types::value::{Row, Value, equal};
 
-/// A group while rows come in.
+/// The state of a group during aggregation.
 struct Group {
     by: Row,
     aggregates: Vec<Gathered>,
@@ -22,7 +22,7 @@ struct Group {
     next: Option<usize>,
 }
 
-/// An aggregate while rows come in: what must be sorted, or counted once, waits for the end.
+/// The state of an aggregate. Inputs that need sorting or `DISTINCT` are buffered until the end.
 struct Gathered {
     accumulator: Accumulator,
     waiting: Vec<(Row, Row)>,
@@ -32,13 +32,13 @@ fn waits(aggregate: &Aggregate) -> bool {
     aggregate.distinct || !aggregate.order.is_empty()
 }
 
-/// Whether it grows with each row.
+/// Whether the state of an aggregate grows with each row.
 pub(super) fn keeps_all(kind: AggregateKind) -> bool {
     use AggregateKind::{Collect, Join, JsonArray, JsonObject};
     matches!(kind, Collect | Join | JsonArray | JsonObject)
 }
 
-/// What an aggregate wants to know of each row.
+/// The expressions that an aggregate evaluates for each row.
 struct Input<'p> {
     filter: Each<'p>,
     args: Each<'p>,
@@ -61,28 +61,26 @@ fn new_group(by: Row, set: &[usize], aggregates: &[Aggregate]) -> Group {
     Group { by, aggregates: aggregates.iter().map(gathered).collect(), next: None }
 }
 
-/// How often a row is put off at the most. After that, its group has to fit.
+/// The limit on how often a row is spilled. After that, its group must fit in memory.
 const DEPTH_MAX: u32 = 8;
 
-/// Lists of rows whose groups have no room. Each has the groups of a part of all hashes.
+/// The number of spill partitions, by hash, for the rows whose groups do not fit in memory.
 const LISTS: usize = 16;
 
-/// The groups of a plan. Where they do not all fit into memory, rows of those that are left are kept on disk until the others are done.
+/// The hash aggregation operator. If the groups exceed memory, the rows of further groups spill to disk for a later pass.
 pub(super) struct Groups<'p> {
     grouping: &'p Grouping,
     outer: Outer,
     has_begun: bool,
-    /// What comes in are groups of some rows, each with what its aggregates have gathered.
-    in_parts: bool,
-    /// Rows that were put off, and how often.
+    /// The input consists of partial groups with their aggregate states.
+    is_partial: bool,
+    /// The spilled rows, each list with its spill depth.
     waiting: Vec<(Kept, u32)>,
-    /// Groups that are done.
     rows: std::vec::IntoIter<Row>,
-    /// What they have taken of the statement's memory.
+    /// The statement memory charged for them.
     bytes: usize,
 }
 
-/// Where rows come from.
 enum Source<'p> {
     Plan(Operator<'p>),
     Disk(Kept),
@@ -92,10 +90,9 @@ enum Source<'p> {
 impl<'p> Groups<'p> {
     pub(super) fn new(grouping: &'p Grouping, outer: Outer) -> Self {
         let rows = Vec::new().into_iter();
-        Self { grouping, outer, has_begun: false, in_parts: false, waiting: Vec::new(), rows, bytes: 0 }
+        Self { grouping, outer, has_begun: false, is_partial: false, waiting: Vec::new(), rows, bytes: 0 }
     }
 
-    /// The next ones; none at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         loop {
             let batch: Vec<Row> = self.rows.by_ref().take(BATCH).collect();
@@ -114,31 +111,31 @@ impl<'p> Groups<'p> {
         }
     }
 
-    /// Has groups made where the rows lie, if there are many.
+    /// Opens the input. Partial aggregation is pushed down to the partition leaders if the input is large.
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<Source<'p>> {
         let mut input = Operator::new(&self.grouping.input, self.outer.clone());
         let sent = send_groups(self.grouping, &mut input, &self.outer, exec).await?;
-        self.in_parts = sent.is_some();
+        self.is_partial = sent.is_some();
         Ok(sent.map_or(Source::Plan(input), Source::Sent))
     }
 
     async fn gather(&mut self, mut source: Source<'p>, depth: u32, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let (grouping, outer) = (self.grouping, &self.outer);
-        let mut put_off: Vec<Kept> = Vec::new();
+        let mut spilled_rows: Vec<Kept> = Vec::new();
         let sets = match &grouping.sets {
             Some(sets) => sets.clone(),
             None => vec![(0..grouping.groups.len()).collect()],
         };
         let by = Each::new(&grouping.groups);
-        // Where the first columns make groups as they are, they are only copied for new groups.
+        // If the grouping keys are the leading columns, they are copied only for new groups.
         let is_first =
             |(at, expr): (usize, &Expr)| matches!(expr.kind, Kind::Column { level: 0, index } if index == at);
         let by_first =
-            self.in_parts || grouping.sets.is_none() && grouping.groups.iter().enumerate().all(is_first);
+            self.is_partial || grouping.sets.is_none() && grouping.groups.iter().enumerate().all(is_first);
         let inputs: Vec<Input<'_>> = grouping.aggregates.iter().map(Input::new).collect();
         let mut groups: Vec<Group> = Vec::new();
         let mut by_hash: Vec<ByHash<usize>> = sets.iter().map(|_| ByHash::default()).collect();
-        // What is made anew for each row.
+        // Buffers that are reused for each row.
         let (mut all, mut args, mut order) = (Row::new(), Row::new(), Row::new());
         let mut of_row = Vec::with_capacity(sets.len());
         loop {
@@ -176,23 +173,23 @@ impl<'p> Groups<'p> {
                     }
                     let of_aggregates = 200 * grouping.aggregates.len() + 100;
                     let bytes = by.iter().map(Value::weight).sum::<usize>() + of_aggregates;
-                    let is_full = !put_off.is_empty() || !exec.has_room(bytes);
-                    // Rows that make several groups stay together.
+                    let is_full = !spilled_rows.is_empty() || !exec.has_room(bytes);
+                    // With grouping sets a row belongs to several groups, so it is never spilled.
                     let may_wait = grouping.sets.is_none() && depth < DEPTH_MAX;
                     if is_full && may_wait && exec.may_keep(self.bytes) {
-                        put_off.resize_with(LISTS, Kept::default);
-                        // The lowest bits tell the groups of a list apart.
+                        spilled_rows.resize_with(LISTS, Kept::default);
+                        // The lowest bits are left for the hash table of each spill partition.
                         let list = (hash >> (24 + depth * LISTS.ilog2())) as usize % LISTS;
-                        put_off[list].push(&row, exec).await?;
+                        spilled_rows[list].push(&row, exec).await?;
                         continue 'rows;
                     }
                     exec.charge(bytes)?;
                     self.bytes += bytes;
-                    // A row with hardly any other columns is not copied.
+                    // A row with at most one other column is reused as the group's row.
                     becomes_group = by_first && row.len() <= by.len() + 1;
                     let mut own = Row::new();
                     if !becomes_group {
-                        // The results of its aggregates come behind.
+                        // The aggregate results are appended later.
                         own.reserve_exact(by.len() + grouping.aggregates.len());
                         own.extend_from_slice(&by);
                     }
@@ -200,7 +197,7 @@ impl<'p> Groups<'p> {
                     of_row.push(groups.len());
                     groups.push(Group { next, ..new_group(own, set, &grouping.aggregates) });
                 }
-                if self.in_parts {
+                if self.is_partial {
                     let parts = &row[grouping.groups.len()..];
                     for &group in &of_row {
                         let gathered = groups[group].aggregates.iter_mut().zip(parts);
@@ -209,8 +206,8 @@ impl<'p> Groups<'p> {
                         }
                     }
                 }
-                // Parts have seen the rows themselves.
-                let inputs = if self.in_parts { &[][..] } else { &inputs };
+                // For partial groups, the fragment has already evaluated the aggregate inputs.
+                let inputs = if self.is_partial { &[][..] } else { &inputs };
                 for (at, (aggregate, input)) in grouping.aggregates.iter().zip(inputs).enumerate() {
                     if !input.filter.hold(&row, outer, exec).await? {
                         continue;
@@ -237,13 +234,13 @@ impl<'p> Groups<'p> {
                 }
             }
         }
-        for mut rows in put_off {
+        for mut rows in spilled_rows {
             rows.close(exec).await?;
             if !rows.is_empty() {
                 self.waiting.push((rows, depth + 1));
             }
         }
-        // Where nothing is grouped there is one row, even if none came in.
+        // Without `GROUP BY` there is one result row, even for empty input.
         if groups.is_empty() {
             let nothing = || new_group(vec![Value::Null; grouping.groups.len()], &[], &grouping.aggregates);
             groups.extend(sets.iter().filter(|set| set.is_empty()).map(|_| nothing()));

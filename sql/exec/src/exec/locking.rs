@@ -10,15 +10,15 @@ use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 
 impl Exec<'_> {
-    /// Takes a key's lock, and answers its newest value.
+    /// Locks a key, and returns its newest value.
     ///
     /// # Errors
-    /// `55P03` after the `lock_timeout`, `57014` if the statement is cancelled, `40P01` if it gives way in a deadlock.
+    /// `55P03` after the `lock_timeout`, `57014` if the statement is cancelled, `40P01` if it is the victim of a deadlock.
     pub async fn lock(&mut self, keyspace: &Arc<str>, key: &Bytes, lock: Lock) -> Result<Option<Bytes>> {
         Ok(self.store.lock(keyspace, from_ref(key), lock).await?.pop().flatten())
     }
 
-    /// The same, but none if the lock is taken and `wait` says not to wait.
+    /// The same, but returns `None` if the lock is held and `wait` forbids waiting.
     pub async fn try_lock(
         &mut self,
         keyspace: &Arc<str>,

@@ -1,5 +1,5 @@
-//! Subqueries that look for rows by values of the row around them, where no index has these: after a few runs the rows are kept by the values
-//! that they are looked for by.
+//! Speeds up correlated subqueries that no index serves: after a few runs, the scanned rows are cached in a hash table on the correlation
+//! keys.
 
 use super::scan::ScanState;
 use super::{Exec, Outer};
@@ -13,7 +13,7 @@ use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::hashing::{HashIndex, hash};
 use trandb_sql_types::value::{Comparison, Row, Value, equal};
 
-/// Runs before it is worth it.
+/// The number of runs before the rows are cached.
 const RUNS: usize = 3;
 
 /// The cached state of a repeated scan, or of a spatial index.
@@ -24,16 +24,16 @@ pub(super) struct Known {
     kept: Option<Arc<Kept>>,
 }
 
-/// Rows by what they are looked for by.
+/// The cached rows, hashed by their lookup keys.
 #[derive(Default)]
 struct Kept {
-    /// Expressions about such a row, and what they must be equal to.
+    /// Pairs of an expression on a cached row and the expression that it must equal.
     keys: Vec<(Expr, Expr)>,
     rows: Vec<Row>,
     by_hash: HashIndex,
 }
 
-/// How far outside an expression looks: whether it needs the row itself, and rows around it.
+/// Whether an expression references the current row, and whether it references enclosing rows.
 fn needs(expr: &Expr) -> (bool, bool) {
     let mut own = false;
     expr.columns(0, &mut |_| own = true);
@@ -41,7 +41,7 @@ fn needs(expr: &Expr) -> (bool, bool) {
 }
 
 impl Kept {
-    /// The parts of a scan's condition by which rows can be looked for.
+    /// The equalities in a scan's filter that can serve as lookup keys.
     fn keys(scan: &Scan) -> Vec<(Expr, Expr)> {
         let conditions = scan.filter.clone().map(Expr::conjuncts).unwrap_or_default();
         let key = |condition: Expr| {
@@ -60,7 +60,7 @@ impl Kept {
 }
 
 impl Exec<'_> {
-    /// Rows among which are all that a scan can find within these rows; none if it has to be run. They have no keys.
+    /// Returns a superset of the scan's rows for these enclosing rows, without their keys. `None` if the scan has to run.
     pub(super) fn look_up<'a>(
         &'a mut self,
         scan: &'a Scan,
@@ -79,7 +79,7 @@ impl Exec<'_> {
             {
                 return Ok(None);
             }
-            // A plan stays where it is for as long as its statement runs.
+            // A plan's address is stable while its statement runs.
             let known = self.lookups.entry(std::ptr::from_ref(scan) as usize).or_default();
             known.runs += 1;
             if known.runs <= RUNS {
@@ -90,7 +90,7 @@ impl Exec<'_> {
                 None => {
                     let memory = self.memory;
                     let kept = match self.keep(scan).await {
-                        // Then the scan runs each time, as slow as that is.
+                        // Fall back to running the scan each time.
                         Err(error) if error.state() == state::OUT_OF_MEMORY => {
                             self.set_memory(memory);
                             Arc::default()
@@ -125,7 +125,7 @@ impl Exec<'_> {
         })
     }
 
-    /// Reads the rows that a scan may find within any rows.
+    /// Reads the rows that a scan could return for any enclosing rows.
     async fn keep(&mut self, scan: &Scan) -> Result<Kept> {
         let mut kept = Kept { keys: Kept::keys(scan), ..Kept::default() };
         if !kept.keys.is_empty() {

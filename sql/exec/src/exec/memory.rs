@@ -6,7 +6,7 @@ use trandb_memory::{Charge, Exhausted};
 use trandb_sql_types::budget::{Allowance, TURN, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// A holder spills at the latest when it has one part in so many of the node's memory, most of which is a cache.
+/// A holder spills at the latest when it uses this fraction of the node's memory, most of which is a cache.
 const NODE_SHARE: u64 = 8;
 
 /// A page in transit is in memory in three forms: as stored entries, as rows, and as messages.
@@ -29,7 +29,7 @@ pub fn out_of_memory(exhausted: Exhausted) -> SqlError {
 }
 
 impl Exec<'_> {
-    /// Counts what is gathered.
+    /// Charges memory to the statement.
     ///
     /// # Errors
     /// `53200` beyond a limit.
@@ -50,7 +50,7 @@ impl Exec<'_> {
             .hint("Select fewer rows or columns, or raise postgres.statement_bytes_max.")
     }
 
-    /// What was gathered is gone.
+    /// Releases charged memory.
     pub fn release(&mut self, bytes: usize) {
         self.set_memory(self.memory.saturating_sub(bytes));
     }

@@ -1,8 +1,8 @@
-//! Running plans.
+//! Executes plans.
 //!
-//! Each plan becomes a [`Operator`] that answers its rows in batches when it is asked. Scans, filters, projections, joins and limits hand rows on
-//! as they come; sorts, groups and the like gather all of them first, within the statement's memory. What has no room there goes to disk
-//! (`spill.rs`).
+//! Each plan becomes an [`Operator`] that returns its rows in batches, on demand. Scans, filters, projections, joins and limits stream
+//! their rows. Sorts, aggregations and the like consume their whole input first, and spill to disk (`spill.rs`) beyond the statement's
+//! memory limit.
 //!
 //! Most expressions are evaluated without waiting. Those with subqueries, sequences or user-defined functions go through [`Exec::compute`].
 
@@ -74,26 +74,26 @@ use trandb_sql_types::budget::{Allowance, TURN};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, weight};
 
-/// Rows that a statement looks at before others have their turn: less than a millisecond's work.
+/// The rows that a statement processes before it yields: less than a millisecond of work.
 const ROWS_AT_ONCE: usize = 4096;
 
 /// The longest text that replaces the expression that computes it.
 const CONSTANT_BYTES_MAX: usize = 64 << 10;
 
-/// Rows around the present one, the innermost last.
+/// The rows of the enclosing queries, the innermost last.
 pub type Outer = Arc<[Arc<[Value]>]>;
 
-/// Rows that are handed on together.
+/// The rows in one batch.
 const BATCH: usize = 1024;
 
 /// For expressions without an enclosing query. Each `Outer::default()` would update one reference count that all threads share.
 static NO_OUTER: LazyLock<Outer> = LazyLock::new(Outer::default);
 
-/// What a statement runs with.
+/// The execution context of a statement.
 pub struct Exec<'a> {
     /// Its transaction.
     pub store: nested::HostStore<'a>,
-    /// The cluster, for what is outside of transactions.
+    /// The cluster, for operations outside of transactions.
     pub database: Arc<dyn Database>,
     /// The session.
     pub environment: &'a Environment,
@@ -103,9 +103,9 @@ pub struct Exec<'a> {
     pub sequences: Arc<Sequences>,
     /// Advisory locks that this session holds.
     pub locks: Locks,
-    /// Somebody wants it to end.
+    /// Set when the statement is cancelled.
     pub is_cancelled: Arc<AtomicBool>,
-    /// Bytes that it may gather.
+    /// Its memory limit in bytes.
     pub memory_max: usize,
     /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
     pub written: Option<Written>,
@@ -118,9 +118,9 @@ pub struct Exec<'a> {
     transit: usize,
     /// The sum of the two.
     charge: Charge,
-    /// Rows since others last had their turn.
+    /// The rows processed since it last yielded.
     worked: usize,
-    /// Work until they have the next one.
+    /// The work allowed until it next yields.
     turn: Allowance,
     /// The results of uncorrelated subqueries and stable functions.
     slots: BTreeMap<usize, Slot>,
@@ -131,17 +131,17 @@ pub struct Exec<'a> {
     named: LazyMap<usize, Shared>,
     volatile_ctes: LazyMap<usize, volatile_cte::VolatileCte>,
     system_rows: LazyMap<trandb_sql_catalog::catalog::ObjectId, system_scan::SystemRows>,
-    /// By where their plan is.
+    /// The caches of repeated scans, by the address of their plan.
     lookups: LazyMap<usize, lookup::Known>,
-    /// The same, if somebody wants to know.
+    /// The figures of plan nodes by address, if they are measured.
     measured: Option<BTreeMap<usize, Measured>>,
-    /// Where rows are kept that are too many for memory, once there are some.
+    /// The temporary file for spilled rows, created on first use.
     scratch: Option<Box<dyn Scratch>>,
 }
 
 impl<'a> Exec<'a> {
-    /// Everything that a statement runs with.
-    #[allow(clippy::too_many_arguments, reason = "it gathers what comes from different owners")]
+    /// Creates the context of a statement.
+    #[allow(clippy::too_many_arguments, reason = "the arguments have different owners")]
     pub fn new(
         host: &'a mut dyn Host,
         database: Arc<dyn Database>,
@@ -182,15 +182,15 @@ impl<'a> Exec<'a> {
         }
     }
 
-    /// Rows that a plan knows by a number.
+    /// Registers rows under the ID by which plans refer to them.
     pub fn name_rows(&mut self, id: usize, rows: Vec<Row>) {
         self.named.insert(id, Shared::Here(rows.into()));
     }
 
-    /// Runs a plan whose rows others know by a number.
+    /// Runs a plan, and registers its rows under an ID.
     ///
     /// # Errors
-    /// Those of its expressions and of the database.
+    /// Expression and database errors.
     pub(crate) async fn name_rows_of(&mut self, id: usize, plan: &Plan, outer: &Outer) -> Result<()> {
         let mut running = Operator::new(plan, outer.clone());
         let mut all = Gathering::default();
@@ -208,7 +208,7 @@ impl<'a> Exec<'a> {
         self.worked > ROWS_AT_ONCE || !self.turn.is_left()
     }
 
-    /// So many rows were looked at. Now and then other statements have their turn, and one that is not wanted any more ends.
+    /// Counts processed rows. Periodically yields to other statements, and checks for cancellation.
     ///
     /// # Errors
     /// `57014`.
@@ -229,7 +229,7 @@ impl<'a> Exec<'a> {
         self.check()
     }
 
-    /// Ends a statement that is not wanted any more.
+    /// Fails if the statement was cancelled.
     ///
     /// # Errors
     /// `57014`.
@@ -243,7 +243,7 @@ impl<'a> Exec<'a> {
     /// Evaluates an expression that does not wait for the database.
     ///
     /// # Errors
-    /// Those of the expression.
+    /// Errors in the expression.
     pub fn value(&self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
         eval(expr, row, self.context(outer))
     }
@@ -252,7 +252,7 @@ impl<'a> Exec<'a> {
         Context { params: self.params, outer, slots: &self.slots, environment: self.environment }
     }
 
-    /// The same expression, with the parts computed that do not depend on the row. Worth it where there are many rows.
+    /// Returns the expression with its row-independent parts evaluated. This pays off for many rows.
     pub(crate) fn computed_once(&self, expr: &Expr) -> Expr {
         let mut known = expr.clone();
         known.replace(0, &mut |part, depth| {
@@ -260,7 +260,7 @@ impl<'a> Exec<'a> {
             if matches!(part.kind, Kind::Const(_)) || !is_cached && !is_same_for_all_rows(part) {
                 return None;
             }
-            // What fails here may never be asked for.
+            // An error is ignored, because this part may never be evaluated.
             let value = self.value(part, &[], &Arc::from([])).ok()?;
             // The result may be sent to other nodes.
             (value.text_bytes() <= CONSTANT_BYTES_MAX).then_some(Expr { kind: Kind::Const(value), ..*part })
@@ -271,7 +271,7 @@ impl<'a> Exec<'a> {
     /// All rows of a plan.
     ///
     /// # Errors
-    /// Those of its expressions and of the database.
+    /// Expression and database errors.
     pub fn collect<'f>(&'f mut self, plan: &'f Plan, outer: &'f Outer) -> BoxFuture<'f, Result<Vec<Row>>> {
         Box::pin(async move {
             let mut running = Operator::new(plan, outer.clone());
@@ -299,7 +299,7 @@ impl<'a> Exec<'a> {
     }
 }
 
-/// About how many bytes values take that were computed for a row. A column that is only named shares its memory with the row.
+/// The approximate size of the values computed for a row. A plain column reference shares its memory with the input row.
 fn computed_weight<'e>(exprs: impl Iterator<Item = &'e Expr>, values: &[Value]) -> usize {
     let computed = exprs.zip(values).filter(|(expr, _)| !matches!(expr.kind, Kind::Column { .. }));
     computed.map(|(_, value)| value.weight() - size_of::<Value>()).sum()
@@ -315,7 +315,7 @@ fn is_same_for_all_rows(expr: &Expr) -> bool {
     })
 }
 
-/// The rows around a plan that runs within the present row.
+/// The enclosing rows for a subplan of the current row.
 pub(crate) fn within(outer: &Outer, row: &[Value]) -> Outer {
     outer.iter().cloned().chain([Arc::from(row)]).collect()
 }

@@ -88,7 +88,7 @@ pub trait Host: Send + Sync {
         change: Change,
     ) -> BoxFuture<'a, Result<()>>;
 
-    /// The numbers that sequences gave to the session.
+    /// The values that the session has drawn from sequences.
     fn given(&mut self) -> &mut Given;
 
     /// The statistics of the transaction.

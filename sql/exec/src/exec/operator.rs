@@ -1,4 +1,4 @@
-//! Plans that have begun to run.
+//! Plan operators.
 
 use super::compressed::CompressedScan;
 use super::dml::{Locking, run_part, run_query};
@@ -25,9 +25,9 @@ use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
 
-/// A plan that has begun to run.
+/// A running plan node.
 pub struct Operator<'p> {
-    /// Where its plan is.
+    /// The address of its plan.
     place: usize,
     has_begun: bool,
     /// See [`Self::evaluate_on_demand`]. It is passed on to the inputs that begin later.
@@ -37,17 +37,17 @@ pub struct Operator<'p> {
 }
 
 enum State<'p> {
-    /// Its rows are still to be gathered.
+    /// Its rows have not been computed yet.
     Waiting(&'p Plan),
-    /// They are there.
+    /// The rows are in memory.
     Rows(std::vec::IntoIter<Row>),
-    /// They are there, and are counted as a part of the statement's memory.
+    /// The rows are in memory, and charged to the statement.
     Held(Held),
-    /// They are there, and others use them as well.
+    /// The rows are in memory, and shared with other readers.
     Shared(Arc<Vec<Row>>, usize),
-    /// Functions make them as they are needed.
+    /// Set-returning functions produce the rows on demand.
     Made(SideBySide),
-    /// They are on disk.
+    /// The rows are on disk.
     Kept(Kept),
     /// A transition table, and the number of its next batch.
     Transition(Arc<dyn TransitionRows>, usize),
@@ -68,9 +68,9 @@ enum State<'p> {
     Distinct(Box<Distinct<'p>>),
     Set(Box<Set<'p>>),
     Lock(Box<Locking<'p>>),
-    /// Hands the rows of its input on one at a time.
+    /// Returns the rows of its input one at a time.
     Singly(Box<Operator<'p>>, std::vec::IntoIter<Row>),
-    /// The plan whose rows come next, and the one behind it.
+    /// The current input, and the one that follows it.
     Append(Box<Operator<'p>>, Option<&'p Plan>),
     Limit {
         input: Box<Operator<'p>>,
@@ -80,7 +80,7 @@ enum State<'p> {
 }
 
 impl<'p> Operator<'p> {
-    /// Begins a plan within these rows.
+    /// Starts a plan with these enclosing rows.
     pub fn new(plan: &'p Plan, outer: Outer) -> Self {
         let input = |plan: &'p Plan| Box::new(Self::new(plan, outer.clone()));
         let state = match plan {
@@ -155,7 +155,7 @@ impl<'p> Operator<'p> {
         }
     }
 
-    /// Below a `LIMIT` or `EXISTS`: subqueries and functions with effects must not run for rows that nobody asks for.
+    /// Below a `LIMIT` or `EXISTS`: subqueries and functions with effects must not run for rows that are never requested.
     pub(super) fn compute_no_more_than_asked(&mut self) {
         self.evaluate_on_demand(|expr| expr.needs_database() || expr.has_effects());
     }
@@ -186,7 +186,7 @@ impl<'p> Operator<'p> {
         }
     }
 
-    /// Below a `LIMIT`: so many more rows are going to be requested.
+    /// Below a `LIMIT`: announces how many more rows will be requested.
     fn expect_rows(&mut self, count: usize) {
         match &mut self.state {
             State::Lock(locking) => locking.wanted = Some(count),
@@ -196,7 +196,7 @@ impl<'p> Operator<'p> {
         }
     }
 
-    /// Begins a plan that is a part of this one.
+    /// Starts an input of this plan.
     fn begin_input(&self, plan: &'p Plan) -> Self {
         let mut input = Self::new(plan, self.outer.clone());
         self.is_deferred.into_iter().for_each(|is_deferred| input.evaluate_on_demand(is_deferred));
@@ -288,15 +288,15 @@ impl<'p> Operator<'p> {
         true
     }
 
-    /// The next rows; none at the end. A batch has at least one.
+    /// Returns the next batch, which is never empty, or `None` at the end.
     ///
     /// # Errors
-    /// Those of expressions and of the database.
+    /// Expression and database errors.
     pub fn next<'a>(&'a mut self, exec: &'a mut Exec<'_>) -> BoxFuture<'a, Result<Option<Vec<Row>>>> {
         Box::pin(async move {
             let began = exec.measuring_time();
             loop {
-                // Large futures have boxes of their own: this one is made several times for each small query.
+                // Large futures are boxed separately, because this one is created several times for each small query.
                 let rows = match &mut self.state {
                     State::Waiting(plan) => {
                         let plan = *plan;
@@ -400,7 +400,7 @@ impl<'p> Operator<'p> {
         })
     }
 
-    /// Gathers the rows of a plan that cannot hand them on one by one.
+    /// Computes all rows of a plan that cannot stream them.
     async fn gather(&self, plan: &'p Plan, exec: &mut Exec<'_>) -> Result<State<'p>> {
         let outer = &self.outer;
         let rows = match plan {

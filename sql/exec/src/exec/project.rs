@@ -1,4 +1,4 @@
-//! Rows that are computed: from other rows, and by functions that answer several. Both are made one batch at a time.
+//! Projections and set-returning functions. Both produce one batch at a time.
 
 use super::gather::Each;
 use super::{BATCH, Exec, Operator, Outer};
@@ -16,7 +16,7 @@ pub(super) struct Project<'p> {
     pub(super) exprs: &'p [Expr],
     /// Rows of the input that did not fit into the last batch.
     waiting: std::vec::IntoIter<Row>,
-    /// The rest of the rows that functions answer for the last one.
+    /// The remaining results of the set-returning functions for the last input row.
     expanding: Option<SideBySide>,
 }
 
@@ -25,7 +25,7 @@ impl<'p> Project<'p> {
         Self { input, exprs, waiting: Vec::new().into_iter(), expanding: None }
     }
 
-    /// The next rows; none at the end. There may be no rows in a batch.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if self.waiting.len() == 0 && self.expanding.is_none() {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
@@ -90,7 +90,7 @@ fn select(columns: &[Expr], mut row: Row) -> Row {
     selected
 }
 
-/// The rows of several functions beside each other. A function with fewer rows than the others ends with NULL.
+/// Zips the rows of several functions. A function with fewer rows than the others is padded with NULL.
 pub(super) struct SideBySide(Vec<Part>);
 
 enum Part {
@@ -137,7 +137,7 @@ impl SideBySide {
         Ok(Self(parts))
     }
 
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     pub(super) fn next(&mut self, exec: &Exec<'_>) -> Result<Option<Vec<Row>>> {
         let (mut batch, room) = (Vec::new(), exec.batch_room());
         while batch.len() < BATCH

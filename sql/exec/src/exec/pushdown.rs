@@ -13,7 +13,7 @@ use trandb_sql_expr::pushdown::{Fragment, Parent, Step};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 
-/// Rows that a table is expected to have at least. Fewer are read faster than a fragment is sent.
+/// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
 
 /// Whether a type reaches another node incompletely: without enum labels, or without the fields of an anonymous record.
@@ -21,7 +21,7 @@ fn is_opaque(ty: Type) -> bool {
     ty.contains(&|ty| matches!(ty, Type::Enum(_)) || ty.is_anonymous_record() || ty.is_catalog_name())
 }
 
-/// Whether something can only be computed where the query runs.
+/// Whether an expression can only be evaluated on the node that runs the query.
 fn is_bound(part: &Expr) -> bool {
     part.ty.is_catalog_name()
         || match &part.kind {
@@ -64,8 +64,8 @@ fn index_reader(scan: &Scan) -> Option<RowReader> {
     RowReader::of_index(&scan.table, scan.access.index_of(&scan.table), &reader.places)
 }
 
-/// The same expression for another place; none if it can only be computed here. What depends on rows around it is computed for each of them, and
-/// then it is faster to read the rows once (`exec/lookup.rs`).
+/// Returns the expression in a form that another node can evaluate, if there is one. A correlated expression is not pushed down: it runs
+/// for each enclosing row, so caching the rows is faster (`exec/lookup.rs`).
 pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
     let mut known = exec.computed_once(expr);
     known.replace(0, &mut |part, _| {
@@ -109,7 +109,7 @@ impl<'p> Pipeline<'p> {
         Some(Self { nodes: FragmentNodes { scan, above: Vec::new() }, parent_nodes: None, steps, bytes: 0 })
     }
 
-    /// Of a scan below filters and projections.
+    /// The pipeline of a scan below filters and projections.
     fn of_plan(plan: &'p Plan, exec: &Exec<'_>) -> Option<Self> {
         match plan {
             Plan::Scan(scan) if scan.table.compression().is_none() => Self::of_scan(scan, exec),
@@ -194,7 +194,7 @@ fn reader_of(scan: &Scan) -> Result<RowReader> {
     }
 }
 
-/// What groups are made by, and their aggregates, if these can be put together of parts.
+/// The grouping keys and the aggregates, if all of these support partial aggregation.
 fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
     let mut aggregates = grouping.aggregates.clone();
     for aggregate in &mut aggregates {

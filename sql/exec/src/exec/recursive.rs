@@ -1,4 +1,4 @@
-//! Queries that refer to themselves. Each round makes rows of those of the last one, which may be on disk.
+//! Recursive queries. Each iteration computes its rows from those of the previous one, which may be on disk.
 
 use super::spill::Gathering;
 use super::{Exec, Operator, Outer};
@@ -7,26 +7,25 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{ByHash, hash};
 use trandb_sql_types::value::{Row, equal, weight};
 
-/// Rounds of a recursive query at the most.
+/// The limit on iterations of a recursive query.
 const ROUNDS_MAX: usize = 1_000_000;
 
-/// A query that refers to itself.
 pub(super) struct Recursive<'p> {
-    /// By which `step` knows the rows of the last round.
+    /// The ID by which `step` refers to the working table.
     id: usize,
     step: &'p Plan,
     outer: Outer,
-    /// The present round.
+    /// The current iteration.
     running: Operator<'p>,
     rounds: usize,
     is_deferred: Option<fn(&Expr) -> bool>,
-    /// The step has CTEs, through which its subqueries may read the last round.
+    /// The step has CTEs, through which its subqueries may read the working table.
     has_ctes: bool,
     /// Its rows.
     fresh: Gathering,
-    /// What the rows of the last round take of the statement's memory.
+    /// The statement memory charged for the working table.
     last_bytes: usize,
-    /// All rows, where each may come once. They have to fit into memory.
+    /// All rows so far, if duplicates are removed. They must fit in memory.
     seen: Option<ByHash<Vec<Row>>>,
 }
 
@@ -52,7 +51,7 @@ impl<'p> Recursive<'p> {
         self.running.evaluate_on_demand(is_deferred);
     }
 
-    /// The next rows; none at the end. There may be no rows in a batch.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if let Some(mut rows) = self.running.next(exec).await? {
             if let Some(seen) = &mut self.seen {

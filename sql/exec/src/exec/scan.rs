@@ -408,7 +408,7 @@ impl<'p> ScanState<'p> {
         *self = Self { runtime_filters, ..Self::new(self.scan, self.outer.clone()) };
     }
 
-    /// The next rows, perhaps none as yet. None at the end.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if self.pages == PAGES_HERE {
             self.pages += 1;

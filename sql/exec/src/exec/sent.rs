@@ -108,7 +108,7 @@ impl<'p> Sent<'p> {
         Ok(Self { nodes, parent_nodes, is_rest: false, fragment, source, bytes })
     }
 
-    /// The next rows, perhaps none as yet. None at the end.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let began = exec.measuring_time();
         let found = match &mut self.source {

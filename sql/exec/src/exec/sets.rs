@@ -1,4 +1,4 @@
-//! Rows that two plans have in common, or that only the first one has; and the first one of several equal rows.
+//! `INTERSECT`, `EXCEPT` and `DISTINCT`.
 
 use super::gather::Each;
 use super::groups::Groups;
@@ -7,14 +7,14 @@ use trandb_sql_expr::plan::{Expr, Grouping, Plan, SetOperation};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, equal};
 
-/// Rows that are chosen by how often two plans have them.
+/// The operator of `INTERSECT` and `EXCEPT`, which selects rows by their counts in both inputs.
 pub(super) struct Set<'p> {
     operation: SetOperation,
     all: bool,
     counts: Groups<'p>,
     /// Rows with their counts.
     rows: std::vec::IntoIter<Row>,
-    /// A row that is still to be answered so many times.
+    /// A row that is still to be returned, and how many times.
     rest: Option<(Row, usize)>,
 }
 
@@ -24,7 +24,7 @@ impl<'p> Set<'p> {
         Self { operation, all, counts, rows: Vec::new().into_iter(), rest: None }
     }
 
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let (mut batch, room) = (Vec::new(), exec.batch_room());
         while batch.len() < BATCH && (batch.is_empty() || room.is_left()) {
@@ -50,7 +50,7 @@ impl<'p> Set<'p> {
         Ok(Some(batch).filter(|batch| !batch.is_empty()))
     }
 
-    /// A row without its counts, and how often it is answered.
+    /// Returns a row without its counts, and the number of times to return it.
     fn chosen(&self, mut row: Row) -> (Row, usize) {
         let mut count = || row.pop().as_ref().and_then(Value::as_int).unwrap_or(0) as usize;
         let (second, first) = (count(), count());
@@ -64,7 +64,7 @@ impl<'p> Set<'p> {
     }
 }
 
-/// The first one of rows that have the same values and follow each other.
+/// Returns the first of consecutive rows with equal keys.
 pub(super) struct Distinct<'p> {
     pub(super) input: Operator<'p>,
     on: Each<'p>,
@@ -77,7 +77,7 @@ impl<'p> Distinct<'p> {
         Self { input: Operator::new(input, outer.clone()), on: Each::new(on), outer, last: None }
     }
 
-    /// The next rows; none at the end. There may be no rows in a batch.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
         let mut kept = Vec::new();

@@ -41,7 +41,7 @@ impl<'p> SingleRowQuery<'p> {
     /// Returns the same as [`Exec::collect`].
     ///
     /// # Errors
-    /// Those of its expressions and of the database.
+    /// Expression and database errors.
     pub async fn run(self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let outer = &*NO_OUTER;
         exec.check()?;

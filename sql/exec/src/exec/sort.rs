@@ -1,4 +1,4 @@
-//! Sorting. What does not fit into memory is sorted in runs, which are kept on disk and merged.
+//! Sorting. Input that exceeds memory is sorted in runs, which are spilled to disk and merged.
 
 use super::gather::Each;
 use super::pushdown::send_top;
@@ -12,26 +12,25 @@ use trandb_sql_types::error::Result;
 
 use trandb_sql_types::value::{Row, weight};
 
-/// So many runs are merged at once, however little memory there is.
+/// The minimum number of runs that are merged at once, however little memory there is.
 const MERGED_RUNS_MIN: usize = 16;
 
-/// A row behind the values that it is sorted by.
+/// The sort keys of a row, and the row.
 type Keyed = (Row, Row);
 
-/// Sorted rows.
 pub(super) enum Sorted<'p> {
     Here(Held),
     Merged(Merge<'p>),
 }
 
-/// Runs whose rows are still to be put together.
+/// A merge of sorted runs.
 pub(super) struct Merge<'p> {
     keys: &'p [SortKey],
-    /// The one with the next row stands last.
+    /// The run with the next row is last.
     runs: Vec<Run>,
 }
 
-/// Rows have the values that they are sorted by in front.
+/// A sorted run. Each row begins with its sort keys.
 struct Run {
     number: usize,
     next: Row,
@@ -39,7 +38,7 @@ struct Run {
     rest: Kept,
 }
 
-/// The next row of those that were read, or of those behind them.
+/// Returns the next row, reading from disk if none is buffered.
 async fn pull(
     rows: &mut std::vec::IntoIter<Row>,
     rest: &mut Kept,
@@ -66,7 +65,7 @@ impl<'p> Merge<'p> {
         Ok(merge)
     }
 
-    /// Puts a run where its next row belongs. Of equal rows the earlier one comes first.
+    /// Inserts a run in the order of its next row. Of equal rows, the earlier one comes first.
     fn place(&mut self, run: Run) {
         let comes_later = |other: &Run| {
             order(self.keys, &other.next, &run.next).then(other.number.cmp(&run.number)).is_gt()
@@ -84,7 +83,7 @@ impl<'p> Merge<'p> {
         Ok(Some(row))
     }
 
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let (mut batch, room) = (Vec::with_capacity(BATCH), exec.batch_room());
         while batch.len() < BATCH
@@ -126,7 +125,7 @@ fn sort_here(keys: &[SortKey], rows: &mut [Keyed]) -> Result<()> {
     Ok(())
 }
 
-/// Sorts what there is and keeps it on disk.
+/// Sorts the buffered rows, and spills them as a run.
 async fn keep_run(keys: &[SortKey], rows: &mut Vec<Keyed>, exec: &mut Exec<'_>) -> Result<Kept> {
     sort_here(keys, rows)?;
     let mut run = Kept::default();
@@ -183,7 +182,7 @@ pub(super) async fn sort<'p>(
             bytes += more;
             all.push((values, row));
         }
-        // Rows beyond those that are wanted need not be kept.
+        // Rows beyond the limit can be discarded.
         if let Some(limit) = limit.filter(|limit| all.len() / 2 > limit.saturating_add(256)) {
             sort_here(keys, &mut all)?;
             let kept = bytes / all.len() * limit;

@@ -1,4 +1,4 @@
-//! Rows that were gathered: in memory, and on disk for what is more than a statement may have there.
+//! Buffers of rows that spill to disk beyond the statement's memory limit.
 
 use super::{BATCH, Exec};
 use crate::kv::Scratch;
@@ -9,17 +9,17 @@ use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, pack, unpack};
 
-/// Bytes that are written at once, at the most. Each of several lists that are read side by side has so many in memory.
+/// The maximum size of one write. Each of several lists that are read concurrently holds this much in memory.
 const PART_BYTES: usize = 256 << 10;
 
-/// Pages that are in memory at least, so that a few readers can stand at different places.
+/// The minimum number of cached pages, so that a few readers can be at different positions.
 const PAGES_MIN: usize = 6;
 
-/// Rows in the order in which they were written. Once they are closed, a clone reads them again.
+/// Spilled rows, in the order in which they were written. After closing, a clone reads them again.
 #[derive(Default, Clone)]
 pub(super) struct Kept {
     parts: VecDeque<Part>,
-    /// What is not written yet.
+    /// The rows that are not written yet.
     open: Vec<u8>,
     open_rows: usize,
 }
@@ -27,23 +27,23 @@ pub(super) struct Kept {
 /// Rows that are read together.
 #[derive(Clone, Copy)]
 pub(super) struct Part {
-    /// Where they are on disk.
+    /// Their block number on disk.
     number: usize,
     pub(super) rows: usize,
 }
 
-/// Rows on disk that are read from any place on, and as often as needed.
+/// Spilled rows with random access.
 pub(super) struct Pages {
     parts: Vec<Part>,
     /// The first row of each part.
     starts: Vec<usize>,
     count: usize,
-    /// Parts that are in memory, the last used one first.
+    /// The cached parts, the most recently used first.
     loaded: Vec<(usize, Vec<Row>)>,
     loaded_max: usize,
 }
 
-/// Rows in memory that are handed on, and what they take of it until then.
+/// Buffered rows, whose memory stays charged until they are returned.
 #[derive(Default)]
 pub(super) struct Held {
     rows: std::vec::IntoIter<Row>,
@@ -55,7 +55,7 @@ impl Held {
         Self { rows: rows.into_iter(), bytes }
     }
 
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     pub(super) fn next(&mut self, exec: &mut Exec<'_>) -> Option<Vec<Row>> {
         let share = self.bytes / self.rows.len().max(1);
         let batch: Vec<Row> = self.rows.by_ref().take(BATCH).collect();
@@ -66,18 +66,18 @@ impl Held {
     }
 }
 
-/// Rows while they are gathered: in memory, or on disk as soon as there is no more room.
+/// Collects rows in memory, and moves them to disk at the memory limit.
 #[derive(Default)]
 pub(super) struct Gathering {
     pub(super) rows: Vec<Row>,
-    /// What they take of the statement's memory.
+    /// The statement memory charged for the rows.
     pub(super) bytes: usize,
     /// All of them, if they are on disk.
     pub(super) kept: Option<Kept>,
 }
 
 impl Gathering {
-    /// Takes rows that weigh so much.
+    /// Adds rows of the given total size.
     pub(super) async fn add(
         &mut self,
         more: impl Iterator<Item = Row>,
@@ -104,7 +104,7 @@ impl Gathering {
         Ok(())
     }
 
-    /// The rows for all that read them.
+    /// Converts the rows for use by several readers.
     pub(super) async fn share(self, exec: &mut Exec<'_>) -> Result<Shared> {
         match self.kept {
             None => Ok(Shared::Here(self.rows.into())),
@@ -127,12 +127,12 @@ pub(super) enum Shared {
 }
 
 impl Exec<'_> {
-    /// Whether so many more bytes that could go to disk should stay in memory.
+    /// Whether this many more spillable bytes should stay in memory.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
         self.memory + bytes <= self.spill_bytes()
     }
 
-    /// Whether somebody who has gathered so many bytes should put them on disk. Few would only make many small lists.
+    /// Whether an operator that holds this many bytes should spill them. Small amounts would only create many small lists.
     pub(super) fn may_keep(&mut self, gathered: usize) -> bool {
         gathered >= self.spill_bytes() / 4 && self.has_scratch()
     }
@@ -145,7 +145,7 @@ impl Exec<'_> {
         self.scratch.is_some()
     }
 
-    /// How many bytes are written at once: few where there is little memory.
+    /// The size of one write, which is smaller if memory is scarce.
     pub(super) fn part_bytes(&self) -> usize {
         PART_BYTES.min(self.memory_max / 16).min(self.charge.spill_bytes() / 32).max(1)
     }
@@ -166,7 +166,7 @@ impl Kept {
         if self.open.len() >= exec.part_bytes() { self.close(exec).await } else { Ok(()) }
     }
 
-    /// Nothing more will be written.
+    /// Ends writing.
     pub(super) async fn close(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         if !self.open.is_empty() {
             let number = exec.disk()?.keep(std::mem::take(&mut self.open)).await?;
@@ -179,7 +179,7 @@ impl Kept {
         self.parts.is_empty() && self.open.is_empty()
     }
 
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         match self.parts.pop_front() {
             Some(part) => part.read(exec).await.map(Some),
@@ -192,7 +192,7 @@ impl Kept {
         Ok(self.parts.into())
     }
 
-    /// The same rows for readers at any place.
+    /// Converts the rows for random access.
     pub(super) async fn into_pages(self, exec: &mut Exec<'_>) -> Result<Pages> {
         let parts = self.into_parts(exec).await?;
         let (mut starts, mut count) = (Vec::with_capacity(parts.len()), 0);
@@ -232,7 +232,7 @@ impl Pages {
         from >= to || self.page_of(to - 1) - self.page_of(from) + 2 < self.loaded_max
     }
 
-    /// Some rows from a place on; none behind the last one.
+    /// Returns some rows from a position on, or none beyond the last row.
     pub(super) async fn from(&mut self, place: usize, exec: &mut Exec<'_>) -> Result<&[Row]> {
         if place >= self.count {
             return Ok(&[]);

@@ -1,4 +1,4 @@
-//! What expressions need of the database: subqueries and sequences.
+//! Evaluates the parts of expressions that need the database: subqueries and sequences.
 
 use super::{Exec, Outer, within};
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{HashIndex, hash};
 use trandb_sql_types::value::{Array, Comparison, Row, Value, equal};
 
-/// After so many microseconds a statement that sleeps looks whether it was cancelled.
+/// The interval at which a sleeping statement checks for cancellation, in microseconds.
 const SLEEP_MICROS: u64 = 50_000;
 
-/// What a subquery found that is the same for all rows.
+/// The cached result of an uncorrelated subquery.
 pub(super) struct Found {
     rows: Vec<Row>,
     by_hash: HashIndex,
@@ -32,7 +32,7 @@ impl Found {
 }
 
 impl Exec<'_> {
-    /// Forgets what the subqueries in a plan have found: rows that they may read are others now.
+    /// Discards the cached results of the subqueries in a plan, because their input rows have changed.
     pub(super) fn forget_subqueries(&mut self, plan: &Plan) {
         let (exprs, plans) = plan.parts();
         plans.into_iter().for_each(|(plan, _)| self.forget_subqueries(plan));
@@ -51,7 +51,7 @@ impl Exec<'_> {
     pub(super) async fn subplan(&mut self, subplan: &Subplan, row: &[Value], outer: &Outer) -> Result<Value> {
         let before = self.memory;
         let value = self.compute_subplan(subplan, row, outer).await?;
-        // What a subquery has gathered is gone, but for what is kept for other rows.
+        // Release the subquery's memory, unless its result stays cached for other rows.
         if !matches!(subplan.what, SubplanKind::Quantified { .. }) {
             self.set_memory(before);
         }

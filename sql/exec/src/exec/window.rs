@@ -1,5 +1,5 @@
-//! Window functions. Rows come sorted by partition, and one partition after the other is gathered and answered. A partition that has no room in
-//! memory is kept on disk while its functions are computed.
+//! Window functions. The input is sorted by partition, and each partition is buffered and evaluated in turn. A partition that exceeds
+//! memory stays on disk while its functions are computed.
 
 use super::frame::{At, Column, Peers};
 use super::gather::Each;
@@ -24,12 +24,12 @@ impl Members {
         }
     }
 
-    /// The rows that are in memory; then there are none.
+    /// Takes the rows that are in memory.
     fn take(&mut self) -> Vec<Row> {
         if let Self::Here(rows) = self { std::mem::take(rows) } else { Vec::new() }
     }
 
-    /// Some rows from a place on; none behind the last one.
+    /// Returns some rows from a position on, or none beyond the last row.
     pub(super) async fn from(&mut self, place: usize, exec: &mut Exec<'_>) -> Result<&[Row]> {
         match self {
             Self::Here(rows) => Ok(rows.get(place..).unwrap_or_default()),
@@ -38,23 +38,22 @@ impl Members {
     }
 }
 
-/// Functions that look through the same window.
+/// The operator for functions that share one window.
 pub(super) struct Windows<'p> {
     input: Operator<'p>,
     outer: Outer,
     partition: Each<'p>,
     order: Order<'p>,
     columns: Vec<Column<'p>>,
-    /// Whether frames are counted in groups of equal rows.
+    /// Whether a frame is in `GROUPS` mode.
     counts_groups: bool,
-    /// Rows that were read, and are of later partitions.
+    /// Rows of later partitions that have already been read.
     ahead: std::vec::IntoIter<Row>,
     open: Option<Open>,
-    /// Rows with their results.
     done: Held,
 }
 
-/// What the rows of a partition are ordered by.
+/// The sort keys within a partition.
 pub(super) struct Order<'p> {
     pub(super) keys: &'p [SortKey],
     by: Each<'p>,
@@ -62,16 +61,16 @@ pub(super) struct Order<'p> {
     columns: Option<Vec<usize>>,
 }
 
-/// The partition whose rows are answered.
+/// The current partition.
 struct Open {
     members: Members,
-    /// Rows that were answered.
+    /// The number of rows returned so far.
     done: usize,
-    /// The peers of the last row that was looked at.
+    /// The peer group of the last processed row.
     peers: Peers,
-    /// Where each group of peers begins, if somebody wants to know.
+    /// The start of each peer group, if a frame needs them.
     groups: Vec<usize>,
-    /// What it takes of the statement's memory.
+    /// The statement memory charged for it.
     bytes: usize,
 }
 
@@ -104,13 +103,13 @@ impl<'p> Windows<'p> {
         }
     }
 
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         loop {
             if let Some(rows) = self.done.next(exec) {
                 return Ok(Some(rows));
             }
-            // Small partitions are answered together.
+            // Small partitions share a batch.
             let (mut rows, mut bytes, room) = (Vec::new(), 0, exec.batch_room());
             while rows.len() < BATCH && (rows.is_empty() || room.is_left()) {
                 if self.open.is_none() {
@@ -177,7 +176,7 @@ impl<'p> Windows<'p> {
     async fn find_groups(&self, open: &mut Open, exec: &mut Exec<'_>) -> Result<()> {
         let mut peers = Peers::default();
         while peers.end < open.members.len() {
-            peers = self.order.peers_behind(peers, &mut open.members, &self.outer, exec).await?;
+            peers = self.order.next_peers(peers, &mut open.members, &self.outer, exec).await?;
             exec.charge(size_of::<usize>())?;
             open.bytes += size_of::<usize>();
             open.groups.push(peers.first);
@@ -185,7 +184,7 @@ impl<'p> Windows<'p> {
         Ok(())
     }
 
-    /// Rows of a partition with the results of all functions: all of them, or as many as are read from disk at once.
+    /// Returns rows of a partition with the results of all functions: the whole partition, or one page of a spilled one.
     async fn answer(&mut self, open: &mut Open, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let from_disk = match &mut open.members {
             Members::Here(_) => None,
@@ -199,8 +198,7 @@ impl<'p> Windows<'p> {
         while peers.len() < count {
             let place = open.done + peers.len();
             if place == open.peers.end {
-                open.peers =
-                    self.order.peers_behind(open.peers, &mut open.members, &self.outer, exec).await?;
+                open.peers = self.order.next_peers(open.peers, &mut open.members, &self.outer, exec).await?;
             }
             let same = (open.peers.end - place).min(count - peers.len());
             peers.extend(std::iter::repeat_n(open.peers, same));
@@ -225,8 +223,8 @@ impl<'p> Windows<'p> {
 }
 
 impl Order<'_> {
-    /// The rows that are equal in order and follow these.
-    async fn peers_behind(
+    /// The peer group that follows `last`.
+    async fn next_peers(
         &self,
         last: Peers,
         members: &mut Members,

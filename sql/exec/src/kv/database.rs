@@ -233,7 +233,7 @@ pub trait CatalogInvalidation: Send + Sync {
     fn wait_for_commits(&self) -> BoxFuture<'static, ()>;
 }
 
-/// What the previous release lacks in SQL.
+/// SQL features that the previous release lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
     /// Commits validate their locks, and a table's record lists its lock holders.

@@ -30,7 +30,7 @@ pub fn puts_of(
 /// Fetches values. Those that do not exist are left out.
 ///
 /// # Errors
-/// Those of the store.
+/// Storage errors.
 pub fn fetch<'f>(
     store: &'f mut dyn KvTransaction,
     keyspace: &'f Arc<str>,
@@ -70,7 +70,7 @@ pub(crate) async fn fetch_newer(
 /// A row that was read without a snapshot may have been replaced since, together with its values. It is then read again.
 ///
 /// # Errors
-/// `40001` if a lock has returned a version that the transaction's snapshot does not show, and those of the store.
+/// `40001` if a lock has returned a version that the transaction's snapshot does not show, and storage errors.
 #[inline]
 pub async fn load(
     store: &mut dyn KvTransaction,

@@ -145,7 +145,7 @@ impl State {
         self.unlock(keys).await;
     }
 
-    /// Fails once if locks turn out to be lost. `is_final` is as of [`KvTransaction::holds_locks`].
+    /// Fails once if locks turn out to be lost. `is_final` is as in [`KvTransaction::holds_locks`].
     async fn verify(&mut self, is_final: bool) -> Result<()> {
         let Some(holder) = &mut self.holder else { return Ok(()) };
         let missing = match holder.holds_locks(is_final).await? {

@@ -11,7 +11,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 /// The values of a forwarded attempt that the next one can reuse. Further ones are lost.
 const DRAWN_MAX: usize = 4096;
 
-/// The numbers that one session was given last.
+/// The values that one session has most recently drawn.
 #[derive(Debug, Default)]
 pub struct Given {
     by_sequence: BTreeMap<ObjectId, i64>,
@@ -36,7 +36,7 @@ impl Given {
         given
     }
 
-    /// A sequence gave a number.
+    /// Records a value that a sequence has returned.
     pub fn gave(&mut self, id: ObjectId, number: i64) {
         self.by_sequence.insert(id, number);
         self.last = Some(id);
@@ -132,10 +132,10 @@ impl Given {
         self.by_sequence.get(&id).copied()
     }
 
-    /// The last number of a sequence.
+    /// The last value of a sequence in this session.
     ///
     /// # Errors
-    /// `55000` before there is one.
+    /// `55000` if there is none yet.
     pub fn current(&self, sequence: &Sequence) -> Result<i64> {
         self.by_sequence.get(&sequence.id).copied().ok_or_else(|| {
             let message =

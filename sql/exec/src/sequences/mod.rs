@@ -1,4 +1,4 @@
-//! Sequences. They stand outside of transactions: a value is never returned twice, and one that is not used is lost.
+//! Sequences. They are not transactional: a value is never returned twice, and an unused one is lost.
 //!
 //! The state of a sequence is a counter in the catalog's keyspace: the distance of the next value from [`Sequence::origin`]. A node takes single
 //! values from it, and blocks of values while the sequence is busy ([`cache`]). So some are skipped when a node crashes. After a pause and before
@@ -73,7 +73,7 @@ fn may_be_strict(sequence: &Sequence) -> bool {
     sequence.cache == 1 && sequence.schema != TEMPORARY
 }
 
-/// Where a sequence stands.
+/// The current position of a sequence.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Position {
     /// No node has returned a later value. Exact unless other nodes hold blocks of their own.
@@ -85,7 +85,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// The origin with which `after` continues behind all values that were allocated from `before`, which stands here.
+    /// The origin with which `after` continues past all values allocated from `before`, whose position this is.
     pub fn origin_for(self, before: &Sequence, after: &Sequence) -> i128 {
         let next = i128::from(before.origin()) + i128::from(self.counter);
         let next = if self.is_called {
@@ -176,7 +176,7 @@ impl Sequences {
     /// This node's next value, for a statement that expects to need `wanted` values, this one included.
     ///
     /// # Errors
-    /// `2200H` at the end of a sequence that does not cycle, and those of the database.
+    /// `2200H` at the end of a sequence that does not cycle, and database errors.
     pub async fn next(&self, sequence: &Sequence, wanted: usize, database: &dyn Database) -> Result<i64> {
         let grant = self.take(sequence, Draw { wanted, ..Draw::default() }, database).await?;
         within(sequence, number_at(sequence, grant.block.next))
@@ -289,7 +289,7 @@ impl Sequences {
     /// Returns the unused values of idle sequences, and forgets those that have none.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub async fn release_idle(&self, catalog: &Catalog, database: &dyn Database) -> Result<()> {
         self.orders.forget_dropped(catalog);
         let (now_ms, mut idle) = (database.catalog_epoch().at_ms, Vec::new());
@@ -309,7 +309,7 @@ impl Sequences {
     /// Returns the unused values of all sequences.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub async fn release_all(&self, catalog: &Catalog, database: &dyn Database) -> Result<()> {
         let cached: Vec<ObjectId> = self.caches().keys().copied().collect();
         for id in cached {
@@ -323,7 +323,7 @@ impl Sequences {
     /// Returns the unused values of this node and of the counter's leader.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub async fn release(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
         ask_leader(sequence, Request::Release, database).await;
         self.release_here(sequence, database).await
@@ -360,7 +360,7 @@ impl Sequences {
     /// Makes a sequence continue after a value, or with it, on all nodes.
     ///
     /// # Errors
-    /// `22003` for a value outside its range, and those of the database.
+    /// `22003` for a value outside its range, and database errors.
     pub async fn set(
         &self,
         sequence: &Sequence,
@@ -396,10 +396,10 @@ impl Sequences {
         Ok(())
     }
 
-    /// Reads where a sequence stands.
+    /// Reads the position of a sequence.
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub async fn position(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
         if self.with_cache(sequence, |cache| cache.has_values().then_some(())).is_none()
             && let Some(Response::Position(position)) =

@@ -63,7 +63,7 @@ impl Sequences {
     /// Serves a request that another node has sent with [`ask_counter_leader`](crate::kv::Counters::ask_counter_leader).
     ///
     /// # Errors
-    /// Those of the database.
+    /// Database errors.
     pub fn serve<'f>(&'f self, call: &'f [u8], database: &'f dyn Database) -> BoxFuture<'f, Result<Bytes>> {
         Box::pin(async move {
             let Call { sequence, request } = rmp_serde::from_slice(call).map_err(|error| {

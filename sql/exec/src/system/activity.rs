@@ -1,4 +1,4 @@
-//! `pg_stat_activity`, `pg_locks`, and who may signal whom. The sessions are on all nodes, so the executor fetches them.
+//! `pg_stat_activity`, `pg_locks`, and the authorization of signals. The sessions are on all nodes, so the executor fetches them.
 
 use super::pg::{none, table};
 use super::rows::{flag, int};

@@ -19,10 +19,10 @@ use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};
 use trandb_sql_types::types::Type::{self, Bool, Int4, Name, NodeTree, Oid, OneChar};
 
-/// Numbers of constraints that belong to indexes begin here.
+/// The OIDs of constraints that belong to indexes begin here.
 const FIRST_OF_INDEX: ObjectId = 1 << 31;
 
-/// An object: the table that holds it, its number there, and the column if it is one.
+/// An object's address: its system table, its OID, and a column number if it is a column.
 type Place = (u32, ObjectId, u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ struct Dependencies<'a> {
     recorded: Vec<Dependency>,
 }
 
-/// The number of the rule by which PostgreSQL knows a view's query.
+/// The OID of the rule that holds a view's query in PostgreSQL.
 fn rule_of(view: ObjectId) -> ObjectId {
     view | FIRST_OF_INDEX
 }
@@ -67,7 +67,7 @@ impl Dependencies<'_> {
             let class = match self.environment.catalog.object(object) {
                 Some(other) => class_of(other),
                 None if object >= FIRST_OF_INDEX => CONSTRAINT,
-                // PostgreSQL's own objects are always there.
+                // Built-in objects always exist.
                 None => continue,
             };
             match column {

@@ -1,4 +1,4 @@
-//! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only columns that the user may read in all rows.
+//! `pg_stats`: the results of `ANALYZE`. It holds values, so it shows only columns that the user may read in all rows.
 
 use super::listing::{Key, Listing, Lookup};
 use super::pg::{TEXTS, keyed};

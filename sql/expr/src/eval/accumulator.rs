@@ -12,7 +12,7 @@ use trandb_sql_types::value::{Array, Decimal, Interval, Json, Value, compare, to
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// What is known of the rows so far.
+/// The state of an aggregate over the rows so far.
 #[derive(Debug, Clone)]
 pub struct Accumulator {
     kind: AggregateKind,
@@ -29,7 +29,7 @@ pub struct Accumulator {
 }
 
 impl Accumulator {
-    /// No rows as yet.
+    /// Creates an empty state.
     pub fn new(kind: AggregateKind, ty: Type, arg: Type) -> Self {
         Self {
             kind,
@@ -43,13 +43,13 @@ impl Accumulator {
         }
     }
 
-    /// No rows as yet of this aggregate.
+    /// Creates an empty state for this aggregate.
     pub fn of(aggregate: &Aggregate) -> Self {
         let arg = aggregate.args.first().map_or(Type::Unknown, |arg| arg.ty);
         Self::new(aggregate.kind, aggregate.ty, arg)
     }
 
-    /// What it has gathered, for one that [has parts](Aggregate::has_parts).
+    /// Returns the partial state of an aggregate that [supports that](Aggregate::has_parts).
     pub(crate) fn into_part(self) -> Value {
         if let [time] = &self.list[..] {
             return Value::Record(Arc::new([Value::Int(self.count), self.value, time.clone()]));
@@ -64,10 +64,10 @@ impl Accumulator {
         Value::Record(Arc::new([Value::Int(self.count), self.value, squares]))
     }
 
-    /// Takes what another one has gathered of other rows.
+    /// Merges the partial state of other rows.
     ///
     /// # Errors
-    /// `XX000` for anything else.
+    /// `XX000` if it is not a valid partial state.
     pub fn add_part(&mut self, part: &Value) -> Result<()> {
         let Value::Record(fields) = part else {
             return Err(SqlError::internal("a partial aggregate is invalid"));
@@ -91,19 +91,19 @@ impl Accumulator {
                 self.squares = sum(&self.squares, squares)?;
             }
             AggregateKind::ByTime { latest } => self.add_timed(value, squares, latest),
-            // To the others, what some rows have led to is as one row.
+            // The other aggregates treat a partial result like one input row.
             _ => self.add(std::slice::from_ref(value))?,
         }
         self.count = before + count;
         Ok(())
     }
 
-    /// About how many bytes it has gathered.
+    /// Its approximate size in bytes.
     pub fn weight(&self) -> usize {
         self.list.iter().map(Value::weight).sum::<usize>() + self.value.weight()
     }
 
-    /// Of a group that is made by these expressions.
+    /// Creates the state for a group of this grouping set.
     #[must_use]
     pub fn of_set(mut self, set: &[usize]) -> Self {
         if let AggregateKind::Absent(at) = self.kind {
@@ -112,10 +112,10 @@ impl Accumulator {
         self
     }
 
-    /// Takes a row's arguments.
+    /// Adds a row's arguments.
     ///
     /// # Errors
-    /// `22003` where a sum is too large.
+    /// `22003` if a sum overflows.
     pub fn add(&mut self, args: &[Value]) -> Result<()> {
         let first = args.first().cloned().unwrap_or(Value::Null);
         let takes_nulls = matches!(
@@ -145,7 +145,7 @@ impl Accumulator {
                     || match compare(&first, &self.value) {
                         Ordering::Less => self.kind == AggregateKind::Min,
                         Ordering::Greater => self.kind == AggregateKind::Max,
-                        // Of equal ones the last counts, but of `character` the first.
+                        // Of equal values the last one wins, except for `character`, where the first one does.
                         Ordering::Equal => !matches!(first, Value::Character(_)),
                     };
                 if is_better {
@@ -225,10 +225,10 @@ impl Accumulator {
         Ok(())
     }
 
-    /// The value for all rows.
+    /// Returns the final result.
     ///
     /// # Errors
-    /// `22003` where it is too large for its type.
+    /// `22003` if it is out of range for its type.
     pub fn finish(&self) -> Result<Value> {
         if matches!(self.kind, AggregateKind::CountRows | AggregateKind::Count) {
             return Ok(Value::Int(self.count));
@@ -344,7 +344,7 @@ fn as_decimal(value: &Value) -> Decimal {
     }
 }
 
-/// The sum of whole numbers becomes a `numeric` before it is too large.
+/// A sum of integers is promoted to `numeric` before it overflows.
 fn sum(total: &Value, next: &Value) -> Result<Value> {
     Ok(match (total, next) {
         (Value::Null, next) => next.clone(),

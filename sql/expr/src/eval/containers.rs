@@ -56,7 +56,7 @@ pub(super) fn slice(
     Ok(slice)
 }
 
-/// Compares rows column by column: the first that differ decide, and NULL among the columns before leaves it open.
+/// Compares rows column by column. The first difference decides, and a NULL in an earlier column makes the result unknown.
 pub fn compare_rows(op: Comparison, left: &[Value], right: &[Value]) -> Result<Value> {
     use Comparison::{Equal, NotEqual};
     if left.len() != right.len() {
@@ -85,7 +85,7 @@ pub fn compare_rows(op: Comparison, left: &[Value], right: &[Value]) -> Result<V
     Ok(if is_open { Value::Null } else { Value::Bool(op.holds(std::cmp::Ordering::Equal)) })
 }
 
-/// An array of values; of arrays, one with a dimension more.
+/// Builds an array. If the values are arrays, the result has one more dimension.
 pub(super) fn array(exprs: &[Expr], value: &impl Fn(&Expr) -> Result<Value>) -> Result<Value> {
     let values = size::collect(exprs.iter().map(value))?;
     let is_nested = exprs.first().is_some_and(|expr| matches!(expr.ty, Type::Array(_)));

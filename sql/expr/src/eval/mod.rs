@@ -33,18 +33,18 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-/// The result of something that was computed ahead.
+/// A precomputed result.
 #[derive(Debug, Clone)]
 pub struct Slot(pub Value);
 
-/// What an expression is computed with, beside the present row.
+/// The inputs of an expression other than the current row.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     /// The statement's parameters.
     pub params: &'a [Value],
-    /// Rows of the queries around, the innermost last.
+    /// The rows of the enclosing queries, the innermost last.
     pub outer: &'a [Arc<[Value]>],
-    /// What was computed ahead.
+    /// The precomputed results.
     pub slots: &'a BTreeMap<usize, Slot>,
     /// The session.
     pub environment: &'a Environment,
@@ -54,7 +54,7 @@ fn column(row: &[Value], index: usize) -> Result<&Value> {
     row.get(index).ok_or_else(|| SqlError::internal("an expression refers to a missing column"))
 }
 
-/// The value of an expression, where it stands if it stands anywhere.
+/// Evaluates an expression. Constants, columns and parameters are borrowed.
 fn look<'a>(
     expr: &'a Expr,
     (row, params): (&'a [Value], &'a [Value]),
@@ -71,16 +71,16 @@ fn look<'a>(
 /// Calls a function, and counts the work.
 #[inline]
 pub(crate) fn call(function: &Function, args: &[Value], environment: &Environment) -> Result<Value> {
-    // Many functions take a text apart into characters.
+    // Many functions split a text into characters.
     reserve(args.iter().map(Value::text_bytes).sum::<usize>() * size_of::<char>())?;
     let result = (function.run)(args, environment)?;
     size::made(&result).map(|()| result)
 }
 
-/// Computes an expression for a row.
+/// Evaluates an expression for a row.
 ///
 /// # Errors
-/// Those of functions and casts.
+/// Errors of functions and casts.
 pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
     apply(expr, row, context, &|operand| eval(operand, row, context))
 }
@@ -375,7 +375,7 @@ pub(crate) fn quantified_array(
     quantified(test, (left, false), &array.elements, all, environment)
 }
 
-/// Asks something of each element.
+/// Applies a test to each element.
 pub fn quantified(
     test: &Test,
     (left, is_constructor): (&Value, bool),

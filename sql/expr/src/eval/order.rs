@@ -4,7 +4,7 @@ use crate::plan::SortKey;
 use std::cmp::Ordering;
 use trandb_sql_types::value::{Value, compare};
 
-/// Compares rows by the values that they are sorted by.
+/// Compares rows by their sort keys.
 pub fn order(keys: &[SortKey], left: &[Value], right: &[Value]) -> Ordering {
     for ((key, left), right) in keys.iter().zip(left).zip(right) {
         let order = match (left.is_null(), right.is_null()) {

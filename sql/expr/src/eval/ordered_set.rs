@@ -45,7 +45,7 @@ fn rank(ranking: Ranking, keys: &[SortKey], inputs: &[(Row, Row)]) -> Value {
     }
 }
 
-/// The value so far into a list in order.
+/// The value at a fraction of a sorted list.
 fn percentile(list: &[Value], fraction: &Value, between: bool) -> Result<Value> {
     let Value::Float(fraction) = *fraction else { return Ok(Value::Null) };
     if !(0.0..=1.0).contains(&fraction) {
@@ -71,7 +71,7 @@ fn percentile(list: &[Value], fraction: &Value, between: bool) -> Result<Value> 
     })
 }
 
-/// What a list in order has most often, and of several such values the first.
+/// The most frequent value of a sorted list. Of several, the first one.
 fn mode(list: &[Value]) -> Value {
     let runs = list.chunk_by(|left, right| compare(left, right).is_eq());
     let longest = runs.reduce(|best, run| if run.len() > best.len() { run } else { best });

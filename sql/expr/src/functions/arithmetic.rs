@@ -1,4 +1,4 @@
-//! The operators of numbers, and functions of them.
+//! Numeric operators and functions.
 
 use super::{Environment, Function, f, float_at, int_at, lax, local, volatile};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -37,7 +37,7 @@ fn single(number: f64, args: &[Value]) -> Result<Value> {
     float(f64::from(number as f32), args)
 }
 
-/// Operators of whole numbers: the result must fit the type.
+/// Defines integer operators, whose result must fit the type.
 macro_rules! whole {
     ($sign:literal, $ty:ident, $compute:expr) => {
         f($sign, &[$ty, $ty], $ty, |args, _| {

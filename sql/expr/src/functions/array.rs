@@ -27,7 +27,7 @@ fn has(array: &Array, wanted: &Value) -> bool {
         && array.elements.iter().any(|element| !element.is_null() && compare(element, wanted).is_eq())
 }
 
-/// Whether an element of `part` is in `whole`. Without `is_there`: whether one is missing.
+/// Whether an element of `part` is in `whole`. If `is_there` is false, whether one is missing.
 fn finds(whole: &Array, part: &Array, is_there: bool) -> Result<bool> {
     for element in &part.elements {
         spend(whole.elements.len() * STEP)?;

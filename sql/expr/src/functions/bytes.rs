@@ -7,7 +7,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{Bytea, Int4, Int8, Text};
 use trandb_sql_types::value::{Value, from_text, to_text};
 
-/// After so many characters PostgreSQL begins a new line in what it encodes.
+/// The line length of PostgreSQL's encoded output.
 const LINE: usize = 76;
 
 pub(super) fn bytes_at(args: &[Value], at: usize) -> &[u8] {
@@ -54,7 +54,7 @@ fn decode(text: &str, format: &str) -> Result<Value> {
     }
 }
 
-/// So many bytes, or all, from a place on, which counts from one.
+/// The substring from a 1-based position, with an optional length.
 fn part(args: &[Value]) -> Result<Value> {
     let (all, from) = (bytes_at(args, 0), int_at(args, 1));
     let end = match args.get(2) {

@@ -146,7 +146,7 @@ pub struct Environment {
     pub statement_time: i64,
     /// None where a plan fragment runs.
     pub clock: Option<Arc<dyn Clock>>,
-    /// The connection's number.
+    /// The connection ID.
     pub connection: i32,
     /// The session's hypothetical indexes.
     pub hypothetical: trandb_sql_catalog::advisor::Hypotheticals,

@@ -1,6 +1,6 @@
 //! Functions and operators, each a row of a table: to add one, add a row beside related ones.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
 //! | `resolve`, `overload`, `legacy` | overload resolution; polymorphic types; the functions of cluster version 5 |
 //! | `registry` | the list of all tables, and the registration of extensions |
@@ -115,12 +115,12 @@ pub enum Returns {
     Outputs(&'static [(&'static str, Type)]),
 }
 
-/// What computes a function.
+/// The implementation of a function.
 pub type Run = fn(&[Value], &Environment) -> Result<Value>;
 
 /// A function or an operator.
 pub struct Function {
-    /// Its name, or its sign.
+    /// Its name, or its operator symbol.
     pub name: &'static str,
     /// The types of its arguments.
     pub args: &'static [Type],
@@ -128,14 +128,14 @@ pub struct Function {
     pub variadic: bool,
     /// The type of its result.
     pub returns: Returns,
-    /// It answers NULL where an argument is NULL, without being asked.
+    /// It returns NULL without being called if an argument is NULL.
     pub strict: bool,
     /// It is never pushed down.
     is_local: bool,
     /// It gets [`CallTypes`] as an additional, last argument.
     pub is_typed: bool,
     volatility: Volatility,
-    /// What computes it.
+    /// Its implementation.
     pub run: Run,
 }
 
@@ -151,7 +151,7 @@ impl PartialEq for Function {
     }
 }
 
-/// A function that answers NULL where an argument is NULL.
+/// Declares a strict function, which returns NULL if an argument is NULL.
 pub const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
     Function {
         name,
@@ -192,22 +192,22 @@ pub(crate) const fn volatile(function: Function) -> Function {
     Function { volatility: Volatility::Volatile, ..function }
 }
 
-/// A function that is told of NULL.
+/// Declares a non-strict function, which is called with NULL arguments too.
 pub const fn lax(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
     Function { strict: false, ..f(name, args, returns, run) }
 }
 
-/// One whose last argument can be given any number of times.
+/// Declares a function whose last argument can be repeated.
 pub(crate) const fn variadic(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
     Function { variadic: true, ..lax(name, args, returns, run) }
 }
 
-/// One whose result has the type of an argument.
+/// Declares a function whose result has the type of an argument.
 pub(crate) const fn same(name: &'static str, args: &'static [Type], returns: Returns, run: Run) -> Function {
     Function { returns, ..lax(name, args, ANY, run) }
 }
 
-/// The function of that name whose arguments have these types, by their numbers.
+/// Finds a function by its name and the OIDs of its argument types.
 pub(crate) fn known_by(name: &str, args: &[u32]) -> Option<&'static Function> {
     named(name).find(|function| function.args.iter().map(|ty| ty.oid()).eq(args.iter().copied()))
 }
@@ -218,7 +218,7 @@ pub fn exists(name: &str) -> bool {
 }
 
 impl Function {
-    /// Whether it goes by its arguments and the time alone, so that other nodes can compute it.
+    /// Whether it depends only on its arguments and the time, so that other nodes can evaluate it.
     pub fn is_portable(&'static self) -> bool {
         !self.is_local && !self.is_volatile() && !self.reads_session()
     }
@@ -242,13 +242,13 @@ impl Function {
             && matches!(self.returns, Returns::Is(Type::Text | Type::Json | Type::Jsonb))
     }
 
-    /// Whether a call has an effect, or may answer differently each time within one statement.
+    /// Whether a call has side effects, or may return different results within one statement.
     pub fn is_volatile(&self) -> bool {
         self.volatility == Volatility::Volatile
     }
 }
 
-/// The text at that place.
+/// The text argument at a position.
 pub fn text_at(args: &[Value], at: usize) -> &str {
     args.get(at).and_then(Value::as_text).unwrap_or_default()
 }
@@ -258,12 +258,12 @@ fn scalar_of<T: Scalar>(value: &Value) -> Result<&T> {
     value.as_scalar().ok_or_else(|| SqlError::internal(format!("an argument is not of type {}", T::TYPE)))
 }
 
-/// The whole number at that place.
+/// The integer argument at a position.
 pub fn int_at(args: &[Value], at: usize) -> i64 {
     args.get(at).and_then(Value::as_int).unwrap_or_default()
 }
 
-/// The floating-point number at that place.
+/// The floating-point argument at a position.
 pub fn float_at(args: &[Value], at: usize) -> f64 {
     match args.get(at) {
         Some(Value::Float(number)) => *number,

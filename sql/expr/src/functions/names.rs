@@ -1,4 +1,4 @@
-//! Objects by name and by number: `'orders'::regclass` and its kin.
+//! Converts between object names and OIDs, for `'orders'::regclass` and the other OID alias types.
 
 mod signatures;
 
@@ -12,10 +12,10 @@ use trandb_sql_types::parse::truncated;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::text_search;
 
-/// Takes a name apart as a statement would: lower case unless it is quoted.
+/// Splits a qualified name as the parser would, folding unquoted parts to lower case.
 ///
 /// # Errors
-/// `42602` for what is no name.
+/// `42602` for an invalid name.
 pub fn parse_name(text: &str) -> Result<Name> {
     let (mut qualifiers, name) = name_parts(text)?;
     Ok(Name { schema: qualifiers.pop(), name })
@@ -53,7 +53,7 @@ fn name_parts(text: &str) -> Result<(Vec<String>, String)> {
 /// Checks the privilege to look a name up.
 type Authorize<'a> = &'a dyn Fn(&Name) -> Result<()>;
 
-/// The number of the object that a text names, or says.
+/// The OID of the object that a text gives by name or by number.
 ///
 /// # Errors
 /// Also `42501` without `USAGE` on the schema that it names.
@@ -158,7 +158,7 @@ fn other_class(schema: ObjectId, name: &str, catalog: &Catalog) -> Option<Object
     }
 }
 
-/// The name of the object of that number, with its schema where that is not looked through.
+/// The name of the object with this OID, qualified if its schema is not on the search path.
 pub fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> String {
     name_in_path(number, ty, environment, environment.map_or(&[][..], |environment| &environment.path[..]))
 }
@@ -201,7 +201,7 @@ pub(super) fn name_in_path(
     }
 }
 
-/// A name in a schema, for somebody who looks through the schemas of `path`.
+/// A name in a schema, qualified as the search path `path` requires.
 pub fn name_in(schema: ObjectId, name: &str, catalog: &Catalog, path: &[String]) -> String {
     let is_implicit = matches!(schema, PG_CATALOG | TEMPORARY);
     let schema = catalog.schema_name(schema);
@@ -282,7 +282,7 @@ pub(super) fn own_id(number: i64, catalog: &Catalog) -> Option<ObjectId> {
     u32::try_from(number).ok().filter(|id| !catalog.is_foreign(*id))
 }
 
-/// The object of that number, if it can stand in `FROM`.
+/// The object with this OID, if it can appear in `FROM`.
 pub(super) fn object(number: i64, environment: &Environment) -> Option<&Object> {
     environment.catalog.object(own_id(number, &environment.catalog)?)
 }
@@ -292,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_taken_apart() {
+    fn qualified_names_are_split() {
         for (text, schema, name) in [
             ("Orders", None, "orders"),
             ("\"A.b\".\"c\"\"d\"", Some("A.b"), "c\"d"),

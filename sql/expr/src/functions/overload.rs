@@ -4,7 +4,7 @@ use super::cast::{common_type, is_implicit};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
 
-/// What the arguments of a call say about one family of polymorphic types.
+/// The types that the arguments of a call imply for one family of polymorphic types.
 #[derive(Debug, Clone, Copy, Default)]
 struct Family {
     element: Option<Type>,

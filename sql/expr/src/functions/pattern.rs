@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn like_finds_what_is_like() {
+    fn like_matches_patterns() {
         let is_like = |text, pattern, escape| LikePattern::new(pattern, escape)?.matches(text);
         for (text, pattern, is) in [
             ("abc", "abc", true),

@@ -29,7 +29,7 @@ impl Function {
         count == self.args.len() || self.variadic && count + 1 >= self.args.len()
     }
 
-    /// How well it fits these arguments: exact ones, and preferred ones among the others. None if it does not.
+    /// Scores a match by the number of exact arguments, and of preferred types among the others. None if the arguments do not match.
     fn fit(&self, args: &[Type]) -> Option<(usize, usize)> {
         if !self.takes(args.len()) {
             return None;
@@ -141,7 +141,7 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<&'static Function> {
     let Some(best) = fitting.iter().map(|(_, fit)| *fit).max() else {
         return Err(Function::undefined(name, args));
     };
-    // Of those that fit equally, the first one of the table is the one that is meant most often.
+    // Among equally good matches, the table lists the most commonly intended one first.
     Ok(fitting
         .into_iter()
         .find(|(_, fit)| *fit == best)

@@ -207,9 +207,9 @@ fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
     }))
 }
 
-/// A number for the transaction: its start time in microseconds, and ten bits of its session's process ID.
-/// The transaction's start time, then ten bits that tell concurrent sessions apart. These also depend on the high bits of the time,
-/// so that the low 32 bits, which rows store as `xmin`, repeat no more often than random ones.
+/// A number for the transaction: its start time in microseconds, then ten bits of its session's process ID that tell concurrent sessions
+/// apart. These bits also depend on the high bits of the time, so that the low 32 bits, which rows store as `xmin`, repeat no more often
+/// than random ones.
 pub fn transaction_id(environment: &Environment) -> i64 {
     environment.now << 10 | (i64::from(environment.connection) + (environment.now >> 22)).rem_euclid(1021)
 }

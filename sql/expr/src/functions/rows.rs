@@ -1,4 +1,4 @@
-//! Functions that answer several rows: in `FROM`, and in what is selected.
+//! Set-returning functions, in `FROM` and in select lists.
 
 use super::Environment;
 use std::iter::successors;
@@ -9,23 +9,23 @@ use trandb_sql_types::types::Type::{
 };
 use trandb_sql_types::value::{Decimal, Value};
 
-/// The rows of one call, made as they are needed.
+/// The rows of one call, produced on demand.
 pub type Rows = Box<dyn Iterator<Item = Result<Vec<Value>>> + Send + Sync>;
 
 /// Begins a call.
 type Run = fn(&[Value], &Environment) -> Result<Rows>;
 
-/// A function that answers several rows.
+/// A set-returning function.
 pub struct RowsFunction {
     /// Its name.
     pub name: &'static str,
-    /// The types of its arguments; an array of nothing known is any array.
+    /// The types of its arguments. An array of the unknown type stands for any array.
     pub args: &'static [Type],
     /// Arguments that may be left out.
     pub optional: usize,
-    /// The columns that it answers; without a type: that of the elements of its first argument.
+    /// Its result columns. A column without a type has the element type of the first argument.
     pub columns: &'static [(&'static str, Type)],
-    /// What computes it.
+    /// Its implementation.
     pub run: Run,
 }
 

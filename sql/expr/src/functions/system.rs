@@ -1,4 +1,4 @@
-//! The session and the catalog, as PostgreSQL's tools ask about them.
+//! The functions through which PostgreSQL's tools inspect the session and the catalog.
 
 use super::names::{name_of, number_of, object, parse_name, type_name};
 use super::text::quote_name;
@@ -11,13 +11,13 @@ use trandb_sql_types::types::Modifier;
 use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
 use trandb_sql_types::value::{Array, OutputStyle, Value, natural_type};
 
-/// The number of the role that owns everything, as far as clients ask.
+/// The OID of the role that clients see as the owner of everything.
 pub const OWNER: u32 = 10;
 
 /// The OID of the database that always exists.
 pub(crate) const DATABASE_ID: u32 = 16_000;
 
-/// What `version()` says.
+/// The result of `version()`.
 pub(crate) const VERSION: &str = concat!("PostgreSQL 15.18 (TranDB ", env!("CARGO_PKG_VERSION"), ")");
 
 pub(super) fn optional(text: Option<String>) -> Result<Value> {
@@ -46,12 +46,12 @@ pub fn shown_setting(name: &str, value: &str) -> String {
     with_unit.unwrap_or_else(|| value.to_owned())
 }
 
-/// The number of an index's constraint: its own one is the index's.
+/// The OID of an index's constraint, which must differ from that of the index.
 pub fn constraint_of(index: &Index) -> u32 {
     index.id | 1 << 31
 }
 
-/// The default of a column as a statement would write it. The numbers of an identity column are none, nor is a plain NULL.
+/// The default of a column as SQL. An identity column has none, and a plain NULL does not count.
 pub fn default_of(column: &Column) -> Option<String> {
     let is_null = |default: &String| default == "NULL" && column.modifier() == Modifier::NONE;
     let default = column.default.as_ref().filter(|default| column.identity.is_none() && !is_null(default));

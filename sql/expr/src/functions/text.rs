@@ -1,4 +1,4 @@
-//! Functions of texts and bytes.
+//! Functions on text and byte strings.
 
 use super::bytes::{as_bytes, as_texts, bytes_at};
 use super::{ANY, Function, f, int_at, invalid, lax, text_at, variadic};
@@ -10,7 +10,7 @@ use trandb_sql_types::value::collation::CaseMapping;
 use trandb_sql_types::value::{Value, natural_type, size, to_text};
 use unicode_normalization::UnicodeNormalization;
 
-/// Characters from `start`, counted from one on; what is before the first is none.
+/// The characters from the 1-based position `start`. Positions before the first character select nothing.
 fn substring(text: &str, start: i64, length: Option<i64>) -> Result<Value> {
     if length.is_some_and(|length| length < 0) {
         return Err(SqlError::new(state::SUBSTRING_ERROR, "negative substring length not allowed"));
@@ -44,7 +44,7 @@ fn trim(args: &[Value], left: bool, right: bool) -> Result<Value> {
     Ok(Value::text(text))
 }
 
-/// As `||` shows a value of any type.
+/// Formats a value of any type as `||` does.
 pub(super) fn shown(value: &Value) -> String {
     match value {
         Value::Bool(value) => if *value { "t" } else { "f" }.to_owned(),
@@ -60,7 +60,7 @@ fn ends(args: &[Value], is_left: bool) -> Result<Value> {
     Ok(Value::text(text.chars().skip(skipped as usize).take(taken as usize).collect::<String>()))
 }
 
-/// The same text with another one in the place of some characters.
+/// Replaces a substring by another text.
 fn overlay(args: &[Value]) -> Result<Value> {
     let (text, with, start) = (text_at(args, 0), text_at(args, 1), int_at(args, 2));
     let length = args.get(3).and_then(Value::as_int).unwrap_or(with.chars().count() as i64);
@@ -82,7 +82,7 @@ fn split_part(args: &[Value]) -> Result<Value> {
     Ok(Value::text(usize::try_from(at).ok().and_then(|at| parts().nth(at)).unwrap_or_default()))
 }
 
-/// A name as a statement has to write it.
+/// Quotes an identifier for use in a statement.
 pub fn quote_name(name: &str) -> String {
     let is_plain = name.starts_with(|first: char| first.is_ascii_lowercase() || first == '_')
         && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_')
@@ -90,7 +90,7 @@ pub fn quote_name(name: &str) -> String {
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// A text as a statement has to write it.
+/// Quotes a string literal for use in a statement.
 pub fn quote_text(text: &str) -> String {
     let quoted = text.replace('\'', "''");
     if text.contains('\\') { format!("E'{}'", quoted.replace('\\', "\\\\")) } else { format!("'{quoted}'") }

@@ -5,18 +5,18 @@ use serde::{Deserialize, Serialize};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
 
-/// An aggregate as a statement calls it.
+/// A call of an aggregate.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Aggregate {
-    /// Which.
+    /// The function.
     pub kind: AggregateKind,
     /// Its arguments; none for `count(*)`.
     pub args: Vec<Expr>,
-    /// Equal rows count once.
+    /// Duplicate inputs are removed.
     pub distinct: bool,
-    /// Only rows count for which this holds.
+    /// The `FILTER` condition.
     pub filter: Option<Box<Expr>>,
-    /// In which order rows are taken.
+    /// The order of the inputs.
     pub order: Vec<SortKey>,
     /// The type of its result.
     pub ty: Type,
@@ -55,18 +55,18 @@ pub enum AggregateKind {
     BitOr,
     /// `var_pop` and the like
     Spread {
-        /// Its square root.
+        /// The standard deviation instead of the variance.
         deviation: bool,
-        /// Of a sample.
+        /// The sample statistic instead of the population statistic.
         sample: bool,
     },
     /// The value of any row, for columns that are the same in all of them.
     First,
-    /// `grouping`: one where the group is not made by the expression in that place.
+    /// `grouping`: 1 if the grouping set omits the expression at this position.
     Absent(u16),
-    /// `percentile_disc`, and `percentile_cont`, which finds values between two.
+    /// `percentile_disc` and `percentile_cont`.
     Percentile {
-        /// It does.
+        /// Interpolates between two values, for `percentile_cont`.
         between: bool,
     },
     /// `mode`
@@ -237,7 +237,7 @@ impl Aggregate {
         if self.kind.is_ordered_set() { &self.args } else { &[] }
     }
 
-    /// Whether it can be made of parts: of what it has gathered of some rows, and of others.
+    /// Whether it supports partial aggregation, in which the states of several sets of rows are merged.
     pub fn has_parts(&self) -> bool {
         use AggregateKind as Kind;
         match self.kind {

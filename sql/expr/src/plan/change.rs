@@ -14,13 +14,13 @@ pub struct Change {
     pub target: TargetKind,
     /// The operation on the table.
     pub kind: ChangeKind,
-    /// What must hold of its rows.
+    /// The constraints and generated columns of the target.
     pub rules: Arc<Rules>,
     /// The conditions of policies and of `WITH CHECK OPTION`.
     pub checks: Vec<RowCheck>,
     /// See [`has_overlap`].
     pub has_overlap: bool,
-    /// What is answered of each row: the row as it is now, or was, with those that it was found with behind it.
+    /// The `RETURNING` list. It sees the new or the deleted row, followed by the rows that it was joined with.
     pub returning: Option<Vec<Expr>>,
 }
 
@@ -164,7 +164,7 @@ impl Change {
         lists.into_iter().flatten().flat_map(|(places, _)| places).copied().collect()
     }
 
-    /// Where its rows come from.
+    /// The plan that supplies its rows.
     pub fn source(&self) -> &Plan {
         match &self.kind {
             ChangeKind::Insert { source: found, .. }
@@ -174,7 +174,7 @@ impl Change {
         }
     }
 
-    /// The same, to be changed.
+    /// The same, mutably.
     pub fn source_mut(&mut self) -> &mut Plan {
         match &mut self.kind {
             ChangeKind::Insert { source: found, .. }
@@ -184,7 +184,7 @@ impl Change {
         }
     }
 
-    /// What it computes beside its source.
+    /// Its expressions, other than those of its source.
     pub fn exprs(&self) -> Vec<&Expr> {
         let mut all: Vec<&Expr> = self.returning.iter().flatten().collect();
         all.extend(self.checks.iter().map(|check| &check.condition));
@@ -217,7 +217,7 @@ impl Change {
         all
     }
 
-    /// [`Self::exprs`], to be changed.
+    /// [`Self::exprs`], mutably.
     pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         fn values<T>(pairs: &mut [(T, Expr)]) -> impl Iterator<Item = &mut Expr> {
             pairs.iter_mut().map(|(_, expr)| expr)
@@ -251,46 +251,46 @@ impl Change {
     }
 }
 
-/// New values by the places of their columns. Where there are several places, the expression answers a record with a value for each.
+/// New values by column position. For several positions, the expression returns a record with one value for each.
 pub type Assignments = Vec<(Vec<usize>, Expr)>;
 
-/// What happens to a table.
+/// The operation on a table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ChangeKind {
-    /// New rows.
+    /// `INSERT`
     Insert {
-        /// Where values come from.
+        /// The plan that supplies the values.
         source: Plan,
-        /// The place of each of them in the row.
+        /// The column position of each value.
         places: Vec<usize>,
         /// Values of the other columns.
         defaults: Vec<(usize, Expr)>,
-        /// What to do where there is such a row.
+        /// The `ON CONFLICT` clause.
         conflict: Option<Conflict>,
     },
-    /// Other values.
+    /// `UPDATE`
     Update {
-        /// The rows, with what they are found with behind them.
+        /// The target rows, each followed by the rows that it is joined with.
         found: Plan,
-        /// What must hold of them.
+        /// The `WHERE` condition.
         condition: Option<Expr>,
         /// The new values.
         assignments: Assignments,
     },
-    /// For each row of a source one of several things.
+    /// `MERGE`
     Merge {
-        /// The rows, or NULLs where there is none, with those of the source behind them.
+        /// The target rows, or NULLs without a match, each followed by its source row.
         found: Plan,
-        /// What must hold of both.
+        /// The join condition.
         condition: Expr,
-        /// What to do: the first of these that fits.
+        /// The `WHEN` clauses. The first matching one applies.
         clauses: Vec<MergeClause>,
     },
-    /// Rows go.
+    /// `DELETE`
     Delete {
-        /// The rows, with what they are found with behind them.
+        /// The target rows, each followed by the rows that it is joined with.
         found: Plan,
-        /// What must hold of them.
+        /// The `WHERE` condition.
         condition: Option<Expr>,
     },
 }
@@ -298,42 +298,42 @@ pub enum ChangeKind {
 /// A `WHEN` of a `MERGE`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MergeClause {
-    /// It is about rows of the source that have a row in the table, and not about the others.
+    /// `WHEN MATCHED` instead of `WHEN NOT MATCHED`.
     pub is_matched: bool,
-    /// What must hold besides.
+    /// The additional `AND` condition.
     pub condition: Option<Expr>,
-    /// What happens then.
+    /// The action.
     pub action: MergeAction,
 }
 
-/// What happens with a row of the source.
+/// The action for a source row.
 #[derive(Debug, Clone, PartialEq)]
 pub enum MergeAction {
-    /// Nothing.
+    /// `DO NOTHING`
     Nothing,
-    /// The table's row gets new values.
+    /// Updates the target row.
     Update(Assignments),
-    /// The table's row goes.
+    /// Deletes the target row.
     Delete,
-    /// A new row with these values, by their places.
+    /// Inserts a row with these values, by column position.
     Insert(Vec<(usize, Expr)>),
 }
 
-/// What to do where a new row has the key of another one.
+/// An `ON CONFLICT` clause.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Conflict {
     /// The OIDs of the arbiter indexes. Empty for all unique indexes.
     pub indexes: Vec<ObjectId>,
-    /// New values for the other row; none: nothing happens. Expressions see that row and then the new one.
+    /// The assignments of `DO UPDATE`, or `None` for `DO NOTHING`. Expressions see the existing row and then the proposed one.
     pub update: Option<Assignments>,
-    /// The other row is changed only if this holds.
+    /// The existing row is updated only if this holds.
     pub condition: Option<Expr>,
 }
 
-/// What holds of the rows of a table, beside that some columns are not NULL.
+/// The rules for the rows of a table, other than `NOT NULL`.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct Rules {
-    /// Columns that are made of others.
+    /// The generated columns.
     pub generated: Vec<(usize, Expr)>,
     /// Names and conditions of checks.
     pub checks: Vec<(String, Expr)>,

@@ -11,7 +11,7 @@ use trandb_sql_types::value::{Comparison, Value};
 /// An expression with its type.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Expr {
-    /// What it is.
+    /// The kind of expression.
     pub kind: Kind,
     /// Its type.
     pub ty: Type,
@@ -22,27 +22,27 @@ pub struct Expr {
     pub collation: Derivation,
 }
 
-/// What is asked of each element of an array, or of each row of a subquery.
+/// The test that is applied to each element of an array, or to each row of a subquery.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Test {
     /// A comparison.
     Compare(Comparison),
-    /// A function of two arguments that answers a boolean, such as `LIKE`.
+    /// A function of two arguments that returns a boolean, such as `LIKE`.
     Call(#[serde(deserialize_with = "crate::functions::deserialize")] &'static Function),
 }
 
-/// What an expression is. What asks the database cannot be sent to other nodes.
+/// The kinds of expression. Those that access the database cannot be sent to other nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Kind {
     /// A value.
     Const(Value),
     /// A parameter of the statement, from 0 on.
     Param(usize),
-    /// A column of the present row, or with a level of that many queries around.
+    /// A column of the current row, or of the row of an enclosing query.
     Column {
-        /// 0: the present row.
+        /// The number of query levels outward. 0 is the current row.
         level: usize,
-        /// Its place in the row.
+        /// Its position in the row.
         index: usize,
     },
     /// A function's result.
@@ -53,27 +53,27 @@ pub enum Kind {
         /// Its arguments.
         args: Vec<Expr>,
     },
-    /// The same value as another type.
+    /// A cast.
     Cast {
         /// The value.
         expr: Box<Expr>,
-        /// Written as `CAST` or `::`: texts are cut to their length then.
+        /// Written as `CAST` or `::`, so an overlong text is truncated.
         is_explicit: bool,
     },
     /// A comparison.
     Compare {
-        /// Which.
+        /// The operator.
         op: Comparison,
         /// Its left side.
         left: Box<Expr>,
         /// Its right side.
         right: Box<Expr>,
     },
-    /// Whether all hold.
+    /// `AND`
     And(Vec<Expr>),
-    /// Whether one holds.
+    /// `OR`
     Or(Vec<Expr>),
-    /// Whether it does not hold.
+    /// `NOT`
     Not(Box<Expr>),
     /// `IS NULL`
     IsNull(Box<Expr>),
@@ -83,36 +83,36 @@ pub enum Kind {
     Same(Box<Expr>, Box<Expr>),
     /// `= ANY (array)` and the like.
     Quantified {
-        /// What is asked.
+        /// The test.
         test: Test,
         /// Its left side.
         left: Box<Expr>,
         /// An array.
         right: Box<Expr>,
-        /// Of all elements, and not of one.
+        /// `ALL` instead of `ANY`.
         all: bool,
     },
     /// `IN` with a list.
     In {
-        /// What is looked for.
+        /// The value to search for.
         expr: Box<Expr>,
-        /// Where.
+        /// The list.
         list: Vec<Expr>,
     },
-    /// The value beside the first condition that holds.
+    /// `CASE`: the value of the first condition that holds.
     Case {
         /// Conditions and values.
         branches: Vec<(Expr, Expr)>,
-        /// The value where none holds.
+        /// The `ELSE` value.
         otherwise: Option<Box<Expr>>,
     },
     /// The first value that is not NULL.
     Coalesce(Vec<Expr>),
-    /// The greatest value, or the least one.
+    /// `GREATEST` or `LEAST`.
     Extreme {
-        /// The greatest.
+        /// True for `GREATEST`.
         greatest: bool,
-        /// Of these.
+        /// The operands.
         exprs: Vec<Expr>,
     },
     /// The first value, unless it equals the second.
@@ -123,7 +123,7 @@ pub enum Kind {
     Subscript {
         /// The array.
         array: Box<Expr>,
-        /// The element's numbers.
+        /// The subscripts.
         numbers: Vec<Expr>,
     },
     /// A part of an array.
@@ -133,18 +133,18 @@ pub enum Kind {
         /// Its first and last element.
         bounds: [Option<Box<Expr>>; 2],
     },
-    /// Several values together.
+    /// A row constructor.
     Row(Vec<Expr>),
-    /// A part that waits for the database, such as a subquery or a sequence's number.
+    /// A part that waits for the database, such as a subquery or a sequence function.
     #[serde(skip)]
     Subplan(Arc<Subplan>),
-    /// An aggregate. Planning takes these out.
+    /// An aggregate. The planner moves these into a plan node.
     #[serde(skip)]
     Aggregate(Box<Aggregate>),
-    /// A window function. Planning takes these out.
+    /// A window function. The planner moves these into a plan node.
     #[serde(skip)]
     Window(Box<WindowCall>),
-    /// A function that answers several rows. Planning takes these out.
+    /// A set-returning function. The planner moves these into a plan node.
     #[serde(skip)]
     Rows(Box<RowsCall>),
 
@@ -171,11 +171,11 @@ pub enum Kind {
 /// A part of an expression that waits for the database.
 #[derive(Debug, Clone)]
 pub struct Subplan {
-    /// Where its result is found.
+    /// The slot that caches its result.
     pub slot: usize,
-    /// It depends on the present row, so it is computed for each row.
+    /// It depends on the current row, so it is evaluated for each row.
     pub is_correlated: bool,
-    /// What it is.
+    /// Its kind.
     pub what: SubplanKind,
 }
 
@@ -202,14 +202,14 @@ pub enum SubplanKind {
         left: Vec<Expr>,
         /// The subquery.
         plan: Plan,
-        /// What is asked of each row; several columns are compared for equality.
+        /// The test for each row. Several columns are compared for equality.
         test: Test,
-        /// Of all rows, and not of one.
+        /// `ALL` instead of `ANY`.
         all: bool,
     },
     /// A function of a sequence.
     Sequence {
-        /// Which.
+        /// The function.
         function: SequenceFunction,
         /// Its arguments.
         args: Vec<Expr>,
@@ -224,26 +224,26 @@ pub enum SubplanKind {
     Watermark(Arc<str>, Type),
     /// `pg_sleep`
     Sleep {
-        /// For so many seconds.
+        /// The duration in seconds.
         args: Vec<Expr>,
     },
     /// A function of advisory locks.
     Lock {
-        /// Which.
+        /// The function.
         function: LockFunction,
         /// The numbers of the lock.
         args: Vec<Expr>,
     },
     /// A signal to a session.
     Signal {
-        /// Which.
+        /// The signal.
         signal: trandb_sql_catalog::store::Signal,
         /// The session's process ID.
         args: Vec<Expr>,
     },
 }
 
-/// What rows are sorted by.
+/// A sort key.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SortKey {
     /// The value.
@@ -272,13 +272,13 @@ impl Expr {
         Self::new(Kind::Const(value), ty)
     }
 
-    /// A column of the present row.
+    /// A column of the current row.
     #[inline]
     pub fn column(index: usize, ty: Type, modifier: Modifier) -> Self {
         Self::with_modifier(Kind::Column { level: 0, index }, ty, modifier)
     }
 
-    /// All that must hold together for this to hold.
+    /// Splits a condition into its conjuncts.
     pub fn conjuncts(self) -> Vec<Self> {
         match self.kind {
             Kind::And(parts) => parts.into_iter().flat_map(Self::conjuncts).collect(),
@@ -303,7 +303,7 @@ impl Expr {
         }
     }
 
-    /// Whether all of these hold; none if there are none.
+    /// The conjunction of these conditions, or `None` if there are none.
     #[inline]
     pub fn all(mut exprs: Vec<Self>) -> Option<Self> {
         match exprs.len() {

@@ -1,4 +1,4 @@
-//! Looking at expressions, and changing them, with all that is in them.
+//! Traverses and rewrites expression trees.
 
 use super::{Expr, Fold, Kind, Plan, RoutineCall, SortKey, SubplanKind};
 use trandb_sql_catalog::catalog::Volatility;
@@ -8,7 +8,7 @@ use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
 impl Expr {
-    /// The expressions that it is made of directly, at its own level. Subqueries are not among them.
+    /// Its direct children. Subqueries are not among them.
     pub fn children(&self) -> Vec<&Expr> {
         let mut all = Vec::new();
         self.for_each_child(&mut |child| all.push(child));
@@ -78,7 +78,7 @@ impl Expr {
         }
     }
 
-    /// [`Self::subplan`], to be changed.
+    /// [`Self::subplan`], mutably.
     pub fn subplan_mut(&mut self) -> Option<&mut Plan> {
         self.subplan()?;
         let Kind::Subplan(subplan) = &mut self.kind else { return None };
@@ -91,7 +91,7 @@ impl Expr {
         }
     }
 
-    /// The plan of a subquery that stands in it directly.
+    /// The plan of the subquery in its outermost node.
     pub fn subplan(&self) -> Option<&Plan> {
         let Kind::Subplan(subplan) = &self.kind else { return None };
         match &subplan.what {
@@ -184,7 +184,7 @@ impl Expr {
         })
     }
 
-    /// Whether `is` is true of it or of anything in it, subqueries left out.
+    /// Whether `is` holds for it or for any subexpression, excluding subqueries.
     pub fn any(&self, is: &mut dyn FnMut(&Expr) -> bool) -> bool {
         if is(self) {
             return true;
@@ -203,7 +203,7 @@ impl Expr {
         }
     }
 
-    /// Tells `visit` all columns that it needs of the query that is `level` around it, subqueries included.
+    /// Calls `visit` for each column that it uses of the query `level` levels outward, including uses in subqueries.
     pub fn columns(&self, level: usize, visit: &mut dyn FnMut(usize)) {
         if let Kind::Column { level: at, index } = self.kind
             && at == level
@@ -261,7 +261,7 @@ impl Expr {
         Some((0..).take_while(|&level| self.reaches(level)).find(uses).unwrap_or(0))
     }
 
-    /// Whether it contains an aggregate of the query that is `level` around it, subqueries included.
+    /// Whether it contains an aggregate of the query `level` levels outward, including those in subqueries.
     pub fn has_aggregate(&self, level: usize) -> bool {
         self.any(&mut |expr| {
             expr.aggregate_level() == Some(level)
@@ -269,7 +269,7 @@ impl Expr {
         })
     }
 
-    /// Whether it needs anything of a query that is `level` or more around it.
+    /// Whether it references a query that is `level` or more levels outward.
     pub fn reaches(&self, level: usize) -> bool {
         self.any(&mut |expr| match expr.kind {
             Kind::Column { level: at, .. } => at >= level,
@@ -277,8 +277,8 @@ impl Expr {
         })
     }
 
-    /// Replaces each expression in it for which `with` has another one, the outermost first. `with` is told how many subqueries
-    /// are around the expression.
+    /// Replaces each subexpression for which `with` returns another one, the outermost first. `with` also receives the subquery depth of
+    /// the expression.
     pub fn replace(&mut self, depth: usize, with: &mut dyn FnMut(&Expr, usize) -> Option<Expr>) {
         if let Some(other) = with(self, depth) {
             *self = other;
@@ -361,7 +361,7 @@ impl Expr {
         }
     }
 
-    /// The same for a row in which its columns stand elsewhere.
+    /// Returns it with its columns moved to other positions.
     #[must_use]
     pub fn moved(&self, to: &dyn Fn(usize) -> usize) -> Self {
         let mut moved = self.clone();
@@ -386,7 +386,7 @@ impl Expr {
         self.replace(0, &mut |expr, depth| expr.shifted(depth + from, by));
     }
 
-    /// The same one query further in: what was of the present row is of the one around it.
+    /// Returns it for use one query level deeper, so that references to the current row become outer references.
     #[must_use]
     pub fn deeper(&self) -> Self {
         let mut deeper = self.clone();
@@ -396,7 +396,7 @@ impl Expr {
 }
 
 impl SortKey {
-    /// A key in the usual order.
+    /// An ascending key with the default NULL order.
     pub fn ascending(expr: Expr) -> Self {
         Self { expr, descending: false, nulls_first: false }
     }

@@ -51,7 +51,7 @@ pub struct Estimate {
     pub total: f64,
 }
 
-/// How rows are found and made.
+/// A plan node.
 #[derive(Debug, Clone, PartialEq)]
 #[allow(clippy::large_enum_variant, reason = "plans are few, and most of their parts are scans")]
 pub enum Plan {
@@ -59,71 +59,71 @@ pub enum Plan {
     Nothing,
     /// These rows.
     Values(Vec<Vec<Expr>>),
-    /// Rows of a table, with all its columns at their places.
+    /// The rows of a table, with all its columns in order.
     Scan(Scan),
     /// Rows of all partitions of a table.
     Partitioned(Box<PartitionedScan>),
-    /// Rows of a table about tables.
+    /// The rows of a system table.
     System(&'static SystemTable),
     /// A sequence's state.
     Sequence(Arc<Sequence>),
-    /// What functions answer, side by side.
+    /// The results of set-returning functions, side by side.
     Rows {
         /// The functions, each with the number of its columns.
         calls: Vec<(RowsCall, usize)>,
-        /// With the row's number behind them.
+        /// Appends the row number, for `WITH ORDINALITY`.
         with_number: bool,
     },
-    /// Rows for which something holds.
+    /// The rows that satisfy a condition.
     Filter {
-        /// Where they come from.
+        /// The input.
         input: Box<Plan>,
-        /// What must hold.
+        /// The condition.
         condition: Expr,
     },
-    /// Other columns, made of those that come in.
+    /// A projection.
     Project {
-        /// Where rows come from.
+        /// The input.
         input: Box<Plan>,
-        /// The new columns. Functions that answer rows may stand here by themselves.
+        /// The output columns. A set-returning function may appear only at the top of an expression.
         exprs: Vec<Expr>,
     },
-    /// Pairs of rows.
+    /// A join.
     Join(Box<Join>),
     /// One row for each group.
     Aggregate(Box<Grouping>),
-    /// The same rows with the results of window functions behind them.
+    /// The input rows, followed by the results of window functions.
     Window {
-        /// Where they come from: sorted by what partitions are made by, and then as the functions want it.
+        /// The input, sorted by the partition keys and then by the window's sort keys.
         input: Box<Plan>,
-        /// The functions. They have the same partitions and the same order. What they look at are columns and constants.
+        /// The functions. They share their partitioning and order, and their arguments are columns and constants.
         calls: Vec<WindowCall>,
     },
-    /// Rows in order.
+    /// A sort.
     Sort {
-        /// Where they come from.
+        /// The input.
         input: Box<Plan>,
-        /// Their order.
+        /// The sort keys.
         keys: Vec<SortKey>,
         /// A `Limit` above it consumes no more than this number of rows.
         limit: Option<usize>,
         /// The input is already sorted by this number of leading keys.
         presorted: usize,
     },
-    /// Some of the rows.
+    /// `LIMIT` and `OFFSET`.
     Limit {
-        /// Where they come from.
+        /// The input.
         input: Box<Plan>,
-        /// How many.
+        /// The number of rows to return.
         count: Option<Expr>,
-        /// After how many.
+        /// The number of rows to skip.
         skip: Option<Expr>,
     },
-    /// The first of several rows with the same values.
+    /// The first of each group of rows with equal keys.
     Distinct {
-        /// Where they come from. Rows with the same values follow each other.
+        /// The input, in which rows with equal keys are adjacent.
         input: Box<Plan>,
-        /// The values.
+        /// The keys.
         on: Vec<Expr>,
     },
     /// All rows of one plan, then all rows of another one.
@@ -133,53 +133,53 @@ pub enum Plan {
         /// The second plan.
         second: Box<Plan>,
     },
-    /// Rows that are chosen by how often two plans have them.
+    /// `INTERSECT` or `EXCEPT`.
     Set {
-        /// Which of them.
+        /// The operation.
         operation: SetOperation,
-        /// Equal rows stay apart.
+        /// Duplicates are kept.
         all: bool,
-        /// Has each row once. Its last two columns say how often the first plan has the row, and how often the second one.
+        /// Returns each distinct row, followed by its counts in the first and the second input.
         counts: Box<Grouping>,
     },
-    /// Rows that are made once and used wherever [`Plan::Named`] stands in `input`.
+    /// A CTE, which is computed once and read by each [`Plan::Named`] in `input`.
     With {
-        /// By which they are known.
+        /// The ID of the CTE.
         id: usize,
-        /// How they are made. The executor shares it with their readers.
+        /// Its query. The executor shares it with the readers.
         rows: Arc<Plan>,
-        /// What uses them.
+        /// The plan that reads it.
         input: Box<Plan>,
         /// Declared `MATERIALIZED`, so never inlined.
         is_materialized: bool,
-        /// The main statement does not need them, so they are made after it, outermost first.
+        /// The main statement does not read it, so it runs afterwards, the outermost first.
         runs_last: bool,
     },
-    /// Rows that are made elsewhere.
+    /// A reference to rows that are computed elsewhere, such as a CTE.
     Named {
-        /// By which they are known.
+        /// The ID of the CTE.
         id: usize,
         /// The number of their columns.
         width: usize,
     },
-    /// Rows of `start`, and then those that `step` makes of the last ones, until there are none.
+    /// A recursive query: the rows of `start`, and then those that `step` derives from the previous iteration, until there are none.
     Recursive {
-        /// By which `step` knows the last rows.
+        /// The ID by which `step` refers to the working table.
         id: usize,
-        /// The first rows.
+        /// The non-recursive term.
         start: Box<Plan>,
-        /// Makes more of them.
+        /// The recursive term.
         step: Box<Plan>,
-        /// Equal rows stay apart.
+        /// Duplicates are kept.
         all: bool,
     },
     /// The walks of a quantified edge pattern.
     Traverse(Box<Traversal>),
-    /// What a statement answers that changes rows.
+    /// The `RETURNING` rows of a data-modifying statement.
     Change(Box<Change>),
-    /// The same rows, after taking their locks: as they are then.
+    /// Locks the input rows, and returns their newest versions.
     Lock {
-        /// Where they come from.
+        /// The input.
         input: Box<Plan>,
         /// The tables, each with the place of its first column and the mode of its locks.
         tables: Vec<LockedTable>,
@@ -190,7 +190,7 @@ pub enum Plan {
     },
 }
 
-/// What to do where somebody else holds a lock.
+/// The behavior when another transaction holds a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockWait {
     /// Wait.
@@ -284,22 +284,22 @@ pub fn returns_sets(exprs: &[Expr]) -> bool {
 /// One row for each group.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Grouping {
-    /// Where rows come from.
+    /// The input.
     pub input: Plan,
-    /// What groups are made by: the first columns.
+    /// The grouping keys, which are the first output columns.
     pub groups: Vec<Expr>,
-    /// Which of them make a group, for each of the grouping sets; the others are NULL. None: all of them do.
+    /// The keys of each grouping set; the other keys are NULL. `None` for a single set of all keys.
     pub sets: Option<Vec<Vec<usize>>>,
     /// The other columns.
     pub aggregates: Vec<Aggregate>,
 }
 
-/// Which rows of two plans are chosen.
+/// A set operation on two plans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetOperation {
-    /// Those that are in both.
+    /// The rows that are in both.
     Intersect,
-    /// Those that are only in the first.
+    /// The rows that are only in the first.
     Except,
 }
 

@@ -159,7 +159,7 @@ impl Access {
         index.is_unique && self.prefix.len() == index.columns.len() && !self.prefix.contains(&KeyValues::Null)
     }
 
-    /// Whether it finds one row at the most.
+    /// Whether it finds at most one row.
     pub fn finds_one_row(&self, table: &Table) -> bool {
         self.is_whole_key(table) && self.union.is_empty() && !self.prefix.iter().any(KeyValues::is_many)
     }

@@ -1,4 +1,4 @@
-//! Looking at plans, and changing them, with all expressions in them.
+//! Traverses and rewrites plans, including their expressions.
 
 use super::{Change, Expr, Plan, Recheck, SortKey, WindowCall};
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use trandb_sql_catalog::catalog::ObjectId;
 
 use trandb_sql_catalog::store::Once;
 
-/// A part of a plan, and how many rows around it it can refer to beside those of the whole plan.
+/// A part of a plan, with the number of enclosing rows that it can reference beyond those of the whole plan.
 type Part<'a> = (&'a Plan, usize);
 
 fn of_keys(keys: &[SortKey]) -> impl Iterator<Item = &Expr> {
     keys.iter().map(|key| &key.expr)
 }
 
-/// How much the subqueries in an expression read; none: they do more, or something else in it asks the database.
+/// The read scope of the subqueries in an expression. `None` if they do more than read, or if another part accesses the database.
 fn reads(expr: &Expr) -> Option<usize> {
     let mut reads = Some(0);
     expr.any(&mut |part| {
@@ -84,7 +84,7 @@ impl Plan {
             || plans.into_iter().any(|(plan, _)| plan.may_read(table))
     }
 
-    /// Statements within it that change rows.
+    /// The data-modifying statements within it.
     pub fn changes(&self) -> Vec<&Change> {
         match self {
             Self::Change(change) => std::iter::once(&**change).chain(change.source().changes()).collect(),
@@ -168,7 +168,7 @@ impl Plan {
         self.replace(0, &mut |expr, depth| expr.shifted(depth + from, by));
     }
 
-    /// What it reads, if it can run without a transaction; none: it takes locks, or cannot be seen through.
+    /// Its read scope, if it can run without a transaction. `None` if it takes locks, or cannot be analyzed.
     pub fn once(&self) -> Option<Once> {
         let own = match self {
             Self::Lock { .. } | Self::Change(_) => return None,
@@ -178,7 +178,7 @@ impl Plan {
                 return None;
             }
             Self::Scan(scan) if scan.reads_one_key() => 1,
-            // What is run for each of several rows reads several keys.
+            // A plan that runs once for each of several rows reads several keys.
             Self::Scan(_) | Self::Partitioned(_) | Self::Recursive { .. } | Self::Traverse(_) => 2,
             Self::Join(join) if join.is_lateral || join.lookup.is_some() => 2,
             _ => 0,
@@ -198,14 +198,14 @@ impl Plan {
         })
     }
 
-    /// Tells `visit` all columns that it needs of the row that is `level` rows around its own.
+    /// Calls `visit` for each column that it uses of the row `level` levels outward.
     pub fn columns(&self, level: usize, visit: &mut dyn FnMut(usize)) {
         let (exprs, plans) = self.parts();
         exprs.into_iter().for_each(|expr| expr.columns(level, visit));
         plans.into_iter().for_each(|(plan, deeper)| plan.columns(level + deeper, visit));
     }
 
-    /// Whether it needs anything of a row that is `level` or more rows around its own.
+    /// Whether it references a row that is `level` or more levels outward.
     pub fn reaches(&self, level: usize) -> bool {
         let (exprs, plans) = self.parts();
         exprs.into_iter().any(|expr| expr.reaches(level))
@@ -219,7 +219,7 @@ impl Plan {
             || plans.into_iter().any(|(plan, deeper)| plan.has_aggregate(level + deeper))
     }
 
-    /// Its own expressions, to be changed.
+    /// Its own expressions, mutably.
     pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         fn of_keys(keys: &mut [SortKey]) -> impl Iterator<Item = &mut Expr> {
             keys.iter_mut().map(|key| &mut key.expr)
@@ -295,7 +295,7 @@ impl Plan {
         inputs.into_iter().flatten().chain(tables)
     }
 
-    /// The plans below it, to be changed, each with how many more rows around it it can refer to.
+    /// Its inputs, mutably, each with the number of additional enclosing rows that it can reference.
     pub fn inputs_mut(&mut self) -> impl Iterator<Item = (&mut Self, usize)> {
         let mut tables: &mut [Self] = &mut [];
         let inputs = match self {

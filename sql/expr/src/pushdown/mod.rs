@@ -37,12 +37,12 @@ use trandb_sql_types::value::{DateOrder, Row, pack, unpack};
 pub struct Fragment {
     pub reader: RowReader,
     pub steps: Vec<Step>,
-    /// What groups are made by, and their aggregates.
+    /// The grouping keys and the aggregates.
     pub groups: Option<(Vec<Expr>, Vec<Aggregate>)>,
     pub zone: Zone,
     #[serde(default)]
     pub date_order: DateOrder,
-    /// When the transaction began, and when the statement did.
+    /// The start times of the transaction and of the statement.
     pub times: (i64, i64),
     /// Unless it is the default, a fragment is encoded as a pair of this and the rest, which needs cluster version 12.
     #[serde(skip)]
@@ -56,12 +56,12 @@ pub struct Fragment {
     pub types: PinnedTypes,
 }
 
-/// What is done with each row.
+/// An operation on each row.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Step {
-    /// It is left out unless this holds.
+    /// A filter.
     Keep(Expr),
-    /// It becomes a row of these.
+    /// A projection.
     Make(Vec<Expr>),
     /// It is left out unless its value in this column passes.
     #[serde(rename = "Sieve")]
@@ -77,15 +77,15 @@ pub enum Step {
 /// Rows that a fragment returns.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct Found {
-    /// They, or groups with what their aggregates have gathered.
+    /// The rows, or groups with their partial aggregate states.
     pub rows: Vec<Row>,
-    /// What was counted for them.
+    /// The row counts for them.
     pub count: Count,
 }
 
 /// The results of a fragment, from all partitions.
 pub trait Answers: Send + Sync {
-    /// The next rows; none at the end.
+    /// Returns the next batch, or `None` at the end.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>>;
 }
 
@@ -108,10 +108,10 @@ impl Fragment {
         self.parent().map(|parent| &*parent.keyspace)
     }
 
-    /// For another node.
+    /// Encodes it for another node.
     ///
     /// # Errors
-    /// None that are known of.
+    /// No error is expected.
     pub fn to_bytes(&self) -> Result<Bytes> {
         let encoded = match self.semantics == Semantics::default() {
             true => rmp_serde::to_vec(self),
@@ -120,10 +120,10 @@ impl Fragment {
         encoded.map(Bytes::from).map_err(broken)
     }
 
-    /// From another node.
+    /// Decodes a fragment from another node.
     ///
     /// # Errors
-    /// `XX000` if it has anything in it that this node does not know.
+    /// `XX000` if it contains anything that this node does not support.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         let (decoded, types) = PinnedTypes::collect(|| Self::decode(bytes));
         Ok(Self { types, ..decoded? })
@@ -140,14 +140,14 @@ impl Fragment {
     }
 }
 
-/// Rows for another node.
+/// Encodes rows for another node.
 pub fn rows_to_bytes(rows: &[Row]) -> Bytes {
     let mut packed = Vec::new();
     rows.iter().for_each(|row| pack(row, &mut packed));
     packed.into()
 }
 
-/// Rows from another node.
+/// Decodes rows from another node.
 ///
 /// # Errors
 /// `XX001`.

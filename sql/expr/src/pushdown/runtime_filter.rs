@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::value::Value;
 
-/// Bits for each key: of other numbers, about one in so many passes.
+/// The bits per key. About one in this many other numbers is a false positive.
 const BITS_PER_KEY: usize = 32;
 
 /// Bits of a runtime filter, which travels with every request of its fragment. With more than a quarter as many keys no runtime filter is made.
@@ -17,7 +17,7 @@ const BITS_MAX: usize = 1 << 20;
 pub struct RuntimeFilter(Vec<u64>);
 
 impl RuntimeFilter {
-    /// None unless the keys are whole numbers, and few enough.
+    /// None unless the keys are integers, and few enough.
     pub fn of<'a>(keys: impl ExactSizeIterator<Item = &'a Value>) -> Option<Self> {
         if keys.len() > BITS_MAX / 4 {
             return None;

@@ -27,7 +27,7 @@ impl Top {
         self.threshold.as_ref()?.first()
     }
 
-    /// Takes a row with its keys, unless it sorts too late. Returns rows if there is no room to keep them.
+    /// Adds a row with its keys, unless it sorts after the threshold. Returns the kept rows if they exceed the memory limit.
     pub(super) fn add(
         &mut self,
         keys: &[SortKey],

@@ -253,7 +253,7 @@ impl Binder<'_> {
         Ok(call)
     }
 
-    /// For each argument a bit that says whether it makes the group; the last one's is the lowest.
+    /// `grouping`: one bit for each argument, which is set if the grouping set omits it. The last argument has the lowest bit.
     pub(super) fn grouping(&self, args: Vec<Expr>) -> Result<Expr> {
         let absent = |arg: Expr| {
             let aggregate = Aggregate {

@@ -17,7 +17,7 @@ const COPIES_MAX: usize = 1_000_000;
 /// Columns of a query, as in PostgreSQL.
 const COLUMNS_MAX: usize = 1664;
 
-/// Subscripts and fields behind one value.
+/// The limit on subscripts and fields after one value.
 const SUBSCRIPTS_MAX: usize = 16;
 
 fn check(count: usize, max: usize, what: &str) -> Result<()> {
@@ -27,7 +27,7 @@ fn check(count: usize, max: usize, what: &str) -> Result<()> {
     Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, format!("the statement has more than {max} {what}")))
 }
 
-/// Refuses a query with so many columns if they are too many.
+/// Rejects a query with too many columns.
 pub(super) fn check_columns(count: usize) -> Result<()> {
     if count <= COLUMNS_MAX {
         return Ok(());
@@ -60,7 +60,7 @@ impl Binder<'_> {
         check(self.tables.get(), TABLES_MAX, "tables and subqueries")
     }
 
-    /// An expression for a second place in the plan.
+    /// Copies an expression for a second use in the plan.
     pub(super) fn copy(&self, expr: &Expr) -> Result<Expr> {
         let (mut copy, mut parts) = (expr.clone(), 0);
         copy.replace(0, &mut |_, _| {

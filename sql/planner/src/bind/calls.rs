@@ -11,7 +11,7 @@ use trandb_sql_types::parse::ast::{self, CallSyntax, SortBy};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
-/// Schemas whose functions are all here.
+/// The schemas of the built-in functions.
 pub(super) const SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "public"];
 
 impl Binder<'_> {
@@ -159,7 +159,7 @@ impl Binder<'_> {
             ("nullif", 2) => {
                 let first = args[0].ty;
                 let (mut pair, common) = self.unify_for_comparison(args)?;
-                // The type that `=` takes on its left: small whole numbers are compared with large ones as they are.
+                // The type of the left operand of `=`. Integers of different widths are compared without a cast.
                 let ty = match first {
                     Type::Unknown => common,
                     first if first.is_number() && !common.is_integer() => common,
@@ -265,7 +265,7 @@ impl Binder<'_> {
         }
     }
 
-    /// What rows are sorted by.
+    /// Binds sort keys.
     pub(super) fn order_keys(&self, order: &[SortBy], scope: &Scope<'_>) -> Result<Vec<SortKey>> {
         order.iter().map(|key| self.sort_key(key, self.expr(&key.expr, scope)?)).collect()
     }
@@ -278,10 +278,10 @@ impl Binder<'_> {
         Ok(SortKey { expr, descending, nulls_first: key.nulls_first.unwrap_or(descending) })
     }
 
-    /// The default of a column of that type: a text as a statement would write it.
+    /// Binds the SQL text of a default for a column of this type.
     ///
     /// # Errors
-    /// As of [`Self::expr`].
+    /// See [`Self::expr`].
     pub fn default(&self, expression: &str, ty: Type, modifier: Modifier) -> Result<Expr> {
         let parsed = trandb_sql_types::parse::stored_expression(expression)?;
         self.elsewhere(|| {

@@ -30,10 +30,10 @@ impl Binder<'_> {
         })
     }
 
-    /// The same value as another type.
+    /// Casts an expression.
     ///
     /// # Errors
-    /// `42804` where there is no such cast at this place, and those of literals that are no such value.
+    /// `42804` if the cast is not allowed in this context, and the errors of invalid literals.
     pub fn coerce(&self, expr: Expr, ty: Type, modifier: Modifier, kind: CastKind) -> Result<Expr> {
         let is_explicit = kind == CastKind::Explicit;
         let cast_of = |expr: Expr| {
@@ -135,17 +135,17 @@ impl Binder<'_> {
         coerced.collect()
     }
 
-    /// Casts where that happens by itself.
+    /// Applies an implicit cast.
     pub(super) fn implicit(&self, expr: Expr, ty: Type) -> Result<Expr> {
         self.coerce(expr, ty, Modifier::NONE, CastKind::Implicit)
     }
 
-    /// A literal or parameter that nothing gives a type is a text.
+    /// Gives an untyped literal or parameter the type `text`.
     pub(super) fn settled(&self, expr: Expr) -> Result<Expr> {
         if expr.ty == Type::Unknown { self.implicit(expr, Type::Text) } else { Ok(expr) }
     }
 
-    /// The one type that all of these can have.
+    /// The common type of these expressions.
     ///
     /// # Errors
     /// `42804` if there is none.
@@ -170,7 +170,7 @@ impl Binder<'_> {
         Ok((exprs, ty))
     }
 
-    /// A condition: its type is boolean.
+    /// Coerces a condition to `boolean`.
     pub(super) fn boolean(&self, expr: Expr, what: &str) -> Result<Expr> {
         let ty = expr.ty;
         self.implicit(expr, Type::Bool).map_err(|error| {

@@ -15,7 +15,7 @@ impl Binder<'_> {
     /// Resolves an expression.
     ///
     /// # Errors
-    /// Those of names, types and what is not supported.
+    /// Name and type errors, and unsupported features.
     pub fn expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         let bind = || self.legacy_expr(expr, scope).unwrap_or_else(|| self.any_expr(expr, scope));
         self.or_as_release(|| self.operands(bind)).and_then(|bound| self.derived(self.with_row_type(bound)))
@@ -302,7 +302,7 @@ impl Binder<'_> {
                 "op ANY/ALL (array) requires array on right side",
             ));
         };
-        // The array takes the type of what is looked for, so that an index on that can be used.
+        // The array takes the type of the tested value, so that an index on that value can be used.
         let (left, right) = if left.ty == Type::Unknown {
             (self.implicit(left, element)?, right)
         } else if left.ty == element || is_inferred && left.ty == Type::Varchar {

@@ -1,4 +1,4 @@
-//! What stands in `FROM`: tables, views, subqueries, functions, and how they are joined.
+//! The items of `FROM`: tables, views, subqueries, functions and joins.
 
 use super::lock::{clause_for, inheriting, mark_inherited, not_lockable, refuse_named};
 use super::scope::Origin;
@@ -12,7 +12,7 @@ use trandb_sql_types::parse::ast::{
 };
 use trandb_sql_types::value::Comparison;
 
-/// The columns of a table, as a scan answers them.
+/// The columns of a table, as a scan returns them.
 pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
     let field = |column: &trandb_sql_catalog::catalog::Column| Field {
         table: Some(alias.to_owned()),
@@ -253,7 +253,7 @@ impl Binder<'_> {
         if merged.is_empty() {
             return Ok(Query { plan, fields });
         }
-        // One column stands for both, and comes first.
+        // Each pair of join columns is merged into one, which comes first.
         let mut exprs: Vec<Expr> = Vec::new();
         let mut shown = Vec::new();
         for &(at, other) in &merged {
@@ -285,7 +285,7 @@ impl Binder<'_> {
     }
 }
 
-/// Gives columns the alias of their table, and names of their own where the alias has some.
+/// Applies a table alias and its column names.
 pub(super) fn rename(fields: &mut [Field], alias: Option<&Alias>, name: Option<&str>) -> Result<()> {
     let table = alias.map(|alias| alias.name.name.clone()).or_else(|| name.map(str::to_owned));
     let columns = alias.map(|alias| &alias.columns[..]).unwrap_or_default();

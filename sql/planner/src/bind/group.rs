@@ -1,4 +1,4 @@
-//! Groups: aggregates are taken out of expressions and get a plan of their own.
+//! Grouping: moves aggregates out of expressions into a plan node.
 
 use super::{Binder, Field, Scope};
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, GroupBy};
 
-/// What groups are made by.
+/// The grouping keys of a query.
 pub(super) struct Groups {
     exprs: Vec<Expr>,
     sets: Option<Vec<Vec<usize>>>,
@@ -45,7 +45,7 @@ impl Groups {
     }
 }
 
-/// Grouping sets of one query at the most.
+/// The limit on grouping sets in one query.
 const SETS_MAX: usize = 4096;
 
 fn check_sets(count: usize) -> Result<()> {
@@ -131,7 +131,7 @@ impl Binder<'_> {
             }
             Ok(at)
         };
-        // Each item gives some sets; all combinations of them count.
+        // Each item yields some sets, and the result is their cross product.
         let mut sets: Vec<Vec<usize>> = vec![Vec::new()];
         let has_sets = items.iter().any(|item| match item {
             GroupBy::Expr(_) => false,
@@ -157,8 +157,8 @@ impl Binder<'_> {
         Ok(Groups { exprs, sets: has_sets.then_some(sets), outputs: named, is_there: !items.is_empty() })
     }
 
-    /// Puts a plan that makes groups over `input`, if the query has any, and has `exprs` refer to its columns. Answers how many there are.
-    /// `origins` has the output column that each of `exprs` is or names.
+    /// Adds a grouping node above `input` if the query needs one, and rewrites `exprs` to refer to its columns. Returns the number of
+    /// columns. `origins` has the output column that each of `exprs` is or names.
     pub(super) fn group(
         &self,
         input: &mut Plan,

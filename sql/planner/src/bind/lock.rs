@@ -132,7 +132,7 @@ fn mode_of(clause: &LockingClause) -> LockMode {
     }
 }
 
-/// Refuses `FOR UPDATE` where a row of the answer is not one row of each table.
+/// Rejects `FOR UPDATE` if a result row does not correspond to one row of each table.
 pub(super) fn refuse_combined_rows(is_grouped: bool, exprs: &[&mut Expr]) -> Result<()> {
     let mut combines = |part: &Expr| matches!(part.kind, Kind::Window(_) | Kind::Rows(_));
     if is_grouped || exprs.iter().any(|expr| expr.any(&mut combines)) {

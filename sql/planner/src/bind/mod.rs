@@ -1,6 +1,6 @@
-//! From a statement's text to a plan: names are resolved, types are found, and what is not supported is refused by name.
+//! The binder turns a statement into a logical plan. It resolves names, infers types, and rejects unsupported features by name.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
 //! | `expr.rs`, `operators.rs`, `column_refs.rs`, `coerce.rs` | expressions |
 //! | `calls.rs`, `aggregates.rs`, `window.rs`, `table_functions.rs` | calls |
@@ -12,7 +12,7 @@
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
 //! | `legacy.rs` | the meanings of release 7e9e899, where PostgreSQL's fail |
-//! | `scope.rs` | what names stand for |
+//! | `scope.rs` | name resolution |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |
 //! | `deparse/` | these texts in PostgreSQL's canonical form |
@@ -106,12 +106,12 @@ use trandb_sql_types::parse::ast::{QualifiedName, Span};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
-/// Queries within queries, and views within views, at the most.
+/// The nesting limit of queries and views.
 const DEPTH_MAX: usize = 64;
 
 /// Resolves the names of one statement.
 pub struct Binder<'a> {
-    /// What is known of the session.
+    /// The session's state.
     pub environment: &'a Environment,
     /// Types of the statement's parameters, as far as they are known.
     pub params: RefCell<Vec<Type>>,
@@ -121,10 +121,10 @@ pub struct Binder<'a> {
     operators: Cell<usize>,
     tables: Cell<usize>,
     copies: Cell<usize>,
-    /// What the `WITH` in front of the statement names.
+    /// The CTEs of the statement's leading `WITH`.
     named: RefCell<Rc<Vec<NamedQuery>>>,
 
-    /// Where the text names objects, if somebody wants to know.
+    /// Records where the text names objects, if the caller needs that.
     record: RefCell<Option<stored::Record>>,
     security: privileges::Security,
     /// The text is a stored definition, whose types must resolve under any search path.
@@ -146,7 +146,7 @@ pub struct Binder<'a> {
 /// A query's plan and columns.
 #[derive(Debug, Clone)]
 pub struct Query {
-    /// How its rows are made.
+    /// Its plan.
     pub plan: Plan,
     /// Its columns.
     pub fields: Vec<Field>,
@@ -163,7 +163,7 @@ pub fn dotted(name: &QualifiedName) -> String {
 }
 
 impl<'a> Binder<'a> {
-    /// For a statement whose parameters have these types, as far as its client says.
+    /// Creates a binder for a statement with the parameter types that its client has declared.
     pub fn new(environment: &'a Environment, params: Vec<Type>) -> Self {
         Self {
             environment,
@@ -193,17 +193,17 @@ impl<'a> Binder<'a> {
         Self { is_stored: Cell::new(true), ignores_output_style: true, ..Self::new(environment, Vec::new()) }
     }
 
-    /// A number that nothing else of the statement has.
+    /// Returns an ID that is unique within the statement.
     pub fn number(&self) -> usize {
         self.next.replace(self.next.get() + 1)
     }
 
-    /// What can be named before there are any tables.
+    /// The outermost scope, without any tables.
     fn base<'s>(&self) -> Scope<'s> {
         Scope { named: self.named.borrow().clone(), ..Scope::default() }
     }
 
-    /// Does something one query further in.
+    /// Binds something one query level deeper.
     fn nested<T>(&self, run: impl FnOnce() -> Result<T>) -> Result<T> {
         if self.depth.get() == DEPTH_MAX {
             let message = format!("queries are nested more than {DEPTH_MAX} deep");
@@ -227,7 +227,7 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// A literal whose type is still to be found.
+/// An untyped literal.
 fn unknown(text: &str) -> Expr {
     Expr::value(Value::text(text), Type::Unknown)
 }

@@ -27,7 +27,7 @@ fn comparison(operator: &str) -> Option<Comparison> {
     })
 }
 
-/// Numbers that are used together have the type of the one that holds more.
+/// The common type of two numbers, which is the wider one.
 fn number_type(left: Type, right: Type) -> Type {
     match (left, right) {
         (Type::Float4, Type::Float4) => Type::Float4,
@@ -136,7 +136,7 @@ impl Binder<'_> {
         self.call_bound(sign, vec![left, right])
     }
 
-    /// What an operator asks of each element or row.
+    /// The test that an operator applies to each element or row.
     pub(super) fn test(&self, op: &str, left: Type, right: Type) -> Result<Test> {
         match comparison(op) {
             Some(comparison) => Ok(comparison.into()),
@@ -211,7 +211,7 @@ impl Binder<'_> {
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let function = self.visible_function(name, &types)?;
         let (types, returns) = function.types(&types)?;
-        // Patterns are held against a `character` with the blanks at its end.
+        // Patterns are matched against a `character` value including its trailing spaces.
         let sees_blanks = name.contains('~') || matches!(name, "octet_length" | "similar_to");
         let cast = |(at, (arg, ty)): (usize, (Expr, Type))| match (arg.ty, ty) {
             (Type::Char, Type::Text) if at == 0 && sees_blanks => Ok(arg),

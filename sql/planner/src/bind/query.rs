@@ -1,4 +1,4 @@
-//! Queries: `WITH`, sets of them, and what is sorted and counted at their end. `select.rs` has what stands in between.
+//! Queries: `WITH`, set operations, and their final sort and limit. `select.rs` binds each `SELECT`.
 
 use super::cte_plan::with_ctes;
 use super::{Binder, Field, NamedQuery, Query, Scope, scope};
@@ -10,7 +10,7 @@ use trandb_sql_types::types::{Modifier, Type};
 use scope::Scope as Names;
 use std::rc::Rc;
 
-/// Gives columns whose type nobody has said the type `text`.
+/// Gives untyped columns the type `text`.
 pub fn settle(mut query: Query) -> Query {
     settle_fields(&mut query.fields);
     query
@@ -22,16 +22,16 @@ pub(super) fn settle_fields(fields: &mut [Field]) {
 }
 
 impl Binder<'_> {
-    /// A query; `parent` is what it can name of the one around it.
+    /// Binds a query. `parent` is the scope of the enclosing query.
     ///
     /// # Errors
-    /// Those of names, types and what is not supported.
+    /// Name and type errors, and unsupported features.
     pub fn query(&self, query: &ast::Query, parent: Option<&Scope<'_>>) -> Result<Query> {
         let named = parent.map_or_else(|| self.named.borrow().clone(), |parent| parent.named.clone());
         self.query_in(query, parent, &named)
     }
 
-    /// A query that stands for itself.
+    /// Binds a top-level query.
     ///
     /// # Errors
     /// The same.
@@ -119,7 +119,7 @@ impl Binder<'_> {
         let mut rows = vec![Vec::with_capacity(width); count];
         for (number, column) in columns.into_iter().enumerate() {
             let collation = self.common_collation(&column)?.as_implicit();
-            // Literals alone stay open: an `INSERT` gives them the types of its columns.
+            // Plain literals stay untyped, because an `INSERT` gives them the types of its columns.
             let is_open = column.iter().all(|expr| expr.ty == Type::Unknown);
             let (column, ty) = if is_open { (column, Type::Unknown) } else { self.unify(column, "VALUES")? };
             fields
@@ -129,7 +129,7 @@ impl Binder<'_> {
         Ok(Query { plan: Plan::Values(rows), fields })
     }
 
-    /// Sorts what has no other columns than those that it answers.
+    /// Sorts a plan that has only its output columns.
     fn sort_outputs(&self, query: Query, order: &[SortBy], scope: &Names<'_>) -> Result<Query> {
         if order.is_empty() {
             return Ok(query);

@@ -1,4 +1,4 @@
-//! What the names in a query can stand for.
+//! Scopes for name resolution.
 
 use super::window::Windows;
 use std::rc::Rc;
@@ -6,10 +6,10 @@ use trandb_sql_expr::plan::{Derivation, Expr, Kind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Attribute, Modifier, ObjectId, Type};
 
-/// The column of each table of the catalog that holds the number of that table.
+/// The column of each system table that holds the table's OID.
 pub(super) const TABLE_NUMBER: &str = "tableoid";
 
-/// A column that a query makes, or that its parts can name.
+/// An output column of a query, or a column in its scope.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Field {
     /// The table, or its alias.
@@ -22,11 +22,11 @@ pub struct Field {
     pub modifier: Modifier,
     /// Pending if it is that of the type.
     pub collation: Derivation,
-    /// The catalog's number of the table that it comes from, and its number there.
+    /// The OID of its source table, and its column number there.
     pub source: Option<(u32, u32)>,
-    /// It can be named with its table only, and `*` leaves it out: another one stands for both sides of a `USING`.
+    /// It needs its table's name, and `*` omits it, because `USING` has merged it with the column of the other side.
     pub is_merged: bool,
-    /// `*` leaves it out, and nobody can name it, except for the column `tableoid`.
+    /// `*` omits it, and it cannot be named, except for the column `tableoid`.
     pub is_hidden: bool,
     /// It is on the nullable side of an outer join.
     pub is_null_extended: bool,
@@ -44,14 +44,14 @@ pub struct Field {
     pub denied: Option<SqlError>,
 }
 
-/// What `FOR UPDATE` has to know of an item in `FROM`.
+/// The kind of an item in `FROM`, as `FOR UPDATE` needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// A table. All its columns follow each other.
+    /// A table. Its columns are adjacent.
     Table,
-    /// A view, a subquery or a table of the catalog: its rows cannot be locked from outside.
+    /// A view, a subquery or a system table, whose rows cannot be locked from outside.
     Derived,
-    /// Something without locks, such as a function or a query of `WITH`.
+    /// An item without locks, such as a function or a CTE.
     Other,
 }
 
@@ -109,32 +109,32 @@ impl Field {
     }
 }
 
-/// A query with a name, from `WITH`.
+/// A CTE.
 #[derive(Debug, Clone)]
 pub struct NamedQuery {
     /// Its name.
     pub name: String,
-    /// By which plans know its rows.
+    /// The ID by which plans refer to its rows.
     pub id: usize,
     /// Its columns.
     pub fields: Vec<Field>,
 }
 
-/// All that can be named at some place in a query.
+/// The names that are visible at one point in a query.
 #[derive(Debug, Clone, Default)]
 pub struct Scope<'a> {
     /// Columns of the row.
     pub fields: Vec<Field>,
-    /// What is named in the query around it.
+    /// The scope of the enclosing query.
     pub parent: Option<&'a Scope<'a>>,
-    /// Queries with names, the nearest last.
+    /// The CTEs, the nearest last.
     pub named: Rc<Vec<NamedQuery>>,
-    /// Windows with names.
+    /// The named windows.
     pub windows: Rc<Windows>,
 }
 
 impl<'a> Scope<'a> {
-    /// Of a subquery, or of the outermost query.
+    /// Creates the scope of a subquery, or of the outermost query.
     pub fn below(parent: Option<&'a Scope<'a>>) -> Self {
         let named = parent.map(|parent| parent.named.clone()).unwrap_or_default();
         Self { parent, named, ..Self::default() }
@@ -190,7 +190,7 @@ impl<'a> Scope<'a> {
         scopes.find(|(_, scope)| scope.fields.iter().any(|field| field.table.as_deref() == Some(table)))
     }
 
-    /// The query of that name.
+    /// The CTE of that name.
     pub fn named_query(&self, name: &str) -> Option<&NamedQuery> {
         self.named.iter().rev().find(|query| query.name == name)
     }

@@ -13,7 +13,7 @@ use trandb_sql_types::parse::ast::{self, Distinct, LockingClause, SelectItem, So
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
-/// What is selected, and where rows come from, before they are sorted.
+/// The select list and its input, before sorting.
 struct Selected {
     input: Plan,
     /// Columns of `input`.
@@ -71,7 +71,7 @@ impl Binder<'_> {
             self.in_clause_order(selection, || self.outputs(&select.items, &names))?;
         let input = from.plan.filter(conditions);
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
-        // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
+        // `ORDER BY` and `DISTINCT ON` may need columns that are not selected.
         let mut keys = Vec::new();
         let mut origins: Vec<Option<usize>> = (0..selected.outputs.len()).map(Some).collect();
         for key in order {
@@ -191,7 +191,7 @@ impl Binder<'_> {
     }
 }
 
-/// Sorts, and keeps what was selected.
+/// Sorts the rows, and keeps only the selected columns.
 fn finish(
     binder: &Binder<'_>,
     selected: Selected,
@@ -236,7 +236,7 @@ fn finish(
             return Err(SqlError::new(state::INVALID_COLUMN_REFERENCE, message));
         }
     }
-    // Rows with the same values have to follow each other.
+    // Rows with equal values must be adjacent.
     let missing = on.iter().filter(|expr| !keys.iter().any(|key| key.expr == **expr));
     let missing: Vec<SortKey> = missing.cloned().map(SortKey::ascending).collect();
     let behind = keys.iter().take_while(|key| on.contains(&key.expr)).count();

@@ -1,4 +1,4 @@
-//! `UNION`, `INTERSECT` and `EXCEPT`. Equal rows are found as groups are: by all columns.
+//! `UNION`, `INTERSECT` and `EXCEPT`. Equal rows are found by grouping on all columns.
 
 use super::scope::columns;
 use super::{Binder, Field, Query};
@@ -73,7 +73,7 @@ fn cast(plan: Plan, exprs: Vec<Expr>) -> Plan {
     }
 }
 
-/// The rows of a plan, with a mark behind them that tells which plan they are from.
+/// Appends a marker to each row of a plan that identifies its input.
 fn marked(plan: Plan, mut exprs: Vec<Expr>, is_first: bool) -> Plan {
     exprs.push(Expr::value(Value::Bool(is_first), Type::Bool));
     Plan::Project { input: Box::new(plan), exprs }

@@ -38,7 +38,7 @@ pub(super) type Edit = (Span, String);
 /// The text of a view's query for the catalog, and the objects that it names. Its columns may have been given other names.
 ///
 /// # Errors
-/// Those of the query.
+/// Errors in the query.
 pub fn kept_query(
     query: &ast::Query,
     view: &str,
@@ -62,7 +62,7 @@ pub fn kept_query(
 /// The text of a default for the catalog.
 ///
 /// # Errors
-/// Those of the expression.
+/// Errors in the expression.
 pub fn kept_default(expr: &ast::Expr, ty: Type, environment: &Environment) -> Result<String> {
     let text = expr.to_string();
     Stored::Default(ty)
@@ -101,7 +101,7 @@ impl<'s> Stored<'s> {
     /// Resolves the names of a new definition as those of a statement, and returns its stored form.
     ///
     /// # Errors
-    /// Those of names and types.
+    /// Name and type errors.
     pub fn define(self, text: &str, environment: &Environment) -> Result<String> {
         Ok(self.normalize(text, true, environment)?.0)
     }

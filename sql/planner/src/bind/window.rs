@@ -1,4 +1,4 @@
-//! Window functions, and the windows that they look through.
+//! Window functions and window definitions.
 
 use super::aggregates::undefined;
 use super::collation::Purpose;
@@ -9,7 +9,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ident, Over, WindowSpec};
 use trandb_sql_types::types::{Modifier, Type};
 
-/// The windows that a query gives names.
+/// The named windows of a query.
 pub type Windows = Vec<(String, WindowSpec)>;
 
 /// A function, its arguments and its result type.
@@ -23,7 +23,7 @@ fn named<'a>(windows: &'a Windows, name: &Ident) -> Result<&'a WindowSpec> {
         .ok_or_else(|| SqlError::new(state::UNDEFINED_OBJECT, format!("window \"{name}\" does not exist")))
 }
 
-/// A window that may go on from one with a name.
+/// Resolves a window that may extend a named one.
 fn extended(windows: &Windows, spec: &WindowSpec) -> Result<WindowSpec> {
     let Some(name) = &spec.base else { return Ok(spec.clone()) };
     let base = named(windows, name)?;

@@ -1,19 +1,19 @@
-//! Window functions are taken out of expressions and get plans of their own: one for each window, over rows that are sorted for it.
+//! Moves window functions out of expressions into plan nodes: one for each window, over input that is sorted for it.
 
 use trandb_sql_expr::plan::{
     Expr, FrameBound, Kind, Plan, SortKey, WindowCall, WindowFunction, pass_through,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// Functions that look through the same window.
+/// The functions that share one window.
 struct Window {
     /// The sort keys: those of the partitions first, then those of the order.
     keys: Vec<SortKey>,
-    /// The functions, with their places among all of the query.
+    /// The functions, with their positions among all those of the query.
     calls: Vec<(usize, WindowCall)>,
 }
 
-/// Puts plans for window functions over `input`, if there are any, and has `exprs` refer to their columns. Answers how many columns there are.
+/// Adds the nodes for any window functions above `input`, and rewrites `exprs` to refer to their columns. Returns the number of columns.
 pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], mut width: usize) -> Result<usize> {
     let calls = calls_in(exprs)?;
     if calls.is_empty() {
@@ -47,7 +47,7 @@ pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], mut width:
     }
     let mut total = width + computed.len();
     let mut plan = input.take().project([pass_through(0..width), computed].concat());
-    // Rows that are sorted for one window may be in order for another one that asks for less.
+    // The sort for one window may also serve another one with fewer keys.
     windows.sort_by_key(|window| std::cmp::Reverse(window.keys.len()));
     let mut places = vec![0; calls.len()];
     let mut sorted: Vec<SortKey> = Vec::new();
@@ -117,8 +117,8 @@ fn guard_arguments(call: &mut WindowCall, width: &mut usize) -> Option<Expr> {
     Some(std::mem::replace(&mut **filter, passes))
 }
 
-/// Has a call look at columns and constants alone: what it looks at otherwise becomes a column behind the others. So it is computed once for
-/// each row, however often the row is sorted and looked at.
+/// Replaces the operands of a call, other than columns and constants, by appended columns. So each is computed once per row, however often
+/// the row is sorted and read.
 fn compute_before(call: &mut WindowCall, computed: &mut Vec<Expr>, width: usize) {
     let WindowCall { function, args, partition, order, frame } = call;
     let mut exprs: Vec<&mut Expr> = args.iter_mut().chain(partition).collect();

@@ -17,7 +17,7 @@ use trandb_sql::{Result, SqlError, state};
 /// How long a session trusts its choice of a leader.
 const PLACEMENT_AGE_MAX: Duration = Duration::from_millis(200);
 
-/// After so many conflicts at the leader, a statement continues its retries here.
+/// After this many conflicts at the leader, the remaining retries of a statement run locally.
 const ATTEMPTS_MAX: usize = 8;
 
 /// The statements that a session remembers as declined. At the limit it forgets them all.

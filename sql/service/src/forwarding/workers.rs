@@ -20,7 +20,7 @@ use trandb_sql::session::forwarding::{Report, ResultKeeper};
 use trandb_sql::session::{Session, Shared};
 use trandb_sql::{Result, SqlError};
 
-/// Workers that wait for a statement. The one that has waited longest makes room.
+/// The limit on idle workers. At the limit, the one that has been idle longest is evicted.
 const IDLE_MAX: usize = 128;
 
 struct Worker {

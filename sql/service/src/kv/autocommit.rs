@@ -1,4 +1,4 @@
-//! A query that is all of its transaction: it reads at one moment, and needs no coordinator for that.
+//! An autocommit query. It reads at a single timestamp, and so needs no transaction coordinator.
 
 use super::errors::translated;
 use super::store::{REQUEST_MAX, Source};
@@ -22,17 +22,17 @@ use trandb_sql::{Result, SqlError};
 pub(crate) struct Autocommit {
     source: Source,
     once: Once,
-    /// The moment, once something was read.
+    /// The read timestamp, set by the first read.
     at: Option<Timestamp>,
     ahead: Option<Ahead>,
-    /// Keeps the history of that moment, however long the query runs.
+    /// Retains the versions at that timestamp, however long the query runs.
     lease: Option<Box<dyn Send + Sync>>,
 }
 
-/// Entries of a page from which on the next one is read while somebody looks at it.
+/// The page size, in entries, from which the next page is prefetched while the caller processes the current one.
 const AHEAD_FROM: u32 = 4096;
 
-/// The next page of a range, on its way.
+/// The prefetch of a range's next page.
 struct Ahead {
     scan: ScanRequest,
     page: JoinHandle<Result<wire::Page, Error>>,
@@ -118,7 +118,7 @@ impl KvTransaction for Autocommit {
         self.at.map_or(0, |at| at.0)
     }
 
-    /// A query of one key has none before this.
+    /// A single-key query has no snapshot before this call.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
         Box::pin(async move {
             self.once = Once::More;

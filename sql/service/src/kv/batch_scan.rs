@@ -115,7 +115,7 @@ async fn scan(source: &Source, scan: ScanRequest) -> Result<Page, Error> {
     source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await.map(page_of)
 }
 
-/// Has a node read the first of these ranges.
+/// Requests the first of these ranges from a node.
 async fn ask(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> Result<Vec<Page>, Error> {
     let context = source.user.context(REQUEST_MAX);
     if node == source.backend.node() {

@@ -9,7 +9,7 @@ use trandb_sql::budget::check_cancelled;
 use trandb_sql::store::{CATALOG, table_of_keyspace};
 use trandb_sql::{SqlError, state};
 
-/// The error of a statement for which the node has no room.
+/// The error of a statement for which the node lacks memory.
 pub(super) fn out_of_memory(why: Error) -> SqlError {
     SqlError::new(state::OUT_OF_MEMORY, "out of memory")
         .detail(why.message)
@@ -68,7 +68,7 @@ pub fn translated(error: Error) -> SqlError {
     }
     let state = match error.code {
         ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
-        // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
+        // A missing keyspace belonged to a table that was dropped or truncated. The retry of the statement detects that.
         ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
         // See `Write::unless_locked`.
         ErrorCode::ConditionFailed => state::SERIALIZATION_FAILURE,

@@ -15,7 +15,7 @@ use trandb_sql::kv::{BatchInFlight, TableKeyspaces};
 use trandb_sql::store::{PackedPuts, Page, Put};
 use trandb_sql::{Result, SqlError};
 
-/// Before writes are repeated that a partition has refused.
+/// The pause before retrying writes that a partition has rejected.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Covers a transaction that created a keyspace just before it began.
@@ -27,7 +27,7 @@ fn is_of_table(name: &str) -> bool {
     numbers.is_some_and(|(table, number)| table.parse::<u32>().is_ok() && number.parse::<u32>().is_ok())
 }
 
-/// Whatever became of the batch, the load has no effect.
+/// Whatever the outcome of the batch, the load has no effect.
 fn load_error(error: Error) -> SqlError {
     match error.code {
         ErrorCode::Unknown => {

@@ -1,7 +1,7 @@
 //! Runs plan fragments at the leader of each partition, or for a closed snapshot at its nearest replica, on several processors at once.
 //!
-//! Another node is asked for some of a partition's rows at a time, so it need not remember how far it came. If it cannot run a fragment, the
-//! rows come here.
+//! Each request to another node covers a bounded number of a partition's rows, so that node keeps no scan state. If it cannot run a
+//! fragment, the rows are fetched and processed locally.
 
 use super::batch_scan;
 use super::errors::translated;
@@ -32,22 +32,22 @@ use trandb_sql::{Result, SqlError};
 /// The released name of this module in logs and `RUST_LOG`.
 const LOG_TARGET: &str = "trandb_gateway::sql_kv::pushdown";
 
-/// Rows that are looked at in one go: nobody waits longer for a processor than that takes.
+/// The rows processed without yielding, which bounds how long other tasks wait for a processor.
 const PAGE: usize = 2048;
 
-/// Rows that another node looks at for one request.
+/// The rows that another node scans for one request.
 const ROWS_PER_REQUEST: u64 = 32 * PAGE as u64;
 
-/// Bytes that it answers with, and what one more page brings.
+/// The size limit of its response, which the last page may exceed.
 const BYTES_PER_REQUEST: usize = 1 << 20;
 
 /// How long a lock request's filter may take. A slower one is left to its session, which can be cancelled.
 const FILTER_MAX: std::time::Duration = std::time::Duration::from_millis(100);
 
-/// Requests that one other node has at a time.
+/// The limit on concurrent requests to one node.
 const REQUESTS_PER_NODE: usize = 2;
 
-/// Batches of rows that wait for the query.
+/// The limit on batches of rows queued for the query.
 const WAITING_MAX: usize = 4;
 
 /// The rows of one partition that a fragment still has to read.
@@ -60,7 +60,6 @@ struct Rest {
     at: Timestamp,
 }
 
-/// A request to another node.
 #[derive(Debug, Serialize, Deserialize)]
 struct Request {
     #[serde(rename = "errand")]
@@ -68,12 +67,11 @@ struct Request {
     rest: Rest,
 }
 
-/// The other node's answer.
 #[derive(Debug, Serialize, Deserialize)]
 struct Done {
     rows: Bytes,
     count: Count,
-    /// Where it ended; none: at the end.
+    /// The key at which to continue, or `None` at the end.
     next: Option<Bytes>,
 }
 
@@ -179,7 +177,7 @@ async fn read(
 /// Runs a part of another node's fragment.
 ///
 /// # Errors
-/// `invalid` for one that this node does not understand or that fails; those of the database.
+/// `invalid` if this node cannot decode the fragment or the fragment fails. Database errors are passed on.
 pub(crate) async fn run_fragment(
     backend: Arc<dyn Backend>,
     request: &[u8],
@@ -241,7 +239,7 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     Ok(wire::generic::encode(&Done { rows: rows.into(), count, next: has_more.then_some(rest.start) }).into())
 }
 
-/// What those have in common who work on one node's partitions.
+/// The state shared by the workers for one node's partitions.
 struct Work {
     source: Source,
     fragment: Arc<Fragment>,
@@ -254,16 +252,16 @@ impl Work {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
     }
 
-    /// Whether somebody still wants answers.
+    /// Sends results to the query. Returns false if the receiver was dropped.
     async fn answer(&self, rows: Vec<Row>, count: Count) -> bool {
         let found = Found { rows, count };
         found == Found::default() || self.answers.send(Ok(found)).await.is_ok()
     }
 
-    /// Works through partitions until none is left; with a node, by asking it.
+    /// Processes partitions until none is left. If `node` is set, the fragment runs on that node.
     async fn work(self: Arc<Self>, node: Option<NodeId>) {
         if let Err(error) = self.try_work(node).await {
-            // Who has gone does not want to know.
+            // If the receiver was dropped, the error is not needed.
             let _ = self.answers.send(Err(error)).await;
         }
     }
@@ -302,7 +300,7 @@ impl Work {
         self.source.ask(REQUEST_MAX, read).await.map_err(translated)
     }
 
-    /// Has another node do it. Whether something is left, because it could not.
+    /// Runs the fragment on another node. Returns true if that failed and rows remain.
     async fn ask(&self, node: NodeId, rest: &mut Rest) -> Result<bool> {
         let fragment = self.fragment.to_bytes()?;
         loop {
@@ -328,24 +326,24 @@ impl Work {
     }
 }
 
-/// How often a statement that waits for answers checks for a cancellation. Its workers may wait for the commit of a spilled transaction.
+/// How often a statement that waits for results checks for a cancellation. Its workers may wait for the commit of a spilled transaction.
 const CANCEL_CHECK: std::time::Duration = std::time::Duration::from_millis(200);
 
-/// Answers that are on their way. Nobody works on them any more when this is dropped.
-struct Coming {
+/// The results of a running fragment. Dropping this aborts its workers.
+struct RunningFragment {
     workers: JoinSet<()>,
     answers: mpsc::Receiver<Result<Found>>,
     /// Stops a worker within a long computation, where its task cannot be aborted.
     is_cancelled: Arc<AtomicBool>,
 }
 
-impl Drop for Coming {
+impl Drop for RunningFragment {
     fn drop(&mut self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }
 }
 
-impl Answers for Coming {
+impl Answers for RunningFragment {
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>> {
         Box::pin(async move {
             let answer = loop {
@@ -357,7 +355,7 @@ impl Answers for Coming {
             if let Some(answer) = answer {
                 return answer.map(Some);
             }
-            // One who has not come to his end has left rows out.
+            // A worker that did not finish has omitted rows.
             while let Some(ended) = self.workers.join_next().await {
                 ended.map_err(|error| SqlError::internal(format!("a plan fragment failed: {error}")))?;
             }
@@ -392,7 +390,7 @@ fn is_colocated(
 /// Sends a fragment to all partitions that have keys of a range. None if it joins keyspaces that are not co-located.
 ///
 /// # Errors
-/// Those of the database.
+/// Database errors.
 pub(crate) fn send(
     source: &Source,
     range: Range,
@@ -426,5 +424,5 @@ pub(crate) fn send(
             workers.spawn(metered(WaitMeter::nested(), limits.run(Box::pin(work.clone().work(node)))));
         }
     }
-    Ok(Some(Box::new(Coming { workers, answers, is_cancelled })))
+    Ok(Some(Box::new(RunningFragment { workers, answers, is_cancelled })))
 }

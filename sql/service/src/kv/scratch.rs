@@ -1,4 +1,4 @@
-//! Room on disk for what a statement gathers beyond its memory.
+//! Temporary disk space for statements that exceed their memory limit.
 
 use futures_util::future::BoxFuture;
 use trandb_runtime::scratch::{Place, ScratchError, ScratchFile};

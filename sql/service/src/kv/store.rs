@@ -1,4 +1,4 @@
-//! The database as SQL asks for it: transactions over keyspaces.
+//! SQL's database interface: transactions over keyspaces.
 
 use super::autocommit::Autocommit;
 use super::errors::{translated, unexpected};
@@ -43,10 +43,10 @@ use trandb_sql::{Result, SqlError, state};
 /// How long one request to the database may take, a wait for a lock included.
 pub(crate) const REQUEST_MAX: Duration = Duration::from_secs(30);
 
-/// A request is repeated for so long even if its statement is cancelled, so that the statement's cleanup outlasts a failover.
+/// A request is retried for this long even if its statement is cancelled, so that the statement's cleanup outlasts a failover.
 const FAILOVER: Duration = Duration::from_secs(3);
 
-/// Between two questions to a partition that has no leader.
+/// The pause between two requests to a partition that has no leader.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
@@ -63,7 +63,7 @@ pub(crate) fn timestamp_of(at: ReadAt) -> Timestamp {
     }
 }
 
-/// Who asks, and from where.
+/// The identity and the address of a client.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct User {
     pub(crate) signed: Option<SignedIn>,
@@ -108,7 +108,7 @@ pub(crate) struct Source {
     pub(crate) user: User,
     pub(crate) authority: AuthorityCache,
     pub(super) options: Arc<SqlOptions>,
-    /// The last moment that somebody was told.
+    /// The latest time that was returned.
     last: Arc<AtomicI64>,
     /// Set if its session runs forwarded statements.
     pub(super) worker: Option<Arc<Worker>>,
@@ -154,7 +154,7 @@ impl Source {
         self.options.clock.now_micros() as i64 - TO_2000
     }
 
-    /// Asks until there is an answer. While a partition has no leader, nothing that is asked of it is done.
+    /// Sends a request, and retries it while its partition has no leader. Such a rejected request has had no effect.
     pub(crate) async fn ask<T, A: Future<Output = Result<T, Error>>>(
         &self,
         within: Duration,
@@ -190,7 +190,7 @@ impl Source {
         repeat_if_unknown(|| async { self.ask(REQUEST_MAX, make).await.map(drop).map_err(translated) }).await
     }
 
-    /// Makes the keyspace of the catalog, unless it is there.
+    /// Creates the catalog's keyspace if it does not exist.
     async fn catalog(&self) -> Result<()> {
         let look = || self.backend.keyspace(Some(CATALOG)).map(drop);
         if look().is_ok() {
@@ -204,7 +204,7 @@ impl Source {
         }
     }
 
-    /// Does one operation on a key of the catalog's keyspace.
+    /// Executes one operation on a key of the catalog's keyspace.
     pub(super) async fn write(
         &self,
         key: Bytes,

@@ -3,7 +3,7 @@
 use metrics::{Counter, Histogram, counter, histogram};
 use std::time::Duration;
 
-/// Kinds of statements with their outcomes that are remembered. Others are looked up.
+/// The limit on cached pairs of statement kind and outcome. Others are looked up by name.
 const KNOWN_MAX: usize = 32;
 
 /// See the [module](self).
@@ -19,14 +19,13 @@ impl Default for Meters {
     }
 }
 
-/// Statements of one kind with one outcome.
+/// The metrics of one statement kind with one outcome.
 struct Meter {
     number: Counter,
     seconds: Histogram,
 }
 
 impl Meter {
-    /// One more.
     fn count(&self, took: Duration) {
         self.number.increment(1);
         self.seconds.record(took.as_secs_f64());

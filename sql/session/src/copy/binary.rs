@@ -1,4 +1,4 @@
-//! The binary format of `COPY`: a head, rows with the length of each value before it, and a mark at the end.
+//! The binary format of `COPY`: a header, rows of length-prefixed values, and a trailer.
 
 use super::{CopyIn, Part, ROW_BYTES_MAX};
 use bytes::{Buf, Bytes};
@@ -6,10 +6,10 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Value, from_binary, to_binary};
 
-/// What it begins with: a signature, flags, and the length of an extension.
+/// The header: a signature, flags, and the length of the header extension.
 const HEAD: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
-/// What stands at the end instead of the number of columns.
+/// The trailer, which takes the place of a column count.
 const END: i16 = -1;
 
 fn malformed(why: impl Into<String>) -> SqlError {
@@ -31,7 +31,7 @@ fn row(values: &[Value], types: &[Type]) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Rows as messages, with what stands before the first ones and behind the last ones.
+/// Encodes rows as messages, with the header before the first row and the trailer after the last.
 pub(super) fn messages(rows: &[Vec<Value>], types: &[Type], part: Part) -> Result<Vec<Vec<u8>>> {
     let mut all = rows.iter().map(|values| row(values, types)).collect::<Result<Vec<_>>>()?;
     if part.is_last {
@@ -44,7 +44,7 @@ pub(super) fn messages(rows: &[Vec<Value>], types: &[Type], part: Part) -> Resul
 }
 
 impl CopyIn {
-    /// Answers the rows that are complete.
+    /// Returns the rows that are complete.
     pub(super) fn take_binary(&mut self, bytes: &[u8], is_last: bool) -> Result<Vec<Vec<Value>>> {
         self.buffer.extend(bytes);
         let mut rest = Bytes::from(std::mem::take(&mut self.buffer));
@@ -80,7 +80,7 @@ impl CopyIn {
         Ok(rows)
     }
 
-    /// The next row, or none where it is not complete. The last one is the mark at the end.
+    /// The next row, or `None` if it is incomplete. The last one is the trailer.
     fn binary_row(&self, bytes: &mut Bytes) -> Result<Option<Option<Vec<Value>>>> {
         let Ok(count) = bytes.try_get_i16() else { return Ok(None) };
         if count == END {

@@ -1,4 +1,4 @@
-//! `COPY`: many rows at once, as lines of text or in binary form.
+//! `COPY`: bulk transfer of rows in text or binary format.
 
 mod binary;
 mod options;
@@ -16,7 +16,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
 
-/// Bytes of one row at the most.
+/// The size limit of one row.
 const ROW_BYTES_MAX: usize = 64 << 20;
 
 /// How the rows of a `COPY FROM` are written.
@@ -26,11 +26,11 @@ pub(super) enum Load {
     Starting,
     /// The transaction buffers so many bytes of input for a table that was empty, and can still switch to bulk ingest.
     Buffered(u64),
-    /// As the first ones were, until the end.
+    /// The method is fixed for the rest of the statement.
     Settled,
 }
 
-/// Which rows of a `COPY` these are.
+/// The position of a batch within its `COPY`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Part {
     pub(super) is_first: bool,
@@ -41,7 +41,7 @@ impl Format {
     /// Writes rows, each as a message of its own: drivers rely on that.
     ///
     /// # Errors
-    /// Values of a type that has no binary form.
+    /// A value's type has no binary format.
     pub(super) fn messages(
         &self,
         names: &[String],
@@ -104,7 +104,7 @@ impl Format {
         out
     }
 
-    /// A value with a backslash wherever a sign would end it, or its line.
+    /// Appends a value, escaping the characters that would end it or its line.
     fn push_escaped(&self, text: &str, out: &mut Vec<u8>) {
         let is_special = |sign: char| matches!(sign, '\\' | '\n' | '\r' | '\t') || sign == self.delimiter;
         let mut done = 0;
@@ -124,7 +124,7 @@ impl Format {
     }
 }
 
-/// Rows that come in.
+/// The state of a `COPY FROM`.
 #[derive(Debug)]
 pub struct CopyIn {
     pub(super) change: Change,
@@ -132,7 +132,7 @@ pub struct CopyIn {
     written: Written,
     places: Vec<usize>,
     format: Format,
-    /// What has come in and was not looked at yet: clients send single rows, and many take one request.
+    /// Unparsed input. Clients send single rows, which are batched so that many share one request.
     pub(super) incoming: Vec<u8>,
     buffer: Vec<u8>,
     line: usize,
@@ -170,7 +170,7 @@ impl CopyIn {
         })
     }
 
-    /// Whether rows come in binary form.
+    /// Whether the input is in binary format.
     pub fn is_binary(&self) -> bool {
         self.format.is_binary
     }
@@ -180,10 +180,10 @@ impl CopyIn {
         self.places.iter().map(|place| self.change.table.columns[*place].ty()).collect()
     }
 
-    /// Takes bytes, and answers the rows that are complete. At the end the last one need not end with a line.
+    /// Consumes input, and returns the complete rows. At the end of the input, the last row needs no line terminator.
     ///
     /// # Errors
-    /// `22P04` and those of values, with the line.
+    /// `22P04`, or an invalid value. The error names the line.
     pub(super) fn take(
         &mut self,
         bytes: &[u8],

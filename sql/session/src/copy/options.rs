@@ -3,12 +3,12 @@
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, NamedOption};
 
-/// How rows are written.
+/// The data format of a `COPY`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Format {
-    /// Comma-separated values, and not PostgreSQL's own text format.
+    /// CSV instead of PostgreSQL's text format.
     pub(super) is_csv: bool,
-    /// Neither of them: as drivers send parameters.
+    /// The binary format, in which drivers also send parameters.
     pub is_binary: bool,
     pub(super) delimiter: char,
     pub(super) null: String,
@@ -57,10 +57,10 @@ impl Columns {
 }
 
 impl Format {
-    /// What a statement asks for.
+    /// Parses the options of a statement.
     ///
     /// # Errors
-    /// `0A000` by name for what is not supported.
+    /// `0A000`, naming the option, if one is not supported.
     pub(super) fn new(options: &[NamedOption], is_input: bool) -> Result<Self> {
         let name =
             options.iter().rfind(|option| option.name == "format").and_then(|option| option.value.as_deref());

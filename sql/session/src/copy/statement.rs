@@ -1,7 +1,7 @@
 //! Runs `COPY`. The rows of `COPY FROM` arrive in batches, which together are one statement.
 
 use super::{CopyIn, Format, Part};
-use crate::data::hand_on;
+use crate::data::stream_rows;
 use crate::{Answer, Receiver, Session, without_transaction};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use trandb_sql_types::value::Row;
 /// The bytes of input in one batch.
 const COPIED_AT_ONCE: usize = 256 << 10;
 
-/// About so many rows of a batch are ingested at once.
+/// The approximate number of rows of a batch that are ingested at once.
 const PIECE_ROWS: usize = 800;
 
 /// The number under which the plan finds the rows of a batch.
@@ -88,10 +88,10 @@ impl Session {
         }
     }
 
-    /// Takes bytes of a `COPY`; at the end answers what was done.
+    /// Consumes input of a `COPY`. At the end of the input, returns the statement's result.
     ///
     /// # Errors
-    /// Those of rows and of constraints. Nothing was copied then.
+    /// Invalid rows and constraint violations. Nothing is copied then.
     pub fn copy_data<'f>(
         &'f mut self,
         copy: &'f mut CopyIn,
@@ -180,7 +180,7 @@ impl Session {
             self.refuse_read_only_copy("COPY")?;
         }
         let mut exec = self.exec(environment, &[]);
-        // What changes rows may have to run again.
+        // A statement that changes rows may be retried, so its result is not streamed.
         let receiver = receiver.filter(|_| query.plan.changes().is_empty());
         let (rows, taken) = match receiver {
             None => (exec.collect(&query.plan, &Arc::from([])).await?, 0),
@@ -193,7 +193,7 @@ impl Session {
                     receiver,
                     has_begun: false,
                 };
-                (hand_on(&mut exec, &query, None, &mut copied, taken).await?, *taken)
+                (stream_rows(&mut exec, &query, None, &mut copied, taken).await?, *taken)
             }
         };
         drop(exec);
@@ -206,7 +206,7 @@ impl Session {
     }
 }
 
-/// Makes messages of rows, and hands these on.
+/// Encodes rows as `COPY` messages, and streams them.
 struct Copied<'a> {
     format: &'a Format,
     names: &'a [String],

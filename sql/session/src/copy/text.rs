@@ -77,7 +77,7 @@ impl CopyIn {
         Ok(rows)
     }
 
-    /// None for the header and the end marker. `fields` only lends its allocation.
+    /// None for the header and the end marker. `fields` is only a reusable buffer.
     fn parse_line<'l>(
         &mut self,
         line: &'l [u8],

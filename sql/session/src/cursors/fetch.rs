@@ -1,7 +1,7 @@
 //! Moves a cursor. Its query runs only as far as the movement needs.
 
 use super::{Cursor, Source};
-use crate::data::HANDED_ON_FROM;
+use crate::data::STREAMED_FROM;
 use crate::{Answer, Receiver, Session};
 use trandb_memory::{Charge, Kind};
 use trandb_sql_exec::exec::out_of_memory;
@@ -127,7 +127,7 @@ impl Session {
         fetched.bytes += weight(std::slice::from_ref(&row));
         fetched.rows.push(row);
         if let Some(receiver) = &mut fetched.receiver
-            && fetched.bytes >= HANDED_ON_FROM.min(limit / 2).min(fetched.charge.spill_bytes() / 4)
+            && fetched.bytes >= STREAMED_FROM.min(limit / 2).min(fetched.charge.spill_bytes() / 4)
         {
             fetched.charge.set(std::mem::take(&mut fetched.bytes));
             receiver.take(&cursor.fields, std::mem::take(&mut fetched.rows), cursor.names.as_deref()).await?;

@@ -259,7 +259,7 @@ impl Session {
         Ok(Answer::Done(if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned()))
     }
 
-    /// A transaction has ended: what was declared in it ends, too, unless it is to be held.
+    /// Closes the cursors of a transaction that has ended, except those declared `WITH HOLD`.
     pub(super) fn end_cursors(&mut self, is_committed: bool) {
         self.cursors.retain(|_, cursor| {
             cursor.is_kept |= cursor.is_held && is_committed;

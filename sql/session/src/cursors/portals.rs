@@ -26,7 +26,7 @@ impl Session {
     /// Leaves so many rows in a result. Returns the name of a cursor for the others, if there may be any.
     ///
     /// # Errors
-    /// There is no room for them.
+    /// The remaining rows exceed the memory limit.
     pub async fn split_result(
         &mut self,
         answer: Option<&mut Answer>,

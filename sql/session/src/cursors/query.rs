@@ -30,7 +30,7 @@ pub(crate) struct CursorQuery {
 #[derive(Clone, Copy)]
 pub(crate) struct Prefix {
     pub(crate) rows: usize,
-    /// Nobody will fetch the other rows.
+    /// The remaining rows will never be fetched.
     pub(crate) is_final: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Runs the steps of a chunk's [`Task`]: in transactions of their own if the calling statement stands alone, else in the caller's.
+//! Runs the steps of a chunk's [`Task`]: in transactions of their own if the calling statement is in autocommit mode, else in the caller's.
 
 use super::aggregates::chunked_relation;
 use crate::Session;

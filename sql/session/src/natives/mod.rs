@@ -1,6 +1,6 @@
 //! Built-in routines that run in the session, like user-defined ones. They can run statements and change the catalog.
 //!
-//! All are called with NULL arguments too, and may be called by everybody: each checks its own privileges.
+//! All are called with NULL arguments too, and may be called by any role: each checks its own privileges.
 
 mod call;
 

@@ -29,7 +29,7 @@ use trandb_sql_types::value::Value;
 /// The cached plans of one statement. A trigger function has one for each table.
 const VARIANTS_MAX: usize = 32;
 
-/// Statements after which other tasks have a turn.
+/// The number of statements after which it yields to other tasks.
 const STEPS_AT_ONCE: usize = 1024;
 
 /// The work that a statement counts for.
@@ -406,7 +406,7 @@ impl<'a> Activation<'a> {
         }
     }
 
-    /// Counts a statement. Now and then it yields, and notices a cancellation.
+    /// Counts a statement. Periodically yields, and checks for cancellation.
     pub(crate) async fn step(&mut self) -> Result<()> {
         if self.count_step()? { Box::pin(self.end_turn()).await } else { Ok(()) }
     }

@@ -92,6 +92,6 @@ pub(super) struct Routines {
     pub(super) unnamed_cursors: u64,
     /// The rest of the last query, if its [`Demand`] has left one.
     pub(super) suspended: Option<Box<crate::cursors::CursorQuery>>,
-    /// Statements since other tasks last had a turn.
+    /// The statements run since it last yielded.
     steps: usize,
 }

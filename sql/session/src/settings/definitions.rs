@@ -34,7 +34,7 @@ pub(super) const MESSAGE_LEVELS: [&str; 11] =
 
 const ISOLATION_LEVELS: [&str; 4] = ["serializable", "repeatable read", "read committed", "read uncommitted"];
 
-/// Clients are told of these when they connect, and after a change.
+/// These are reported to clients at startup, and after a change.
 pub(super) const REPORTED: &[&str] = &[
     "application_name",
     "client_encoding",

@@ -1,4 +1,4 @@
-//! Settings of a session: those that clients ask for or set, and whose meaning is known here. Others are refused by name.
+//! The settings of a session. Only those that clients use and that TranDB interprets are accepted; others are rejected by name.
 
 mod definitions;
 mod view;
@@ -22,7 +22,7 @@ use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, Value, from_text
 /// The settings that are on while the cluster is read-only.
 const RECOVERY: [&str; 2] = ["in_hot_standby", "transaction_read_only"];
 
-/// The module tells more.
+/// See the [module](self).
 #[derive(Debug, Clone)]
 pub struct Settings {
     all: Arc<BTreeMap<String, String>>,
@@ -41,7 +41,7 @@ pub(super) struct NamedRoles {
     pub(super) chosen: Vec<(String, u32)>,
 }
 
-/// What each statement has to know of the settings, so that it need not read them.
+/// The parsed values of the settings that every statement needs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Known {
     pub(crate) session_user: String,
@@ -49,19 +49,19 @@ pub struct Known {
     pub(crate) current_user: String,
     /// False if a query that a policy would filter is to fail instead.
     pub(crate) row_security: bool,
-    /// Of transactions that do not say it themselves.
+    /// The default isolation level of transactions.
     pub isolation: Isolation,
-    /// Whether these write nothing.
+    /// Whether transactions are read-only by default.
     pub is_read_only: bool,
     /// `in_hot_standby`.
     pub is_in_recovery: bool,
-    /// Statements that take longer end.
+    /// Statements that run longer are cancelled.
     pub statement_timeout: Option<Duration>,
-    /// Open transactions whose client does nothing for longer end.
+    /// Transactions that are idle for longer are ended.
     pub idle_timeout: Option<Duration>,
-    /// Statements that take longer stand in the log.
+    /// Statements that run longer are logged.
     pub slow_after: Option<Duration>,
-    /// Schemas that are looked through.
+    /// The search path.
     pub path: Arc<[String]>,
     /// The time zone's name.
     pub zone: String,
@@ -71,7 +71,7 @@ pub struct Known {
     pub date_order: DateOrder,
     /// The formats of values in results.
     pub style: OutputStyle,
-    /// Transactions see what was there then.
+    /// The past time at which transactions read.
     pub as_of: Option<AsOf>,
     /// How old the snapshot of a read-only transaction may be.
     pub(crate) staleness: Option<Duration>,
@@ -89,7 +89,7 @@ pub struct Known {
     pub(crate) application_name: Option<String>,
 }
 
-/// A time, or how long ago it was.
+/// An absolute time, or an interval before now.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum AsOf {
     /// Microseconds since 2000.
@@ -109,7 +109,7 @@ impl AsOf {
         }
     }
 
-    /// When that is, if it is `now`.
+    /// Resolves it to an absolute time, relative to `now`.
     pub fn at(self, now: i64) -> i64 {
         match self {
             Self::Time(time) => time,
@@ -185,7 +185,7 @@ impl Known {
 }
 
 impl Settings {
-    /// Those of a new session.
+    /// The settings of a new session.
     pub fn new(user: &str) -> Self {
         let all = definitions::all().map(|(name, value, _)| (name.to_lowercase(), (*value).to_owned()));
         let mut all: BTreeMap<String, String> = all.collect();
@@ -239,7 +239,7 @@ impl Settings {
         severity == "INFO" || rank(severity) >= self.get("client_min_messages").and_then(rank)
     }
 
-    /// What each statement has to know.
+    /// The parsed values that every statement needs.
     pub fn known(&self) -> &Known {
         &self.known
     }
@@ -310,25 +310,25 @@ impl Settings {
         });
     }
 
-    /// All of them.
+    /// All settings.
     pub fn all(&self) -> &Arc<BTreeMap<String, String>> {
         &self.all
     }
 
-    /// Those that clients are told of.
+    /// The settings that are reported to clients.
     pub fn reported(&self) -> impl Iterator<Item = (&'static str, &str)> {
         REPORTED.iter().filter_map(|name| Some((*name, self.get(name)?)))
     }
 
-    /// The value of that name.
+    /// The value of a setting.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.all.get(&name.to_lowercase()).map(String::as_str)
     }
 
-    /// Gives a setting another value; none: its default. Answers whether clients are told.
+    /// Changes a setting, or resets it for `None`. Returns whether the setting is reported to clients.
     ///
     /// # Errors
-    /// `42704` for an unknown name, `22023` for a value that it cannot have.
+    /// `42704` for an unknown name, `22023` for an invalid value.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
         let defaults = self.defaults.clone();
         let value = value.or_else(|| defaults.get(&name.to_lowercase()).map(String::as_str));
@@ -380,7 +380,7 @@ impl Settings {
                 .style
                 .date_style(self.known.date_order, value)
                 .ok_or("Specify ISO, SQL, Postgres or German, and MDY, DMY or YMD.")?,
-            // Drivers write it in many ways.
+            // Drivers spell it in many ways.
             "client_encoding" => {
                 match &*value.replace(|sign: char| !sign.is_alphanumeric(), "").to_lowercase() {
                     "utf8" | "unicode" => "UTF8".to_owned(),
@@ -410,7 +410,7 @@ impl Settings {
             "trandb.as_of" if !value.is_empty() => match AsOf::parse(value)
                 .ok_or("Specify a timestamp, or a negative interval such as '-10 min'.")?
             {
-                // Whatever zone the session goes by later.
+                // Stored with its offset, so that a later change of the time zone does not affect it.
                 AsOf::Time(time) => to_text(&Value::Timestamp(time), Type::Timestamptz),
                 AsOf::Ago(_) => value.to_owned(),
             },
@@ -433,7 +433,7 @@ impl Session {
     }
 }
 
-/// A zone as a setting names it. A number alone counts to the east.
+/// Parses the value of a time zone setting. A plain number is in hours east of UTC.
 pub(super) fn zone_of(value: &str) -> Option<Zone> {
     match value.trim().parse::<f64>() {
         Ok(hours) if hours.abs() <= 15.0 => Some(Zone::Fixed((hours * 3600.0) as i32)),
@@ -446,7 +446,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_means_nothing_is_refused_by_name() {
+    fn invalid_settings_are_rejected_by_name() {
         let mut settings = Settings::new("ada");
         assert_eq!(settings.set("nonsense", Some("1")).expect_err("unknown").state(), "42704");
         assert_eq!(settings.set("timezone", Some("Nowhere/Else")).expect_err("unknown").state(), "22023");

@@ -46,7 +46,7 @@ impl Session {
     /// Prepares a statement for certain values, or finds it in the statement cache. An error does not yet fail the transaction.
     ///
     /// # Errors
-    /// As of [`Self::prepare`].
+    /// See [`Self::prepare`].
     pub fn prepare_for<'f>(
         &'f mut self,
         text: &'f str,

@@ -24,9 +24,9 @@ pub(super) struct Temporary {
     /// The size of each definition, and their charge.
     sizes: BTreeMap<ObjectId, usize>,
     charge: Charge,
-    /// How often these have changed: plans of statements go by it.
+    /// The number of changes to these objects, which invalidates cached plans.
     changes: u64,
-    /// The last catalog that was asked for.
+    /// The cached result of [`Self::with`].
     known: Mutex<Option<Arc<Catalog>>>,
     rows: Rows,
 }
@@ -54,7 +54,7 @@ impl Temporary {
         if self.is_empty() { Ok(()) } else { self.charge.check(self.sizes.values().sum::<usize>() + 1) }
     }
 
-    /// A catalog together with these tables.
+    /// Returns a catalog extended by these tables.
     pub(super) fn with(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         if self.objects.is_empty() {
             return catalog;
@@ -76,7 +76,7 @@ impl Temporary {
         }
     }
 
-    /// Keeps those of a catalog that was committed. Answers the others.
+    /// Takes over the temporary objects of a committed catalog. Returns the catalog without them.
     pub(super) fn keep(&mut self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         let found: Vec<Object> = catalog.in_schema(TEMPORARY).cloned().collect();
         if found.is_empty() && self.objects.is_empty() {
@@ -105,7 +105,7 @@ impl Temporary {
         Arc::new(others)
     }
 
-    /// Does what tables want at the end of a transaction.
+    /// Applies the `ON COMMIT` actions of the tables.
     pub(super) fn committed(&mut self) {
         let mut gone: Vec<ObjectId> = Vec::new();
         for object in &self.objects {
@@ -118,7 +118,7 @@ impl Temporary {
                 gone.extend((table.at_commit == AtCommit::Drop).then_some(table.id));
             }
         }
-        // Each round finds what needs something that the last one has found.
+        // Each round drops the dependents of the objects that the previous one dropped.
         let mut found = 0;
         while found < gone.len() {
             found = gone.len();
@@ -149,12 +149,12 @@ impl Temporary {
         }
     }
 
-    /// Forgets the rows of a table that was dropped or emptied.
+    /// Discards the rows of a table that was dropped or truncated.
     pub(super) fn clear(&self, keyspace: &str) {
         self.rows.clear(keyspace);
     }
 
-    /// A transaction that has these rows beside those of the database.
+    /// Wraps a transaction so that it also accesses the temporary rows.
     pub(super) fn store(&self, inner: Box<dyn KvTransaction>, shared: Arc<Shared>) -> Box<dyn KvTransaction> {
         Box::new(WithRows::new(inner, self.rows.clone(), shared))
     }

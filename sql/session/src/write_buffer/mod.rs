@@ -1,7 +1,7 @@
 //! The transaction of a session.
 //!
-//! Writes wait for each other, so that a thousand rows take one request, not a thousand: those that may be refused up to the end of their
-//! statement, others up to the commit, unless somebody scans before.
+//! Writes are buffered, so that a thousand rows take one request. Writes that can be rejected are flushed by the end of their statement,
+//! and others by the commit, unless a scan needs them earlier.
 //!
 //! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
@@ -28,10 +28,10 @@ use trandb_sql_exec::lazy::{LazyMap, LazySet};
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
 use trandb_sql_types::error::{Result, SqlError};
 
-/// Writes that wait at the most.
+/// The limit on buffered writes.
 const WAITING_MAX: usize = 1024;
 
-/// Bytes of them.
+/// The limit on their size.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes that stay buffered after an `INSERT` in a function. A value that is too large must fail within its statement.
@@ -54,7 +54,7 @@ pub(super) struct WriteBuffer {
     inner: Box<dyn KvTransaction>,
     shared: Arc<Shared>,
     account: Account,
-    /// How long the present statement waits for a lock.
+    /// The lock timeout of the current statement.
     pub(super) lock_timeout: LockTimeout,
     /// The next lock request continues a wait that has taken one step.
     has_waited: bool,
@@ -65,14 +65,14 @@ pub(super) struct WriteBuffer {
     /// New keys that were locked.
     locked_new: usize,
     waiting: Vec<(Put, Option<Taken>)>,
-    /// Where each key stands among those.
+    /// The position of each key among the buffered writes.
     places: HashMap<Key, usize, FixedState>,
     bytes: usize,
-    /// The first keys that were new, for when somebody else has written one of them as well.
+    /// The first inserted keys, to report a duplicate if another transaction has inserted one of them too.
     new: Vec<(Key, Taken)>,
     /// See [`Self::has_one_statement`].
     has_one_statement: bool,
-    /// Keyspaces that something was written to.
+    /// The keyspaces that it has written to.
     written: LazySet<Arc<str>>,
     /// Keyspaces that were read from their first key on, and must not have changed.
     read_whole: LazySet<Arc<str>>,
@@ -180,8 +180,8 @@ impl WriteBuffer {
         }
     }
 
-    /// Writes what waits, unless the commit can do that. Closes those among keyspaces that are dropped after it whose rows were written to
-    /// another place: see [`KvTransaction::close`].
+    /// Flushes the buffer, unless the commit can do that. Of the keyspaces that are dropped after the commit, closes those whose rows were
+    /// copied elsewhere: see [`KvTransaction::close`].
     pub(super) async fn prepare_commit(&mut self, dropped: &[String]) -> Result<()> {
         // Without writes, no commit validates the locks of its siblings.
         if self.written.iter().all(|keyspace| is_temporary(keyspace)) {
@@ -230,12 +230,12 @@ impl WriteBuffer {
         self.written.is_empty()
     }
 
-    /// Whether all that there is to do is to write one key.
+    /// Whether the whole transaction is a write of one key.
     fn is_one_write(&self) -> bool {
         self.has_one_statement && self.waiting.len() == 1
     }
 
-    /// Writes what waits, together with the commit where that is possible.
+    /// Flushes the buffer, together with the commit if possible.
     async fn write_last(&mut self) -> Result<()> {
         if self.is_one_write() {
             let done = self.inner.write_autocommit(self.waiting[0].0.clone()).await?;
@@ -247,8 +247,8 @@ impl WriteBuffer {
         self.flush().await
     }
 
-    /// What waits is not wanted any more: its statement has failed.
-    fn forget_waiting(&mut self) {
+    /// Discards the buffered writes of a failed statement.
+    fn discard_buffered(&mut self) {
         self.waiting.clear();
         self.places.clear();
         self.bytes = 0;
@@ -257,7 +257,7 @@ impl WriteBuffer {
     /// The buffered writes, and for each whose key must be new, the key and its error.
     fn take_waiting(&mut self) -> (Vec<Put>, Vec<Option<(Key, Taken)>>) {
         let waiting = std::mem::take(&mut self.waiting);
-        self.forget_waiting();
+        self.discard_buffered();
         let with_key = |(put, taken): (Put, Option<Taken>)| {
             let new = taken.map(|taken| ((put.keyspace.clone(), put.key.clone()), taken));
             (put, new)
@@ -295,7 +295,7 @@ impl WriteBuffer {
         });
         match checked {
             Ok(()) => self.waiting.iter_mut().for_each(|(put, taken)| (put.is_new, *taken) = (false, None)),
-            Err(_) => self.forget_waiting(),
+            Err(_) => self.discard_buffered(),
         }
         checked
     }
@@ -309,7 +309,7 @@ impl WriteBuffer {
         Ok(())
     }
 
-    /// Writes all that waits, if one of these keys is among it.
+    /// Flushes the buffer if it contains one of these keys.
     async fn flush_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
         self.check_access(keyspace)?;
         let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
@@ -323,12 +323,12 @@ impl WriteBuffer {
         if has_unwritten { self.flush().await } else { Ok(()) }
     }
 
-    /// Keys that were new, with the errors where they are not any more.
+    /// Takes the inserted keys, each with its duplicate key error.
     pub(super) fn take_new(&mut self) -> Vec<(Key, Taken)> {
         std::mem::take(&mut self.new)
     }
 
-    /// Locks the keys that must be new, which need no condition then. Answers how many writes come before the first key that is not new.
+    /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
     async fn lock_new(&mut self, puts: &mut [Put]) -> Result<usize> {
         let mut free = puts.len();
         let mut keyspaces = puts.iter().filter(|put| put.is_new).map(|put| &put.keyspace);
@@ -350,13 +350,13 @@ impl WriteBuffer {
         Ok(free)
     }
 
-    /// How a statement's read goes to the store.
+    /// The mode in which a statement's read is sent to the store.
     fn reading(&self, how: Reading) -> Reading {
         let is_alone = self.views.current.reads_one_key && !self.inner.has_single_snapshot();
         if how == Reading::Snapshot && is_alone { Reading::Latest } else { how }
     }
 
-    /// See [`KvTransaction::lock_ahead`]. The new keys that wait here go with other keys, and before them.
+    /// See [`KvTransaction::lock_ahead`]. The buffered new keys are locked in the same request, before the other keys.
     async fn lock_buffered_ahead(&mut self, ahead: LockAhead<'_>) -> Result<LockedAhead> {
         match ahead {
             LockAhead::Keys(others) => {

@@ -63,7 +63,7 @@ impl KvTransaction for WriteBuffer {
             match &amendment {
                 Amendment::Savepoints(_) => self.flush().await?,
                 Amendment::RollBack => {
-                    self.forget_waiting();
+                    self.discard_buffered();
                     self.forget_own_reads();
                     self.automatic.abandoned.clear();
                 }

@@ -1,4 +1,4 @@
-//! Errors as PostgreSQL's clients know them: a state of five characters that programs look at, and words for people.
+//! Errors in PostgreSQL's form: a five-character SQLSTATE for programs, and a message for people.
 
 pub mod state;
 mod wire;
@@ -6,11 +6,11 @@ mod wire;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What went wrong with a statement.
+/// The error of a statement.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SqlError(Box<Fields>);
 
-/// What an error says beside its state and message.
+/// The fields of an error report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fields {
     /// One of [`state`].
@@ -18,33 +18,33 @@ pub struct Fields {
     pub state: wire::State,
     /// The SQLSTATE that `RAISE` gave. It has no effect on retries or on the connection.
     raised: Option<String>,
-    /// What is wrong.
+    /// The primary message.
     pub message: String,
-    /// More about it.
+    /// The detail message.
     pub detail: Option<String>,
-    /// What to do about it.
+    /// A suggestion for resolving the error.
     pub hint: Option<String>,
-    /// Where in the statement, in characters from one on.
+    /// The 1-based character position in the statement.
     pub position: Option<usize>,
     /// The same as a byte offset, until the statement's text is at hand: see [`SqlError::located_in`].
     offset: Option<usize>,
-    /// What was being done.
+    /// The context in which it occurred.
     pub context: Option<String>,
     /// The schema of the table.
     pub schema: Option<String>,
     /// Its OID, or that of a table without a name, until the session looks up the names.
     pub schema_id: Option<u32>,
-    /// The table that it is about.
+    /// The table concerned.
     pub table: Option<String>,
-    /// The column that it is about.
+    /// The column concerned.
     pub column: Option<String>,
-    /// The constraint that does not hold.
+    /// The violated constraint.
     pub constraint: Option<String>,
-    /// The data type that it is about.
+    /// The data type concerned.
     pub data_type: Option<String>,
 }
 
-/// What almost every function here answers.
+/// A result with an SQL error.
 pub type Result<T, E = SqlError> = std::result::Result<T, E>;
 
 impl SqlError {
@@ -87,22 +87,22 @@ impl SqlError {
         Self::new(known.map_or(generic, |(.., state)| state), message)
     }
 
-    /// The statement was stopped.
+    /// The statement was cancelled.
     pub fn canceled() -> Self {
         Self::new(state::QUERY_CANCELED, "canceling statement due to user request")
     }
 
-    /// Something that is not supported, by name.
+    /// Names an unsupported feature.
     pub fn unsupported(what: impl fmt::Display) -> Self {
         Self::new(state::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
     }
 
-    /// A fault of ours.
+    /// An internal error.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(state::INTERNAL_ERROR, message)
     }
 
-    /// Says more about it.
+    /// Adds a detail message.
     #[must_use]
     pub fn detail(mut self, detail: impl Into<String>) -> Self {
         self.0.detail = Some(detail.into());
@@ -142,14 +142,14 @@ impl SqlError {
         self
     }
 
-    /// Says what to do.
+    /// Adds a hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.0.hint = Some(hint.into());
         self
     }
 
-    /// Says where in the statement.
+    /// Sets the position in the statement.
     #[must_use]
     pub fn at(mut self, position: Option<usize>) -> Self {
         self.0.position = self.0.position.or(position);
@@ -171,7 +171,7 @@ impl SqlError {
         self.at(position)
     }
 
-    /// Says what was being done.
+    /// Adds the context.
     #[must_use]
     pub fn context(mut self, context: impl Into<String>) -> Self {
         self.0.context = Some(context.into());
@@ -226,12 +226,12 @@ impl SqlError {
         self
     }
 
-    /// The state.
+    /// The SQLSTATE.
     pub fn state(&self) -> &'static str {
         self.0.state
     }
 
-    /// About how many bytes it takes.
+    /// Its approximate size in bytes.
     pub fn weight(&self) -> usize {
         let Fields { message, detail, hint, schema, table, column, constraint, data_type, .. } = &*self.0;
         let texts = [detail, hint, schema, table, column, constraint, data_type]
@@ -241,12 +241,12 @@ impl SqlError {
         size_of::<Fields>() + texts.map(String::len).sum::<usize>()
     }
 
-    /// All that it says.
+    /// All fields of the error.
     pub fn fields(&self) -> &Fields {
         &self.0
     }
 
-    /// Whether nobody knows if the transaction was done.
+    /// Whether the outcome of the transaction is unknown.
     pub fn is_open(&self) -> bool {
         self.state() == state::STATEMENT_COMPLETION_UNKNOWN
     }

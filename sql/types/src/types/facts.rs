@@ -3,7 +3,7 @@
 use super::{FIRST_USER_OID, Type, TypeIdentity, range};
 use std::fmt;
 
-/// What is known of each type: its number, that of arrays of it, its bytes (-1: it depends), and its names, the official one first.
+/// For each type: its OID, the OID of its array type, its size (-1 if variable), and its names, the official one first.
 struct Facts {
     ty: Type,
     oid: u32,
@@ -195,7 +195,7 @@ impl Type {
         })
     }
 
-    /// Arrays of it.
+    /// Its array type.
     #[inline]
     pub fn array(self) -> Option<Self> {
         match self {
@@ -206,7 +206,7 @@ impl Type {
         }
     }
 
-    /// What it is an array of.
+    /// Its element type.
     #[inline]
     pub fn element(self) -> Option<Self> {
         match self {
@@ -217,7 +217,7 @@ impl Type {
         }
     }
 
-    /// Bytes that a value takes, as clients are told; -1 where that depends on the value.
+    /// The size of a value in bytes, as reported to clients; -1 if it is variable.
     #[inline]
     pub fn size(self) -> i16 {
         if let Self::Enum(_) = self { 4 } else { self.facts().map_or(-1, |facts| facts.size) }

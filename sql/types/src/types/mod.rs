@@ -1,4 +1,4 @@
-//! Types, by PostgreSQL's numbers and names for them, so that clients recognise them.
+//! SQL types, with PostgreSQL's OIDs and names, so that clients recognise them.
 
 mod composite;
 mod enums;
@@ -17,7 +17,7 @@ pub use range::RangeType;
 use crate::error::{Result, SqlError, state};
 use serde::{Deserialize, Serialize};
 
-/// The number of an object, by which records and clients know it.
+/// An OID, by which records and clients identify an object.
 pub type ObjectId = u32;
 
 /// The least OID of a user-defined type.
@@ -26,10 +26,10 @@ const FIRST_USER_OID: ObjectId = 16_384;
 /// The OID of `pg_catalog`.
 const BUILT_IN_SCHEMA: ObjectId = 11;
 
-/// A value's type. How long a text may be, and the like, stands in a [`Modifier`] beside it.
+/// The type of a value. Lengths and precisions are in a separate [`Modifier`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Type {
-    /// A literal or a parameter whose type is still to be found.
+    /// A literal or a parameter whose type is not inferred yet.
     Unknown,
     /// `boolean`
     Bool,
@@ -73,19 +73,19 @@ pub enum Type {
     Json,
     /// `jsonb`
     Jsonb,
-    /// `oid`, the number of an object
+    /// `oid`, an object identifier
     Oid,
-    /// `regclass`, a table by its number or name
+    /// `regclass`, a table by its OID or name
     Regclass,
-    /// `regtype`, a type by its number or name
+    /// `regtype`, a type by its OID or name
     Regtype,
-    /// `regproc`, a function by its number or name
+    /// `regproc`, a function by its OID or name
     Regproc,
-    /// `regprocedure`, a function by its number or signature
+    /// `regprocedure`, a function by its OID or signature
     Regprocedure,
-    /// `regnamespace`, a schema by its number or name
+    /// `regnamespace`, a schema by its OID or name
     Regnamespace,
-    /// `regrole`, a role by its number or name
+    /// `regrole`, a role by its OID or name
     Regrole,
     /// `int2vector`, for the catalog
     Int2Vector,
@@ -93,11 +93,11 @@ pub enum Type {
     OidVector,
     /// A record whose fields are unknown
     Record,
-    /// What a function answers that answers nothing
+    /// `void`, the result of a function that returns nothing
     Void,
     /// An array
     Array(&'static Type),
-    /// One of several labels
+    /// An enum
     Enum(TypeHandle),
     /// A record whose fields are known
     Composite(TypeHandle),
@@ -368,13 +368,13 @@ impl Type {
         self.contains(&|ty| ty == Self::Timestamptz)
     }
 
-    /// Whether it is a whole number to count with.
+    /// Whether it is an integer type.
     #[inline]
     pub fn is_integer(self) -> bool {
         matches!(self, Self::Int2 | Self::Int4 | Self::Int8)
     }
 
-    /// Whether a value alone tells its text. One of a time zone or of several labels does not.
+    /// Whether its text depends on the value alone. That of an enum, or of a type with a time zone, does not.
     #[inline]
     pub fn is_plain(self) -> bool {
         !self.contains(&|ty| {
@@ -406,7 +406,7 @@ impl Type {
         self.is_object_number() && !matches!(self, Self::Oid | Self::Regconfig | Self::Regdictionary)
     }
 
-    /// Whether its values are the numbers of objects.
+    /// Whether its values are OIDs.
     pub fn is_object_number(self) -> bool {
         matches!(
             self,
@@ -431,7 +431,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_names_lead_back() {
+    fn oids_and_names_round_trip() {
         for ty in Type::all() {
             assert_eq!(Type::of_oid(ty.oid()), Some(ty));
             if let Some(array) = ty.array().filter(|array| array.oid() != 0) {

@@ -7,7 +7,7 @@ use super::spatial::SpatialModifier;
 use super::{ObjectId, Type};
 use serde::{Deserialize, Serialize};
 
-/// How long a text may be, how many digits a number has, how exact a time is: as PostgreSQL writes it, -1 for none.
+/// A type's length, precision or scale, encoded as PostgreSQL's type modifier. -1 for none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Modifier(pub i32);
 
@@ -23,7 +23,7 @@ impl Modifier {
         Self(oid.cast_signed().wrapping_neg())
     }
 
-    /// The OID that [`Self::of_domain`] took.
+    /// The inverse of [`Self::of_domain`].
     pub fn domain(self) -> Option<ObjectId> {
         (self.0 <= -Self::FIRST_DOMAIN.cast_signed()).then(|| self.0.unsigned_abs())
     }
@@ -44,22 +44,22 @@ impl Modifier {
         self.0.max(-1)
     }
 
-    /// At most that many characters.
+    /// The modifier for a maximum number of characters.
     pub fn length(characters: u32) -> Self {
         Self(characters as i32 + 4)
     }
 
-    /// The characters that a text may have.
+    /// The maximum number of characters.
     pub fn characters(self) -> Option<usize> {
         usize::try_from(self.0 - 4).ok()
     }
 
-    /// Digits altogether, and behind the point.
+    /// The modifier for a precision and a scale.
     pub fn digits(precision: u16, scale: i16) -> Self {
         Self((i32::from(precision) << 16 | i32::from(scale) & 0x7ff) + 4)
     }
 
-    /// What [`Self::digits`] took.
+    /// The inverse of [`Self::digits`].
     pub fn precision_and_scale(self) -> Option<(u32, i32)> {
         let packed = self.0 - 4;
         let scale = ((packed & 0x7ff) ^ 1024) - 1024;
@@ -78,7 +78,7 @@ impl Modifier {
         [Some("interval".to_owned()), first, last, precision].into_iter().flatten().collect()
     }
 
-    /// The type with it, as `format_type` says.
+    /// The type's name with this modifier, as `format_type` shows it.
     pub fn describe(self, ty: Type) -> String {
         let element = ty.element().filter(|_| matches!(ty, Type::Array(_))).unwrap_or(ty);
         let name = match element {

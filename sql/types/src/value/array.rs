@@ -1,4 +1,4 @@
-//! Arrays: their elements in a row, and the dimensions that they stand in.
+//! Arrays: a flat list of elements, and their dimensions.
 
 use super::{Value, size};
 use crate::error::{Result, SqlError, state};
@@ -6,7 +6,7 @@ use crate::error::{Result, SqlError, state};
 /// An array's value.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Array {
-    /// For each dimension its length, and the number of its first element. None for an empty array.
+    /// The length and the lower bound of each dimension. None for an empty array.
     pub dimensions: Vec<(usize, i32)>,
     /// All elements, the last dimension running fastest.
     pub elements: Vec<Value>,
@@ -16,13 +16,13 @@ impl Array {
     /// The most dimensions of an array, as in PostgreSQL.
     pub(crate) const DIMENSIONS_MAX: usize = 6;
 
-    /// One dimension that begins with number one.
+    /// A one-dimensional array with the lower bound 1.
     pub fn of(elements: Vec<Value>) -> Self {
         let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len(), 1)] };
         Self { dimensions, elements }
     }
 
-    /// The element at these numbers; NULL where there is none.
+    /// The element at these subscripts, or NULL if there is none.
     pub fn at(&self, numbers: &[i64]) -> Value {
         self.position(numbers)
             .and_then(|position| self.elements.get(position))

@@ -6,7 +6,7 @@ use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 
 impl Array {
-    /// Writes it as PostgreSQL does.
+    /// Formats it as PostgreSQL does.
     pub fn to_text(&self, element: Type) -> String {
         if self.elements.is_empty() {
             return "{}".to_owned();
@@ -41,7 +41,7 @@ impl Array {
         out.push('}');
     }
 
-    /// Reads what [`Self::to_text`] writes.
+    /// The inverse of [`Self::to_text`].
     ///
     /// # Errors
     /// `22P02`.
@@ -79,7 +79,7 @@ impl Array {
     }
 }
 
-/// The dimensions that a text may begin with, as in `[0:1]={a,b}`, and what is behind them. None if they are none.
+/// Splits off the optional dimensions at the start of a text, as in `[0:1]={a,b}`. None if they are malformed.
 fn bounds(text: &str) -> Option<(Vec<(usize, i32)>, &str)> {
     let (mut dimensions, mut rest) = (Vec::new(), text);
     while let Some(inner) = rest.strip_prefix('[') {
@@ -125,7 +125,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads one pair of braces and what is in them; None if it is malformed.
+    /// Parses one pair of braces with its contents. None if it is malformed.
     fn braces(&mut self, depth: usize) -> Option<()> {
         if depth == Array::DIMENSIONS_MAX {
             return None;
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_lead_back() {
+    fn text_format_round_trips() {
         for text in ["{}", "{1,2,NULL}", "{{1,2},{3,4}}"] {
             assert_eq!(Array::from_text(text, Type::Int4).expect("is one").to_text(Type::Int4), text);
         }
@@ -223,14 +223,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_is_refused() {
+    fn malformed_text_is_rejected() {
         for text in ["", "1,2", "{1,2", "{1,,2}", "{{1,2},{3}}", "{1}}", "{a}"] {
             assert!(Array::from_text(text, Type::Int4).is_err(), "{text}");
         }
     }
 
     #[test]
-    fn elements_have_numbers() {
+    fn subscripts_select_elements() {
         let array = Array::from_text("{{1,2},{3,4}}", Type::Int4).expect("is one");
         assert_eq!(array.at(&[2, 1]), Value::Int(3));
         assert_eq!(array.at(&[2]), Value::Null);

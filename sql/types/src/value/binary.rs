@@ -10,7 +10,7 @@ pub(super) fn invalid(ty: Type) -> SqlError {
     SqlError::new(state::INVALID_BINARY_REPRESENTATION, format!("incorrect binary data format for type {ty}"))
 }
 
-/// Signs of a number in groups of digits.
+/// The sign words of the `numeric` format.
 const NEGATIVE: u16 = 0x4000;
 
 /// Reads a value.
@@ -169,7 +169,7 @@ fn array(mut bytes: Bytes, element: Type) -> Result<Array> {
     Ok(Array { dimensions, elements })
 }
 
-/// Writes a value that is not NULL behind `out`.
+/// Appends a non-NULL value to `out`.
 ///
 /// # Errors
 /// `0A000` for types that have no binary format here.
@@ -234,7 +234,7 @@ pub fn to_binary(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-/// Reads what [`write_sized`] writes.
+/// The inverse of [`write_sized`].
 pub(super) fn read_sized(bytes: &mut Bytes, ty: Type) -> Result<Value> {
     match usize::try_from(bytes.try_get_i32().map_err(|_| invalid(ty))?) {
         Err(_) => Ok(Value::Null),
@@ -243,7 +243,7 @@ pub(super) fn read_sized(bytes: &mut Bytes, ty: Type) -> Result<Value> {
     }
 }
 
-/// Writes a value behind its length; NULL has the length -1.
+/// Writes a length-prefixed value. NULL has the length -1.
 pub(crate) fn write_sized(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     if value.is_null() {
         out.put_i32(-1);
@@ -263,7 +263,7 @@ mod tests {
     use crate::value::{from_text, to_text};
 
     #[test]
-    fn values_lead_back() {
+    fn binary_format_round_trips() {
         for (ty, text) in [
             (Type::Bool, "t"),
             (Type::Int2, "-7"),
@@ -290,11 +290,11 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn invalid_values_are_rejected() {
         for ty in [Type::Int4, Type::Uuid, Type::Numeric, Type::Jsonb, Type::Array(&Type::Int4)] {
             assert!(from_binary(Bytes::from_static(&[9, 9, 9]), ty).is_err(), "{ty}");
         }
-        // An array that says it had more elements than it has bytes.
+        // An array that claims more elements than it has bytes.
         let mut bomb = vec![0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 23, 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 1];
         bomb.extend([0; 8]);
         assert!(from_binary(bomb.into(), Type::Array(&Type::Int4)).is_err());

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ways_are_read() {
+    fn hex_and_escape_formats_are_parsed() {
         assert_eq!(read("\\x61 62"), Ok(b"ab".to_vec()));
         assert_eq!(read("a\\142\\\\"), Ok(b"ab\\".to_vec()));
         assert_eq!(write(b"ab\xff"), "\\x6162ff");

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::hash::Hasher;
 
-/// Compares two values that are not NULL; where NULL stands inside of others, it comes last.
+/// Compares two non-NULL values. A NULL within an array or a record sorts last.
 pub fn compare(left: &Value, right: &Value) -> Ordering {
     match (left, right) {
         (Value::Null, Value::Null) => Ordering::Equal,
@@ -18,7 +18,7 @@ pub fn compare(left: &Value, right: &Value) -> Ordering {
         (Value::Float(left), Value::Float(right)) => compare_floats(*left, *right),
         (Value::Numeric(left), Value::Numeric(right)) => left.cmp(right),
         (Value::Text(left), Value::Text(right)) => left.cmp(right),
-        // A row made elsewhere may have a text where this one has a `character`.
+        // A row from another source may have `text` where this one has `character`.
         (Value::Character(left) | Value::Text(left), Value::Character(right) | Value::Text(right)) => {
             without_blanks(left).cmp(without_blanks(right))
         }
@@ -78,13 +78,13 @@ impl Value {
     }
 }
 
-/// What counts of a `character(n)`.
+/// A `character(n)` value without its insignificant trailing spaces.
 #[inline]
 pub fn without_blanks(text: &str) -> &str {
     text.trim_end_matches(' ')
 }
 
-/// What a text is compared as with the values of a column of that type: a foreign key may lead from one text type to another.
+/// Converts a text for comparison with a column of this type. A foreign key may link different text types.
 #[inline]
 pub fn as_in_column(value: &Value, ty: Type) -> Value {
     match value {
@@ -104,7 +104,7 @@ fn compare_all(left: &[Value], right: &[Value]) -> Ordering {
     pairs.into_iter().find(|order| order.is_ne()).unwrap_or_else(|| left.len().cmp(&right.len()))
 }
 
-/// Whether two rows of values are the same where NULL is taken for one value: for groups and sets.
+/// Whether two rows are equal, with NULL equal to NULL, as for grouping and set operations.
 #[inline]
 pub fn equal(left: &[Value], right: &[Value]) -> bool {
     left.len() == right.len() && compare_all(left, right).is_eq()
@@ -117,7 +117,7 @@ pub fn hash_into(value: &Value, hasher: &mut impl Hasher) {
         Value::Bool(value) => hasher.write_u8(1 + u8::from(*value)),
         Value::Int(number) | Value::Time(number) | Value::Timestamp(number) => hasher.write_i64(*number),
         Value::Float(number) => {
-            // Both zeros are equal, and so are all that are no number.
+            // Both zeros are equal, and so are all NaNs.
             let number = if *number == 0.0 {
                 0.0
             } else if number.is_nan() {
@@ -184,7 +184,7 @@ pub enum Comparison {
 }
 
 impl Comparison {
-    /// Whether it holds where the left value stands so to the right one.
+    /// Whether it holds for this ordering of the left and the right value.
     #[inline]
     pub fn holds(self, order: Ordering) -> bool {
         match self {
@@ -209,7 +209,7 @@ impl Comparison {
         }
     }
 
-    /// As it is written.
+    /// Its operator symbol.
     #[inline]
     pub fn sign(self) -> &'static str {
         match self {

@@ -74,7 +74,7 @@ fn text_with(shortest: fn(f64, Type) -> String, number: f64, ty: Type) -> String
     }
 }
 
-/// The shortest text that leads back to the same number, as PostgreSQL writes it.
+/// The shortest text that round-trips, as PostgreSQL writes it.
 pub(super) fn float_text(number: f64, ty: Type) -> String {
     text_with(shortest_in_postgres, number, ty)
 }

@@ -1,4 +1,4 @@
-//! Values, and everything that is done with them alone: reading, writing, comparing.
+//! Values, and the operations that need no catalog: input, output and comparison.
 
 mod array;
 mod array_assign;
@@ -50,22 +50,22 @@ use std::sync::Arc;
 /// Microseconds of a day.
 pub const DAY: i64 = 86_400_000_000;
 
-/// A value. Which type an integer or a text has is known where the value is used.
+/// A value. The exact type of an integer or a text is known from its context.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
-    /// Nothing is known of it.
+    /// NULL.
     Null,
     /// Of `boolean`.
     Bool(bool),
-    /// Of the whole numbers, and the numbers of objects.
+    /// Of the integer and OID types.
     Int(i64),
     /// Of `real` and `double precision`.
     Float(f64),
     /// Of `numeric`.
     Numeric(Decimal),
-    /// Of the text types but `character`.
+    /// Of the text types other than `character`.
     Text(Arc<str>),
-    /// Of `character(n)`, with the blanks at its end. They do not count where it is compared.
+    /// Of `character(n)`, with its trailing spaces, which comparisons ignore.
     Character(Arc<str>),
     /// A string that compares by a collation.
     Collated(Arc<collation::Collated>),
@@ -85,7 +85,7 @@ pub enum Value {
     Json(Arc<Json>),
     /// Of arrays.
     Array(Arc<Array>),
-    /// Several values together.
+    /// Of records.
     Record(Arc<[Value]>),
     /// Of a type that implements [`Scalar`].
     Scalar(Arc<dyn AnyScalar>),
@@ -126,7 +126,7 @@ impl Value {
         }
     }
 
-    /// The whole number in it.
+    /// The integer in it.
     #[inline]
     pub fn as_int(&self) -> Option<i64> {
         if let Self::Int(number) = self { Some(*number) } else { None }
@@ -148,7 +148,7 @@ impl Value {
         }
     }
 
-    /// About how many bytes it takes in memory.
+    /// Its approximate size in memory.
     pub fn weight(&self) -> usize {
         let beside = match self {
             Self::Text(text) | Self::Character(text) => text.len() + 16,
@@ -198,7 +198,7 @@ impl From<String> for Value {
     }
 }
 
-/// About how many bytes rows take.
+/// The approximate size of rows in memory.
 #[inline]
 pub fn weight(rows: &[Row]) -> usize {
     rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()

@@ -1,4 +1,4 @@
-//! Values as bytes that say themselves what they are, for rows that leave memory for a while.
+//! A self-describing encoding of values, for rows that are temporarily moved out of memory.
 
 use super::collation::{Collated, Collator};
 use super::scalar::Input;
@@ -44,7 +44,7 @@ fn take_text<'a>(from: &mut &'a [u8]) -> Result<&'a str> {
     std::str::from_utf8(take_bytes(from)?).map_err(|_| corrupt())
 }
 
-/// Writes values behind each other, with their number in front.
+/// Appends the number of values, and then each value.
 #[inline]
 pub fn pack(values: &[Value], out: &mut Vec<u8>) {
     out.extend((values.len() as u32).to_le_bytes());
@@ -159,14 +159,14 @@ fn unpack_scalar(from: &mut &[u8]) -> Result<Value> {
     (input.binary)(take_bytes(from)?)
 }
 
-/// Reads what [`pack`] has written, and goes behind it.
+/// Decodes the output of [`pack`], and advances past it.
 ///
 /// # Errors
-/// `XX001` for other bytes.
+/// `XX001` for malformed input.
 #[inline]
 pub fn unpack(from: &mut &[u8]) -> Result<Vec<Value>> {
     let count = take_count(from)?;
-    // Each has a byte at least.
+    // Each value takes at least one byte.
     let mut values = Vec::with_capacity(count.min(from.len()));
     for _ in 0..count {
         values.push(unpack_one(from)?);
@@ -230,7 +230,7 @@ mod tests {
     use crate::value::from_text;
 
     #[test]
-    fn all_kinds_of_values_come_back() {
+    fn all_kinds_of_values_round_trip() {
         let mut values = vec![Value::Null];
         for (ty, text) in [
             (Type::Bool, "t"),

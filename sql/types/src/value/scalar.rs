@@ -36,7 +36,7 @@ pub trait Scalar: Debug + Send + Sync + Sized + 'static {
     /// Appends bytes that sort as the values do, and are equal exactly if the values are. Indexes store them.
     fn write_key(&self, out: &mut Vec<u8>);
 
-    /// About how many bytes it takes in memory.
+    /// Its approximate size in memory.
     fn weight(&self) -> usize {
         size_of::<Self>()
     }

@@ -1,4 +1,4 @@
-//! The bounds of a value that a statement makes.
+//! Size limits of the values that a statement computes.
 
 use super::Value;
 use super::range::{Cut, cuts};
@@ -38,7 +38,7 @@ pub fn made(value: &Value) -> Result<()> {
     }
 }
 
-/// How many rows and arrays lie within each other.
+/// The nesting depth of records and arrays.
 fn nesting(value: &Value) -> u32 {
     let inner: &[Value] = match value {
         Value::Record(fields) => fields,

@@ -1,4 +1,4 @@
-//! Values as text: what clients send and get, unless they ask for binary.
+//! The text format of values, which clients use unless they request binary.
 
 use super::float_text::float_text;
 use super::{
@@ -18,7 +18,7 @@ fn out_of_range(text: &str, ty: Type) -> SqlError {
     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, message)
 }
 
-/// The least and the greatest value of a whole number's type.
+/// The minimum and the maximum of an integer type.
 pub fn bounds(ty: Type) -> (i64, i64) {
     match ty {
         Type::Int2 => (i16::MIN.into(), i16::MAX.into()),
@@ -72,7 +72,7 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
         | Type::Regcollation
         | Type::Regnamespace
         | Type::Regrole => {
-            // Names are looked up where the catalog is known.
+            // Names are resolved by a layer that has the catalog.
             Value::Int(trimmed.parse::<u32>().map_err(|_| invalid(text, ty))?.into())
         }
         Type::Float4 | Type::Float8 => Value::Float(float(trimmed, ty).ok_or_else(|| invalid(text, ty))??),
@@ -229,7 +229,7 @@ pub fn to_text(value: &Value, ty: Type) -> String {
     }
 }
 
-/// The type that a value has if nothing else is known of it.
+/// The default type of a value without context.
 pub fn natural_type(value: &Value) -> Type {
     match value {
         Value::Null | Value::Text(_) => Type::Text,
@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_lead_back() {
+    fn text_format_round_trips() {
         for (ty, text) in [
             (Type::Bool, "t"),
             (Type::Int2, "-32768"),

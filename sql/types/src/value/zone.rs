@@ -1,7 +1,7 @@
-//! Time zones, and the one that the running statement goes by.
+//! Time zones, and the zone of the running statement.
 //!
-//! Texts of moments depend on the session's zone, and are made in many places. So it is not handed through all of them: whoever polls a session
-//! does it [within](Within) its zone.
+//! The text of a timestamp depends on the session's zone, and is produced in many places. So the zone is not passed as an argument: each
+//! session is polled [within](Within) its zone.
 
 use super::digits::write_digits;
 use super::{DateOrder, OutputStyle};
@@ -25,9 +25,9 @@ const CYCLE: i64 = 146_097 * super::DAY;
 /// A zone.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Zone {
-    /// Always so many seconds ahead of UTC.
+    /// A fixed offset, in seconds east of UTC.
     Fixed(i32),
-    /// One that people have a name for.
+    /// A named zone.
     Named(Arc<str>, TimeZone),
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn at(micros: i64) -> Timestamp {
 }
 
 impl Zone {
-    /// Reads what stands behind a time: `+02`, `-03:30`, `UTC`, or a name.
+    /// Parses the zone after a time: `+02`, `-03:30`, `UTC`, or a name.
     pub fn parse(name: &str) -> Option<Self> {
         let name = name.trim();
         let lower = name.to_lowercase();
@@ -105,7 +105,7 @@ impl Zone {
         }
     }
 
-    /// Reads the name of a zone where it stands alone. An offset counts to the west here, as in POSIX.
+    /// Parses a zone without a time. As in POSIX, a positive offset is west of UTC here.
     pub fn named(name: &str) -> Option<Self> {
         // The abbreviation in `<+03>-03` is only a label.
         let name =
@@ -133,7 +133,7 @@ impl Zone {
         if is_endless(utc) { utc } else { utc.saturating_add(i64::from(self.ahead(utc)) * 1_000_000) }
     }
 
-    /// The moment of a local time. Of two the later one; one that was left out counts as if clocks had not been changed yet.
+    /// Converts local time to UTC. An ambiguous time is the later instant, and a skipped one uses the offset before the transition.
     pub fn to_utc(&self, local: i64) -> i64 {
         let ahead = match self {
             _ if is_endless(local) => 0,
@@ -233,7 +233,7 @@ pub fn present() -> Zone {
     PRESENT.with_borrow(Clone::clone)
 }
 
-/// Does something in a zone.
+/// Runs a closure in a zone.
 pub fn within<T>(zone: &Zone, inner: impl FnOnce() -> T) -> T {
     let before = PRESENT.replace(zone.clone());
     let result = inner();
@@ -248,7 +248,7 @@ type SessionState = (Zone, DateOrder, OutputStyle, Option<i64>);
 pub struct OwnZone(Arc<Mutex<SessionState>>);
 
 impl OwnZone {
-    /// It is this one from now on, also for the rest of the running statement.
+    /// Changes the zone, also for the rest of the running statement.
     #[inline]
     pub fn set(&self, zone: Zone, date_order: DateOrder, style: OutputStyle) {
         style.make_current();
@@ -269,13 +269,13 @@ impl OwnZone {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Runs something in it.
+    /// Runs a future in it.
     pub fn within<F>(&self, inner: F) -> Within<F> {
         Within { zone: self.clone(), inner: Box::pin(inner) }
     }
 }
 
-/// What runs in a session's zone.
+/// A future that runs in a session's zone.
 pub struct Within<F> {
     zone: OwnZone,
     inner: Pin<Box<F>>,
@@ -300,7 +300,7 @@ mod tests {
     use crate::value::datetime::parse_timestamp;
 
     #[test]
-    fn clocks_that_change_are_followed() {
+    fn offset_transitions_are_applied() {
         let berlin = Zone::parse("europe/berlin").expect("is known");
         assert!(matches!(&berlin, Zone::Named(name, _) if &**name == "Europe/Berlin"));
         let time = |text| parse_timestamp(text, None).expect("a time");

@@ -64,7 +64,7 @@ impl Locale {
     }
 
     /// # Errors
-    /// Those of [`Collator::new`].
+    /// The errors of [`Collator::new`].
     pub fn icu(locale: &str, is_deterministic: bool) -> Result<Self> {
         Ok(Self::new(Provider::Icu(locale.to_owned()), Some(Collator::new(locale, is_deterministic)?)))
     }

@@ -43,7 +43,7 @@ impl Catalog {
         if let Object::Collation(collation) = self.own_object(id)? { Some(collation) } else { None }
     }
 
-    /// The built-in collations, and those of the database.
+    /// The built-in collations, and database errors.
     pub fn collations(&self) -> impl Iterator<Item = &Collation> {
         let ids = built_in::ids().chain(self.marked(Mark::Collation).map(Object::id));
         ids.filter_map(|id| self.collation(id))

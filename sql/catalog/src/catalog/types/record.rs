@@ -148,10 +148,10 @@ impl UserType {
             .chain(self.multirange().into_iter().flat_map(|own| [own.id, own.array_id]))
     }
 
-    /// A number for a new label: after all others, or right before or after another one.
+    /// Returns the number for a new label: at the end, or directly before or after another label.
     ///
     /// # Errors
-    /// `54000` if there is no room left.
+    /// `54000` if no number is free there.
     pub fn room(&self, beside: Option<(i64, bool)>) -> Result<i64> {
         let Some((number, is_after)) = beside else {
             return Ok(self.labels.keys().next_back().map_or(LABEL_STEP, |last| last + LABEL_STEP));

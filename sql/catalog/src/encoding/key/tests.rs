@@ -65,7 +65,7 @@ fn keys_are_in_the_order_of_their_values() {
             let part = Part { descending, ..Part::bytewise(ty) };
             for pair in values.windows(2) {
                 assert!(compare(&pair[0], &pair[1]).is_lt());
-                // As the first column, and behind another one.
+                // Both as the first column and after another one.
                 let first = |value: &Value| key(std::slice::from_ref(value), &[part]);
                 let second = |value: &Value| key(&[Value::Null, value.clone()], &[part, part]);
                 assert!(!RESERVED.contains(&first(&pair[0])[0]));
@@ -90,7 +90,7 @@ fn no_key_begins_with_a_reserved_byte() {
 }
 
 #[test]
-fn exact_columns_lead_back() {
+fn exact_columns_round_trip() {
     let columns = [
         (Type::Text, "a/./\u{0}b"),
         (Type::Int4, "-300"),

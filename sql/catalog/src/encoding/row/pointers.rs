@@ -209,7 +209,7 @@ pub fn without_values(row: Bytes) -> Result<Bytes> {
     resolve(&row, &|_| false, &Loaded::new())?.ok_or_else(super::corrupt)
 }
 
-/// The error for a pointer that leads nowhere at the time of its row.
+/// The error for a pointer whose value does not exist at its row's timestamp.
 pub fn missing_value() -> SqlError {
     SqlError::new(trandb_sql_types::error::state::DATA_CORRUPTED, "a large value of a stored row is missing")
 }

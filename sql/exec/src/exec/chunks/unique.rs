@@ -1,7 +1,7 @@
 //! Uniqueness against compressed rows, which have no index entries.
 //!
-//! A new entry is written first, and the batches are searched afterwards. The commit validates that nobody else has written the entry
-//! since, so no equal row can have moved into or out of a batch.
+//! A new entry is written first, and the batches are searched afterwards. The commit validates that no other transaction has written the
+//! entry since, so no equal row can have moved into or out of a batch.
 
 use super::unpack::{column_ids, find_compressed, time_in, unpack};
 use crate::exec::Exec;

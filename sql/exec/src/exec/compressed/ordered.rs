@@ -28,7 +28,7 @@ type Position = (i64, Bytes, usize);
 struct Pass {
     rows: BTreeMap<Position, Row>,
     bytes: usize,
-    /// The first row that had no room. All from it on are left to later passes.
+    /// The first row that did not fit. It and all later rows are left to later passes.
     end: Option<Position>,
 }
 
@@ -135,7 +135,7 @@ impl<'p> Merge<'p> {
         self.compressed.front().map(|row| self.rank(row)).or_else(unread)
     }
 
-    /// The next rows, perhaps none as yet. None at the end.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(
         &mut self,
         plain: &mut ScanState<'_>,

@@ -58,7 +58,7 @@ impl<'p> CompressedScan<'p> {
         Ok(if self.is_only_plain { self.plain.pipeline(exec) } else { None })
     }
 
-    /// The next rows, perhaps none as yet. None at the end.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(in crate::exec) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         self.open(exec).await?;
         match &mut self.phase {

@@ -309,7 +309,7 @@ async fn change_children(
     }
     writer.firing.after_statement(&target, event, exec).await?;
 
-    // A default, or a new key that was rounded to fit, may be the very value that went.
+    // A default, or a new key that was rounded to fit, may equal the removed value.
     if has_kept_key { Box::pin(require_no_children(change, exec)).await } else { Ok(()) }
 }
 

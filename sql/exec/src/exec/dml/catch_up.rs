@@ -1,4 +1,4 @@
-//! Brings the rows that an open transaction has written up to a newer definition of their table.
+//! Updates the rows that an open transaction has written to a newer definition of their table.
 
 use super::references::{ParentChange, Reference, note_child, referencing_tables};
 use super::statement::run_queues;
@@ -16,7 +16,7 @@ use trandb_sql_catalog::store::{Begin, Once, Range, Reading, TransactionSize};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// Rows that are looked at together.
+/// The rows in one batch.
 const ROWS_AT_ONCE: usize = 500;
 
 pub(in crate::exec) fn changed_concurrently(table: &Table) -> SqlError {
@@ -25,10 +25,10 @@ pub(in crate::exec) fn changed_concurrently(table: &Table) -> SqlError {
     SqlError::new(state::SERIALIZATION_FAILURE, message)
 }
 
-/// Writes the entries of new indexes, and checks new constraints. `then` is the catalog that the rows were written by, with `old` in it.
+/// Writes the entries of new indexes, and checks new constraints. The rows were written under the catalog `then`, which contains `old`.
 ///
 /// # Errors
-/// Those of the new constraints. `40001` if the table has a new trigger, which cannot be fired after the fact.
+/// Violations of the new constraints. `40001` if the table has a new trigger, which cannot be fired retroactively.
 pub fn catch_up<'f>(
     then: &'f Catalog,
     old: &'f Table,
@@ -66,7 +66,7 @@ pub fn catch_up<'f>(
         if old.writes_as(table) && references.is_empty() {
             return Ok(());
         }
-        // It is not known any more whether a row was deleted or got another key, so no action can be chosen.
+        // It is no longer known whether a row was deleted or its key was updated, so no action can be chosen.
         references
             .iter_mut()
             .for_each(|reference| Arc::make_mut(reference).key.on_delete = OnChange::NoAction);
@@ -80,12 +80,12 @@ pub fn catch_up<'f>(
             return exec.store.flush().await;
         }
         let rules = trandb_sql_planner::bind::write_rules(table, true, exec.environment)?;
-        // The rows are locked, so what is committed is what they were before.
+        // The rows are locked, so their committed versions are the before-images.
         let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
         exec.store.begin_statement().await?;
 
-        // All old entries go before any new one comes: two rows may have swapped their values.
+        // All old entries are deleted before any new one is inserted, because two rows may have swapped their values.
         let mut next = Some(Bytes::new());
         while let Some(keys) = written_keys(table, &mut next, exec).await? {
             for before in rows(&mut *committed, table, keys).await? {
@@ -156,7 +156,7 @@ async fn can_afford_rereading(table: &Table, exec: &mut Exec<'_>) -> Result<bool
     Ok(is_affordable)
 }
 
-/// The next keys of rows that the transaction has written or removed; none at the end.
+/// The next keys of rows that the transaction has written or deleted, or `None` at the end.
 pub(super) async fn written_keys(
     table: &Table,
     next: &mut Option<Bytes>,
@@ -173,7 +173,7 @@ pub(super) async fn written_keys(
     Ok(Some(page.entries.into_iter().map(|(key, _)| key).collect()))
 }
 
-/// The rows of those keys that have one, with the large values of their key columns.
+/// The existing rows with these keys, with the large values of their key columns.
 pub(super) async fn rows(
     store: &mut dyn KvTransaction,
     table: &Table,

@@ -124,7 +124,7 @@ pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFutu
             let mut exclusive = table.indexes.iter().filter(|index| index.is_unique || index.is_exclusion());
             !exclusive.any(|index| differs(table, index, &old.values, &new.values))
         };
-        // The rows are locked, so what is committed is what they were before.
+        // The rows are locked, so their committed versions are the before-images.
         let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
         exec.store.begin_statement().await?;

@@ -278,7 +278,7 @@ impl Search {
                         Box::pin(self.lock_ahead(keys.mode, is_stale, exec)).await?;
                     }
                     match self.take_first(keys.values[number], keys.mode, exec).await? {
-                        // A child that went while its lock was awaited may be back under another key.
+                        // A child that disappeared during the wait for its lock may now exist under another key.
                         None => self.needs_query = true,
                         row => return Ok(row),
                     }

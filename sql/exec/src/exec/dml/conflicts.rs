@@ -1,4 +1,4 @@
-//! Finds the rows that `ON CONFLICT` meets, for many proposed rows at once.
+//! Finds the conflicting rows of `ON CONFLICT`, for many proposed rows at once.
 //!
 //! The locks are those that each row would take by itself, in the same order, and the request ends at the first one that is busy. So
 //! statements that sort their rows do not deadlock. A row without a result here is probed by itself, and may wait.
@@ -18,7 +18,7 @@ use trandb_sql_expr::plan::Conflict;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
-/// What a proposed row meets.
+/// The result of probing for a proposed row.
 pub(super) enum Outcome {
     Free,
     /// A row that stays as it is.

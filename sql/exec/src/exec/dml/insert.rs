@@ -235,7 +235,7 @@ async fn upsert_all(
             let first = &rows.as_slice()[..ahead];
             covered = Box::pin(conflicts.look_ahead(first, &missing, &mut part.writer.members, exec)).await?;
         }
-        // The row that has ended the request goes by itself. Where many do, the requests stay small.
+        // The row that has ended the request is processed separately. If that is frequent, the requests stay small.
         for _ in 0..ahead.min(covered + 1) {
             exec.defaults_left = rows.len();
             let Some(row) = rows.next() else { break };

@@ -36,7 +36,7 @@ fn parts(mut plan: &Plan) -> Option<(&Scan, &LockedTable, Vec<&[Expr]>)> {
 /// Returns the same as [`Exec::collect`], or none if the plan has to run. The row may then be locked already.
 ///
 /// # Errors
-/// Those of its expressions and of the database.
+/// Expression and database errors.
 pub async fn lock_single_row(plan: &Plan, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
     let Some((scan, locked, projections)) = parts(plan) else { return Ok(None) };
     let applies = !exec.store.has_single_snapshot()

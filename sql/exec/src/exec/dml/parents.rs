@@ -91,10 +91,10 @@ pub(super) fn parent_lock(
     Some((index.keyspace.clone(), entry_of(key, to, index, wanted), KEY_SHARE))
 }
 
-/// For each list of values, whether there is a parent with them. It stays until the transaction ends.
+/// Returns, for each list of values, whether a parent row has them. That row stays locked until the transaction ends.
 ///
 /// # Errors
-/// `40001` if the transaction sees one moment, and a parent has gone since.
+/// `40001` if the transaction has a single snapshot, and a parent has been deleted since.
 pub(super) async fn parents_exist(
     key: &ForeignKey,
     wanted: &[&[Value]],
@@ -153,7 +153,7 @@ async fn exist_in_table(key: &ForeignKey, wanted: &[&[Value]], exec: &mut Exec<'
     Ok(exist)
 }
 
-/// Locks the rows that entries of a unique index lead to. Answers the entries that have one.
+/// Locks the rows that entries of a unique index point to. Returns the entries that have a row.
 async fn lock_rows_of(
     entries: Vec<Bytes>,
     table: &Table,

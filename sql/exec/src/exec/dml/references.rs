@@ -1,7 +1,7 @@
 //! Foreign keys are checked at the end of a statement, which may have written both sides.
 //!
-//! A child holds a key-share lock on its parent, and a parent that goes is locked exclusively. So one of the two waits for the other, and then sees
-//! what it has committed.
+//! A child holds a key-share lock on its parent, and deleting a parent takes an exclusive lock. So one transaction waits for the other, and
+//! then sees its committed changes.
 
 use super::member::Member;
 use super::parents::{columns_in, parent_lock, parents_exist, to_member};
@@ -275,7 +275,7 @@ pub(super) fn check_movable(source: &Member, destination: &Member, exec: &Exec<'
     Ok(())
 }
 
-/// Whether a row still refers to these values: a foreign key of the same statement, for one, may have changed or removed it.
+/// Whether a row still references these values. A foreign key action of the same statement, for example, may have changed or deleted it.
 pub(super) async fn still_refers(
     table: &Table,
     key: &ForeignKey,

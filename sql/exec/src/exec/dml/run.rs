@@ -19,7 +19,7 @@ const EVENTS: [TriggerEvent; 3] = [TriggerEvent::Insert, TriggerEvent::Update, T
 /// Runs a statement that changes rows.
 ///
 /// # Errors
-/// Those of constraints, expressions and the database. The transaction may hold a part of its changes then, and must not commit.
+/// Constraint violations, and expression and database errors. The transaction may then hold partial changes, and must not commit.
 pub fn run<'f>(change: &'f Change, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Changed>> {
     Box::pin(async move {
         begin(change.has_overlap, exec);

@@ -18,7 +18,7 @@ fn name_of(key: &ForeignKey, catalog: &Catalog) -> String {
     catalog.table(key.to).map_or_else(String::new, |to| to.name.clone())
 }
 
-/// A row refers to nothing.
+/// The error for a row that references a missing key.
 pub fn missing(from: &Table, key: &ForeignKey, wanted: &Row, catalog: &Catalog) -> SqlError {
     let message = format!(
         "insert or update on table \"{}\" violates foreign key constraint \"{}\"",
@@ -32,7 +32,7 @@ pub fn missing(from: &Table, key: &ForeignKey, wanted: &Row, catalog: &Catalog) 
     reference_error(message, detail, from, &key.name)
 }
 
-/// A row went that others refer to.
+/// The error for a removed key that is still referenced.
 pub(super) fn still_needed(from: &Table, key: &ForeignKey, wanted: &Row, catalog: &Catalog) -> SqlError {
     let to = name_of(key, catalog);
     let message = format!(
@@ -48,7 +48,7 @@ pub(super) fn still_needed(from: &Table, key: &ForeignKey, wanted: &Row, catalog
     )
 }
 
-/// Says which key a foreign key misses, or is still referred to.
+/// Builds a foreign key violation whose detail names the key.
 fn reference_error(message: String, detail: String, table: &Table, constraint: &str) -> SqlError {
     SqlError::new(state::FOREIGN_KEY_VIOLATION, message)
         .detail(detail)

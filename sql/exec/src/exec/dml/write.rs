@@ -127,7 +127,7 @@ pub(in crate::exec) fn duplicate(table: &Table, index: &Index, row: &[Value]) ->
         .constraint(&index.name)
 }
 
-/// What is answered where a new row has the key of another one in an index; none: that of the rows themselves.
+/// The duplicate key error for a new row. `index` is the position of a secondary index, or `None` for the primary one.
 fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> Taken {
     let (table, row) = (table.clone(), row.clone());
     Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
@@ -204,10 +204,10 @@ pub(super) fn own_version(exec: &Exec<'_>) -> RowVersion {
     RowVersion::inserted_by(transaction_id(exec.environment))
 }
 
-/// Writes a new row. That there is such a row already may be told later: when others are written, or at the end of the statement.
+/// Inserts a row. A duplicate key may be reported later: by another write, or at the end of the statement.
 ///
 /// # Errors
-/// `23505` where there is such a row.
+/// `23505` for a duplicate key.
 pub(in crate::exec) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
     let version = own_version(exec);
     insert_version(table, row, version, exec).await
@@ -223,7 +223,7 @@ pub(in crate::exec) async fn insert_version(
     let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
     let Encoded { row: value, writes } = split(table, &key, value, &|| Some(exec.database.random()))?;
     large::write_values(table, writes, exec).await?;
-    // A key that was made up for the row is new.
+    // A generated row ID is always unique.
     if !table.has_primary_key() && table.indexes.is_empty() {
         return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
     }
@@ -254,10 +254,10 @@ pub(super) fn are_identical(
     ids.all(|id| table.place(id).is_some_and(|place| is_identical(&old[place], &new[place])))
 }
 
-/// Writes other values over a row that is locked.
+/// Updates a locked row.
 ///
 /// # Errors
-/// `23505` where another row has its new key.
+/// `23505` if another row has the new key.
 pub(in crate::exec) async fn update(
     table: &Arc<Table>,
     before: &StoredRow,
@@ -296,10 +296,10 @@ pub(in crate::exec) async fn update(
     Ok(())
 }
 
-/// Removes a row that is locked.
+/// Deletes a locked row.
 ///
 /// # Errors
-/// Those of the store.
+/// Storage errors.
 pub(in crate::exec) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
     exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     large::write_values(table, large::deletions(before), exec).await?;

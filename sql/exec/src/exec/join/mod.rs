@@ -1,4 +1,4 @@
-//! Joins: each left row with its right ones, which are looked up for it, found by equal values, or tried one after the other.
+//! Joins: by index lookups, with a hash table, or as a nested loop.
 
 mod catalog;
 mod method;
@@ -18,13 +18,12 @@ use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, equal, weight};
 
-/// Pairs of one batch, and pairs that are tried before the statement may be stopped.
+/// The pairs in one batch, and the pairs that are tested between two cancellation checks.
 const BATCH: usize = 4096;
 
 /// The most rows with an equal key that a spatial join tests without its R-tree.
 const TESTED_MAX: usize = 8;
 
-/// Where left rows come from.
 enum Left<'p> {
     Plan(Operator<'p>),
     Disk(Kept),
@@ -39,16 +38,15 @@ impl Left<'_> {
     }
 }
 
-/// Left and right rows on disk that belong together.
+/// A spill partition: the left and right rows on disk that can match each other.
 #[derive(Default)]
 struct Part {
     left: Kept,
     right: Kept,
-    /// Some of its right rows were joined before.
+    /// Some of its right rows have been joined already.
     has_begun: bool,
 }
 
-/// A join that has begun.
 pub(super) struct JoinState<'p> {
     join: &'p Join,
     outer: Outer,
@@ -58,15 +56,15 @@ pub(super) struct JoinState<'p> {
     has_method: bool,
     /// The right rows until they are read. None for a lateral join.
     unread: Option<Operator<'p>>,
-    /// Rows that are still to be joined.
+    /// The spill partitions that remain to be joined.
     parts: Vec<Part>,
-    /// The left rows come again for other right ones.
-    comes_again: bool,
-    /// Left rows that had a partner when they came before, by their numbers. Known where left rows without a partner stay.
+    /// The left rows will be read again for further right rows.
+    rereads_left: bool,
+    /// By position, whether each left row matched in an earlier pass. Only tracked if unmatched left rows are returned.
     had_pair: Vec<bool>,
-    /// How many left rows came in this turn.
+    /// The number of left rows read in this pass.
     count: usize,
-    /// Left rows whose turn is still to come.
+    /// The left rows that remain to be processed.
     lefts: std::vec::IntoIter<Row>,
     /// The right rows of each, if they were looked up together.
     found: std::vec::IntoIter<Matches<'p>>,
@@ -82,24 +80,23 @@ pub(super) struct JoinState<'p> {
     sent: Option<Sent<'p>>,
 }
 
-/// The left row whose turn it is.
 struct Current<'p> {
     left: Row,
     number: usize,
     others: Others<'p>,
-    /// How many of the others have been tried.
+    /// The number of candidates tested so far.
     tried: usize,
     has_pair: bool,
-    /// Bytes that were gathered for it.
+    /// The memory charged for it.
     bytes: usize,
 }
 
-/// What may be its partner.
+/// The candidate right rows of a left row.
 enum Others<'p> {
     LookedUp(Matches<'p>),
-    /// So many right rows.
+    /// All right rows, with their number.
     All(usize),
-    /// Right rows in these places.
+    /// The right rows at these positions.
     Some(Vec<usize>),
 }
 
@@ -107,9 +104,9 @@ enum Others<'p> {
 struct Right {
     table: Arc<HashTable>,
     tree: Option<Box<JoinTree>>,
-    /// Those that have been in a pair, where others stay as well.
+    /// Whether each row has matched, if unmatched right rows are returned too.
     met: Vec<bool>,
-    /// What they take of the statement's memory.
+    /// The statement memory charged for the rows.
     bytes: usize,
 }
 
@@ -123,7 +120,7 @@ impl<'p> JoinState<'p> {
             has_method: false,
             unread: (!join.is_lateral).then(|| Operator::new(&join.right, outer.clone())),
             parts: Vec::new(),
-            comes_again: false,
+            rereads_left: false,
             had_pair: Vec::new(),
             count: 0,
             lefts: Vec::new().into_iter(),
@@ -204,7 +201,7 @@ impl<'p> JoinState<'p> {
         }
     }
 
-    /// A left row has been held against all right ones that there are in this turn.
+    /// Finishes a left row after it has been tested against all right rows of this pass.
     fn end_left(
         &mut self,
         mut current: Current<'p>,
@@ -216,7 +213,7 @@ impl<'p> JoinState<'p> {
             return Ok(());
         }
         let had_pair = self.had_pair.get(current.number).is_some_and(|had_pair| *had_pair);
-        if current.has_pair && self.comes_again {
+        if current.has_pair && self.rereads_left {
             let more = (current.number + 1).saturating_sub(self.had_pair.len());
             exec.charge(more)?;
             self.had_pair.resize(self.had_pair.len() + more, false);
@@ -224,7 +221,7 @@ impl<'p> JoinState<'p> {
         }
         let is_returned = match self.join.kind {
             JoinKind::Semi => current.has_pair,
-            _ => !current.has_pair && !self.comes_again,
+            _ => !current.has_pair && !self.rereads_left,
         };
         if is_returned && !had_pair {
             current.left.resize(self.join.width(), Value::Null);
@@ -269,7 +266,7 @@ impl<'p> JoinState<'p> {
             || self.join.on.as_ref().is_some_and(Expr::has_effects);
     }
 
-    /// The next pairs; none at the end. There may be no pairs in a batch.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if self.is_over {
             return Ok(None);
@@ -327,7 +324,7 @@ impl<'p> JoinState<'p> {
         Ok(Some(pairs))
     }
 
-    /// Pairs the current left row with its next partners, and answers how many it has tried.
+    /// Joins the current left row with its next matches. Returns the number of candidates tested.
     async fn pair(&mut self, pairs: &mut Vec<Row>, exec: &mut Exec<'_>) -> Result<usize> {
         let Some(mut current) = self.current.take() else { return Ok(0) };
         let needs = self.join.on.as_ref().is_some_and(Expr::needs_database);
@@ -412,7 +409,7 @@ impl<'p> JoinState<'p> {
         Ok(Others::Some(right.table.matches(&key).take(needed).collect()))
     }
 
-    /// Right rows that have no partner, where these stay.
+    /// The unmatched right rows, if the join returns them.
     fn rest(&mut self) -> Vec<Row> {
         let Some(right) = self.right.take().filter(|_| self.join.kind.preserves_right()) else {
             return Vec::new();

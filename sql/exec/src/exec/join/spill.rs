@@ -10,11 +10,11 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::hash;
 use trandb_sql_types::value::{Row, Value, weight};
 
-/// Parts that rows on disk are split into.
+/// The number of spill partitions.
 const PARTS: usize = 32;
 
 impl<'p> JoinState<'p> {
-    /// Puts all rows of both sides on disk, those that may be partners into the same part.
+    /// Spills both sides to disk, so that rows which can match are in the same partition.
     pub(super) async fn split(
         &mut self,
         rights: Vec<Row>,
@@ -49,11 +49,11 @@ impl<'p> JoinState<'p> {
     fn part_of(&self, row: &[Value], is_right: bool, exec: &Exec<'_>) -> Result<usize> {
         let key = |(left, right)| exec.value(if is_right { right } else { left }, row, &self.outer);
         let keys = self.join.keys.iter().map(|(left, right)| key((left, right))).collect::<Result<Row>>()?;
-        // The lowest bits tell the rows of a part apart.
+        // The lowest bits are left for the hash table of each partition.
         Ok((hash(&keys) >> 32) as usize % PARTS)
     }
 
-    /// Goes on with the next part, or with more right rows of the same one, if there are any.
+    /// Advances to the next right rows of the current partition, or else to the next partition.
     pub(super) async fn next_part(&mut self, exec: &mut Exec<'_>) -> Result<bool> {
         let Some(mut part) = self.parts.pop() else { return Ok(false) };
         let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -73,8 +73,8 @@ impl<'p> JoinState<'p> {
         }
         self.count = 0;
         self.left = Left::Disk(part.left.clone());
-        self.comes_again = !part.right.is_empty();
-        if self.comes_again {
+        self.rereads_left = !part.right.is_empty();
+        if self.rereads_left {
             self.parts.push(Part { has_begun: true, ..part });
         }
         Ok(true)

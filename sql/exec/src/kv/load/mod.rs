@@ -63,7 +63,7 @@ impl SortedLoad {
     /// Does a part of the work that is due. Returns whether there may be more.
     ///
     /// # Errors
-    /// The load's error for a duplicate, and those of the database.
+    /// The load's error for a duplicate, and database errors.
     pub async fn advance(&mut self) -> Result<bool> {
         Ok(self.rows.advance().await? || self.large_values.advance().await?)
     }

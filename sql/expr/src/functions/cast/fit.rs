@@ -14,7 +14,7 @@ fn padded(text: &str, blanks: usize) -> String {
     padded + &BLANKS[..blanks % BLANKS.len()]
 }
 
-/// Fits a value into its type's modifier. What is too long is an error, unless it is only blanks or the cast was written out.
+/// Applies a type modifier to a value. An overlong value is an error, unless the excess is only spaces or the cast is explicit.
 ///
 /// # Errors
 /// `22001` and `22003`.

@@ -1,4 +1,4 @@
-//! Making a value of one type out of one of another type.
+//! Casts between types.
 
 mod constraints;
 mod fit;
@@ -25,10 +25,10 @@ fn too_large(ty: Type) -> SqlError {
     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"))
 }
 
-/// Makes a value of type `to`, for which [`can_cast`] has said that it can be made, and fits it into the modifier.
+/// Performs a cast to `to` that [`can_cast`] has permitted, and applies the modifier.
 ///
 /// # Errors
-/// `22003`, `22001`, and those of texts that are no such value.
+/// `22003`, `22001`, and the errors of invalid input text.
 pub fn cast(
     value: Value,
     from: Type,
@@ -144,7 +144,7 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
             float if to == Type::Float4 => single(float)?,
             float => Value::Float(float),
         },
-        // Halves go to the even number here, unlike those of `numeric`.
+        // Unlike `numeric`, floats round half to even.
         (Value::Float(number), to) if to.is_integer() => {
             let rounded = number.round_ties_even();
             let fits = (-9.223_372_036_854_776e18..9.223_372_036_854_776e18).contains(&rounded);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn values_become_those_of_other_types() {
+    fn casts_convert_values() {
         for (text, from, to, modifier, result) in [
             ("2.5", Type::Numeric, Type::Int4, Modifier::NONE, "3"),
             ("2.5", Type::Float8, Type::Int4, Modifier::NONE, "2"),
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn invalid_values_are_rejected() {
         for (text, from, to, modifier, state) in [
             ("3000000000", Type::Int8, Type::Int4, Modifier::NONE, "22003"),
             ("1e10", Type::Float8, Type::Int4, Modifier::NONE, "22003"),

@@ -5,21 +5,21 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
-/// Where a cast happens without being asked for.
+/// The contexts in which a cast is applied automatically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CastKind {
     /// Everywhere.
     Implicit,
-    /// When a column gets a value.
+    /// In assignments to a column.
     Assignment,
-    /// Nowhere: it has to be written.
+    /// Never: the cast must be explicit.
     Explicit,
 }
 
-/// Numbers can hold the values of those that stand before them.
+/// Each numeric type can hold the values of the types before it.
 const NUMBERS: [Type; 6] = [Type::Int2, Type::Int4, Type::Int8, Type::Numeric, Type::Float4, Type::Float8];
 
-/// Whether there is a cast, and where it happens by itself.
+/// The kind of the cast between two types, if there is one.
 pub fn can_cast(from: Type, to: Type) -> Option<CastKind> {
     use CastKind::{Assignment, Explicit, Implicit};
     if from == to || from == Type::Unknown {

@@ -1,4 +1,4 @@
-//! Objects of the catalog as the statements that make them, for `psql` and `pg_dump`.
+//! Reconstructs the SQL definitions of catalog objects, for `psql` and `pg_dump`.
 
 pub mod classes;
 mod comments;

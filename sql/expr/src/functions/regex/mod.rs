@@ -38,7 +38,7 @@ const COMPILED_BYTES_MAX: usize = 1 << 20;
 /// About the bytes that compiling takes for each byte of an expression.
 const COMPILING_BYTES: usize = 512;
 
-/// Expressions that a thread keeps compiled, since most rows ask for the same ones.
+/// The compiled expressions that a thread caches, since most rows use the same ones.
 const KEPT_MAX: usize = 8;
 
 /// A longer expression is not kept.

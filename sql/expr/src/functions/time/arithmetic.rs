@@ -13,12 +13,12 @@ use trandb_sql_types::value::datetime::{TimeTz, checked_date};
 use trandb_sql_types::value::zone::present;
 use trandb_sql_types::value::{DAY, DateParts, Interval, Value, date_of, days_from_civil};
 
-/// A moment as local time.
+/// Converts a timestamp to local time.
 fn local_time(args: &[Value], at: usize) -> i64 {
     present().to_local(moment(args, at))
 }
 
-/// Adds months and days as the calendar has them there, and hours as they pass.
+/// Adds months and days in the zone's local calendar, and the rest as elapsed time.
 fn add_in_zone(moment: i64, interval: Interval) -> Result<Value> {
     let mut at = moment;
     let none = Interval::default();
@@ -54,7 +54,7 @@ fn between(later: i64, earlier: i64) -> Result<Value> {
     Ok(Value::Interval(Interval { months: 0, days: (micros / DAY) as i32, micros: micros % DAY }))
 }
 
-/// Years, months and days between two moments, as people count them.
+/// The difference between two timestamps in calendar years, months and days.
 fn age(later: i64, earlier: i64) -> Result<Value> {
     if is_infinite(later) || is_infinite(earlier) {
         return Err(out_of_range("timestamp"));
@@ -70,7 +70,7 @@ fn age(later: i64, earlier: i64) -> Result<Value> {
     }
     if days < 0 {
         months -= 1;
-        // As many days as the earlier month has.
+        // Borrow the number of days of the earlier month.
         let next = DateParts { day: 1, micros: 0, ..from }.add_months(1);
         days += days_from_civil(next.year, next.month, 1) - days_from_civil(from.year, from.month, 1);
     }

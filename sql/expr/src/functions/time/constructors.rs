@@ -51,7 +51,7 @@ fn make_local(args: &[Value]) -> Result<i64> {
     midnight.and_then(|midnight| midnight.checked_add(micros)).ok_or_else(|| out_of_range("timestamp"))
 }
 
-/// A numeric zone counts to the east here.
+/// A numeric zone is an offset east of UTC here.
 fn make_in_zone(args: &[Value]) -> Result<Value> {
     let (written, name) = (make_local(args)?, text_at(args, 6));
     let sign = match name.bytes().next() {

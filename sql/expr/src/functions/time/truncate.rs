@@ -41,7 +41,7 @@ fn truncate(args: &[Value], zone: &Zone, ty: Type) -> Result<Value> {
     timestamp(first.checked_mul(DAY).map(|midnight| zone.to_utc(midnight)))
 }
 
-/// `date_bin`: the start of the interval that a timestamp is in, where such intervals follow each other from an origin.
+/// `date_bin`: the start of the bin that contains a timestamp. Bins are consecutive intervals, aligned at an origin.
 fn bin(args: &[Value]) -> Result<Value> {
     let (stride, at, origin) = (span(args, 0), moment(args, 1), moment(args, 2));
     if is_infinite(at) {

@@ -29,7 +29,7 @@ impl Binder<'_> {
     /// Binds a statement that changes rows. Also returns the columns of `RETURNING`.
     ///
     /// # Errors
-    /// Those of names, types and privileges.
+    /// Name, type and privilege errors.
     pub fn change(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
         self.with_row_markers(|| self.or_as_release(|| self.change_clauses(dml)))
     }

@@ -75,10 +75,10 @@ impl Binder<'_> {
     }
 }
 
-/// An expression about a row of a table, as a value of a type if one is asked for.
+/// Binds an expression on a table's row, and casts it if a type is given.
 ///
 /// # Errors
-/// Those of names and types.
+/// Name and type errors.
 pub fn of_row(
     table: &Table,
     expression: &str,
@@ -94,10 +94,10 @@ pub fn of_row(
     }
 }
 
-/// The places of a table's hidden columns that stand for expressions, with these.
+/// The positions of a table's hidden expression columns, with their expressions.
 ///
 /// # Errors
-/// Where an expression of the catalog cannot be read any more.
+/// A stored expression no longer binds.
 pub fn computed(table: &Table, environment: &Environment) -> Result<Vec<(usize, Expr)>> {
     let columns = table.columns.iter().enumerate().filter(|(_, column)| column.is_computed());
     columns

@@ -1,8 +1,8 @@
 //! The further privileges that a historical read needs.
 //!
-//! A view or a `SECURITY DEFINER` function may choose rows by data or by a definition that has changed since, and would then show rows
-//! that the role has lost. So it lends no rights for the past: the session's role must itself be able to read every relation, with all its
-//! rows. The exception is a view that shows all rows, so that a privilege on it equals one on some columns of its table.
+//! A view or a `SECURITY DEFINER` function may choose rows by data or by a definition that has changed since, and would then show rows that
+//! the role has lost. So its owner's privileges do not apply to the past: the session's role must itself be able to read every relation,
+//! with all its rows. The exception is a view that shows all rows, so that a privilege on it equals one on some columns of its table.
 
 use crate::bind::{Binder, DEPTH_MAX, Field};
 use std::sync::Arc;

@@ -63,15 +63,15 @@ pub(in crate::bind) enum Mentioned {
     FunctionValue { ty: Type, has_id: bool },
     /// A built-in function.
     BuiltIn { name: String, is_qualified: bool },
-    /// The name of a relation within quotes. Either `::regclass` stands behind it, or a function takes it as that.
+    /// The name of a relation in a string literal that is cast with `::regclass`, or passed to a function as a `regclass`.
     Value { has_type: bool },
     /// The name of a table, as its whole row.
     WholeRow(String),
     /// A part that has another form for each [`Reader`], such as the type of an extension.
     Forms { stored: String, shown: String },
-    /// A primary key, which no word stands for.
+    /// A primary key, which the text depends on without naming it.
     Key,
-    /// `*`, with the columns that it stands for. A column that is added later is none of them.
+    /// `*`, with the columns that it expands to. Columns that are added later are not included.
     Columns(String),
 }
 
@@ -360,18 +360,18 @@ impl Binder<'_> {
         };
         let columns: Vec<String> = columns().map(column).collect();
 
-        // Without columns it has to stay: nothing else says that.
+        // Without columns, `*` must stay, because no list can replace it.
         if !columns.is_empty() {
             self.mention(span, 0, Mentioned::Columns(columns.join(", ")));
         }
     }
 
-    /// The query needs the primary key with this number: its groups have one row of a table each.
+    /// Records that the query depends on the primary key with this OID, because each group has one row of its table.
     pub(in crate::bind) fn mention_key(&self, id: ObjectId) {
         self.mention(Span::default(), id, Mentioned::Key);
     }
 
-    /// Does something with another text, whose names stand elsewhere.
+    /// Binds another text, whose mentions are not part of this definition.
     pub(in crate::bind) fn elsewhere<T>(&self, run: impl FnOnce() -> T) -> T {
         let (here, was_stored) = (self.record.take(), self.is_stored.replace(true));
         let reading = self.reading.take();

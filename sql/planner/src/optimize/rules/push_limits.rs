@@ -9,7 +9,7 @@ pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
     push(plan, None);
 }
 
-/// `bound` is the number of rows that the consumer reads at the most.
+/// `bound` is the maximum number of rows that the consumer reads.
 fn push(plan: &mut Plan, bound: Option<usize>) {
     match plan {
         // Subqueries need not run for the rows that `OFFSET` skips.

@@ -1,4 +1,4 @@
-//! An open transaction as SQL asks for it.
+//! SQL's interface to an open transaction.
 
 mod locks;
 mod ranges;
@@ -32,14 +32,14 @@ use trandb_sql::store::{
 };
 use trandb_sql::{Result, SqlError, state};
 
-/// An open transaction. One that is dropped ends without effect.
+/// An open transaction. Dropping it rolls it back.
 pub(crate) struct Transaction {
     source: Source,
-    /// None before anything is asked of it: what it sees begins then.
+    /// `None` until the first operation, which determines the snapshot.
     txn: Option<Box<dyn SessionTransaction>>,
     begin: Begin,
     snapshots: Snapshots,
-    /// How many keys, each as often as it was written.
+    /// The number of writes, counting repeated writes of a key.
     written: u32,
     /// The values that it has written to the change log, including those that were rolled back.
     logged: u64,
@@ -142,7 +142,7 @@ impl Transaction {
         }
         if self.snapshots.get() == StatementSnapshot::Pending
             && !self.has_single_snapshot()
-            && goes_by_snapshot(&op)
+            && reads_at_snapshot(&op)
         {
             if self.snapshots.is_current_in_use() {
                 let at = Box::pin(self.current_snapshot()).await?;
@@ -166,7 +166,7 @@ impl Transaction {
         }
     }
 
-    /// Executes an operation that clients have too.
+    /// Executes an operation of the public key-value API.
     async fn ask(&mut self, op: TxnOp) -> Result<TxnResponse, Error> {
         match self.run(SessionOp::Other(&op)).await? {
             SessionReply::Other(response) => Ok(response),
@@ -285,7 +285,7 @@ fn plain_write(Put { keyspace, key, value, is_new }: Put) -> SessionWrite {
 }
 
 /// Whether an operation may read at the statement's snapshot, or at a later time.
-fn goes_by_snapshot(op: &SessionOp<'_>) -> bool {
+fn reads_at_snapshot(op: &SessionOp<'_>) -> bool {
     match op {
         SessionOp::Lock { .. }
         | SessionOp::LockTogether(_)
@@ -323,7 +323,7 @@ fn catalog_lease(lease: Lease, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease
     CatalogLease { end, renew: Box::new(renew) }
 }
 
-/// What must hold for a write.
+/// The precondition of a write.
 fn condition(is_new: bool) -> Condition {
     if is_new { Condition::Absent } else { Condition::Any }
 }
@@ -335,7 +335,7 @@ fn values(reply: SessionReply) -> Result<Values> {
     }
 }
 
-/// What all keys of a range begin with: the database finds the partition by it.
+/// The common prefix of all keys in a range, by which the database finds the partition.
 fn common_prefix(start: &[u8], end: Option<&Bytes>) -> Bytes {
     let Some(end) = end else { return Bytes::new() };
     let same = start.iter().zip(end.iter()).take_while(|(left, right)| left == right).count();
@@ -376,7 +376,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_say_what_their_keys_begin_with() {
+    fn common_prefix_of_ranges() {
         for (start, end, prefix) in [
             ("ab/", Some("ab0"), "ab/"),
             ("ab/c", Some("ab0"), "ab/"),

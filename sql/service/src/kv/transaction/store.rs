@@ -340,7 +340,7 @@ impl KvTransaction for Transaction {
                 self.source.backend.set_catalog_lease(txn.id(), catalog_lease(lease, refusal.clone()));
             }
 
-            // A commit can be asked for again: the answer is what became of the first one. Without an answer it may have been done.
+            // A commit is idempotent: a retry returns the outcome of the first attempt. Without a response, the outcome is unknown.
             let context = self.source.user.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
             let siblings = self.siblings();
             let done = loop {

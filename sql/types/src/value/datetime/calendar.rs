@@ -36,7 +36,7 @@ const DAYS_MIN: i64 = -JULIAN_2000;
 /// The last moment of the year 294276, after which timestamps end.
 const TIMESTAMP_MAX: i64 = 9_223_371_331_200_000_000;
 
-/// A moment in the calendar.
+/// A calendar date and time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DateParts {
     /// The year; 0 is 1 BC.
@@ -72,27 +72,27 @@ pub fn civil_from_days(days: i64) -> (i64, u32, u32) {
     (year_of_era + era * 400 + i64::from(month <= 2), month, day)
 }
 
-/// How many days a month has.
+/// The number of days in a month.
 pub fn days_of_month(year: i64, month: u32) -> u32 {
     let (next_year, next) = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
     (days_from_civil(next_year, next, 1) - days_from_civil(year, month, 1)) as u32
 }
 
-/// A timestamp in the calendar.
+/// Splits a timestamp into its calendar fields.
 pub fn date_of(timestamp: i64) -> DateParts {
     let (year, month, day) = civil_from_days(timestamp.div_euclid(DAY));
     DateParts { year, month, day, micros: timestamp.rem_euclid(DAY) }
 }
 
 impl DateParts {
-    /// The timestamp of the moment; none if it is out of range.
+    /// Converts it to a timestamp, or returns `None` if it is out of range.
     pub fn timestamp(self) -> Option<i64> {
         let days = days_from_civil(self.year, self.month, self.day);
         let timestamp = days.checked_mul(DAY)?.checked_add(self.micros)?;
         (days >= DAYS_MIN && timestamp < TIMESTAMP_MAX).then_some(timestamp)
     }
 
-    /// The same so many months later. A day that the month does not have becomes its last one.
+    /// Adds months. A day beyond the end of the resulting month becomes its last day.
     #[must_use]
     pub fn add_months(self, months: i32) -> Self {
         let month = self.year * 12 + i64::from(self.month) - 1 + i64::from(months);

@@ -5,7 +5,7 @@ use crate::value::zone::Zone;
 use crate::value::{Interval, Scalar};
 
 #[test]
-fn days_lead_back() {
+fn day_numbers_round_trip() {
     assert_eq!(days_from_civil(2000, 1, 1), 0);
     assert_eq!(days_from_civil(1970, 1, 1), -DAYS_TO_2000);
     for days in (-2_400_000..200_000).step_by(997) {

@@ -3,7 +3,7 @@
 use super::{Decimal, Form, Long, POWERS, Special};
 
 impl Decimal {
-    /// Where the number begins, in groups of four digits from the point on, and its first group: PostgreSQL counts so.
+    /// The weight and the value of the first base-10,000 digit, as PostgreSQL defines them.
     pub(super) fn first_group(&self) -> (i64, u32) {
         let Form::Short(digits, scale) = self.0 else { return self.long().first_group() };
         let Some(length) = digits.unsigned_abs().checked_ilog10().map(|last| i64::from(last) + 1) else {
@@ -20,7 +20,7 @@ impl Decimal {
         (weight, group as u32)
     }
 
-    /// In groups of four digits: where the first one stands, and all of them without zeros at either end.
+    /// The weight of the first base-10,000 digit, and all such digits without leading or trailing zeros.
     pub fn groups(&self) -> (i16, Vec<u16>) {
         let Form::Short(digits, scale) = self.0 else {
             return self.special().map_or_else(|| self.long().groups(), Special::groups);
@@ -44,7 +44,7 @@ impl Decimal {
         (weight as i16, groups)
     }
 
-    /// Puts together what [`Self::groups`] took apart.
+    /// The inverse of [`Self::groups`].
     pub fn of_groups(is_negative: bool, weight: i16, scale: u16, groups: &[u16]) -> Self {
         Long::of_groups(is_negative, weight, scale, groups).into()
     }

@@ -1,4 +1,4 @@
-//! Numbers of any length. They are computed with where [`Decimal`](super::Decimal) has no shorter way.
+//! Arbitrary-precision numbers, used where [`Decimal`](super::Decimal) has no fast path.
 
 use crate::error::{Result, SqlError, state};
 use num_bigint::{BigInt, Sign};
@@ -6,24 +6,24 @@ use num_traits::{Signed, Zero};
 use std::cmp::Ordering;
 use std::fmt;
 
-/// Digits behind the point at the most. More are refused.
+/// The maximum scale. A larger one is rejected.
 pub(super) const SCALE_MAX: u32 = 16_383;
 
-/// Digits before the point at the most.
+/// The maximum number of digits before the decimal point.
 const WHOLE_DIGITS_MAX: usize = 131_072;
 
-/// Digits behind the point that a quotient has at the most.
+/// The maximum scale of a quotient.
 pub(super) const QUOTIENT_SCALE_MAX: i64 = 1000;
 
-/// Digits that a quotient has at least, wherever its point is.
+/// The minimum number of significant digits of a quotient.
 pub(super) const QUOTIENT_DIGITS_MIN: i64 = 16;
 
 /// A decimal number of any length.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Long {
-    /// All digits, as if there were no point.
+    /// The unscaled value.
     pub(super) digits: BigInt,
-    /// How many of them stand behind the point.
+    /// The number of fractional digits.
     pub(super) scale: u32,
 }
 
@@ -46,12 +46,12 @@ pub(super) fn overflow() -> SqlError {
 }
 
 impl Long {
-    /// A number of these digits, as many of which as `scale` says stand behind the point.
+    /// Creates a number from its unscaled value and its scale.
     pub(super) fn new(digits: BigInt, scale: u32) -> Self {
         Self { digits, scale }
     }
 
-    /// About how many bytes it takes.
+    /// Its approximate size in bytes.
     pub(super) fn weight(&self) -> usize {
         self.digits.bits() as usize / 8
     }
@@ -70,7 +70,7 @@ impl Long {
         }
     }
 
-    /// Reads a number as PostgreSQL does. None if it is none.
+    /// Parses a number as PostgreSQL does. None if the text is invalid.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let text = text.trim_matches(|character: char| character.is_ascii_whitespace());
         let (number, exponent) = match text.find(['e', 'E']) {
@@ -103,7 +103,7 @@ impl Long {
         })
     }
 
-    /// The same with that many digits behind the point; where they are fewer, rounded.
+    /// Changes the scale, rounding if it decreases.
     #[must_use]
     pub(super) fn with_scale(&self, scale: u32) -> Self {
         let digits = match scale.cmp(&self.scale) {
@@ -116,7 +116,7 @@ impl Long {
         Self { digits, scale }
     }
 
-    /// Rounded to that many digits behind the point, or before it where that is negative.
+    /// Rounds to this many fractional digits. A negative count rounds before the decimal point.
     #[must_use]
     pub(super) fn round(&self, scale: i64) -> Self {
         if scale >= 0 {
@@ -127,7 +127,7 @@ impl Long {
         Self { digits: divide_rounding(&self.digits, &divisor) * zeros, scale: 0 }
     }
 
-    /// Without the digits that are further behind the point.
+    /// Truncates to this many fractional digits.
     #[must_use]
     pub(super) fn truncate(&self, scale: u32) -> Self {
         if scale >= self.scale {
@@ -136,7 +136,7 @@ impl Long {
         Self { digits: &self.digits / power_of_ten(self.scale - scale), scale }
     }
 
-    /// The largest whole number that is not above it.
+    /// The largest integer that is not greater.
     #[must_use]
     pub(super) fn floor(&self) -> Self {
         let whole = self.truncate(0);
@@ -144,13 +144,13 @@ impl Long {
         if is_below { Self { digits: whole.digits - 1, scale: 0 } } else { whole }
     }
 
-    /// The smallest whole number that is not below it.
+    /// The smallest integer that is not less.
     #[must_use]
     pub(super) fn ceil(&self) -> Self {
         self.negate().floor().negate()
     }
 
-    /// The same on the other side of zero.
+    /// The negation.
     #[must_use]
     pub(super) fn negate(&self) -> Self {
         Self { digits: -&self.digits, scale: self.scale }
@@ -182,7 +182,7 @@ impl Long {
         if product.scale > SCALE_MAX { product.with_scale(SCALE_MAX) } else { product }
     }
 
-    /// Where the number begins, in groups of four digits from the point on, and its first group: PostgreSQL counts so.
+    /// The weight and the value of the first base-10,000 digit, as PostgreSQL defines them.
     pub(super) fn first_group(&self) -> (i64, u32) {
         let text = self.digits.magnitude().to_string();
         if self.is_zero() {
@@ -195,14 +195,14 @@ impl Long {
         (weight, group.parse().unwrap_or_default())
     }
 
-    /// The quotient, rounded to that many digits behind the point. `other` is not zero.
+    /// The quotient, rounded to this scale. `other` must not be zero.
     pub(super) fn divide_to(&self, other: &Self, scale: u32) -> Self {
         let dividend = &self.digits * power_of_ten(scale + other.scale);
         let divisor = &other.digits * power_of_ten(self.scale);
         Self { digits: divide_rounding(&dividend, &divisor), scale }
     }
 
-    /// What a whole quotient leaves.
+    /// The remainder of a truncating division.
     ///
     /// # Errors
     /// `22012`.
@@ -214,17 +214,17 @@ impl Long {
         Ok(Self { digits: left % right, scale })
     }
 
-    /// Its square root, with that many digits behind the point.
+    /// Its square root, with this scale.
     pub(super) fn square_root(&self, scale: u32) -> Option<Self> {
         if self.digits.is_negative() {
             return None;
         }
-        // One digit more than is shown, to round by.
+        // One extra digit, for rounding.
         let digits = self.truncate(2 * (scale + 1)).with_scale(2 * (scale + 1)).digits;
         Some(Self { digits: digits.sqrt(), scale: scale + 1 }.with_scale(scale))
     }
 
-    /// The number that is written with that many digits.
+    /// Converts a float, keeping this many significant digits.
     pub(super) fn from_f64(number: f64, digits: usize) -> Option<Self> {
         if !number.is_finite() {
             return None;
@@ -236,7 +236,7 @@ impl Long {
         Some(parsed)
     }
 
-    /// Fits it into a column with that many digits altogether and behind the point.
+    /// Applies a column's precision and scale.
     ///
     /// # Errors
     /// `22003`.
@@ -253,7 +253,7 @@ impl Long {
         Ok(rounded)
     }
 
-    /// Checks that it is no longer than numbers may be.
+    /// Checks the limits on the number of digits.
     ///
     /// # Errors
     /// `22003`.
@@ -264,7 +264,7 @@ impl Long {
         if is_near && self.digits.abs() >= power_of_ten(digits_max) { Err(overflow()) } else { Ok(self) }
     }
 
-    /// In groups of four digits: where the first one stands, and all of them without zeros at either end.
+    /// The weight of the first base-10,000 digit, and all such digits without leading or trailing zeros.
     pub(super) fn groups(&self) -> (i16, Vec<u16>) {
         if self.is_zero() {
             return (0, Vec::new());
@@ -282,7 +282,7 @@ impl Long {
         (weight as i16, groups)
     }
 
-    /// Puts together what [`Self::groups`] took apart.
+    /// The inverse of [`Self::groups`].
     pub(super) fn of_groups(is_negative: bool, weight: i16, scale: u16, groups: &[u16]) -> Self {
         let mut digits = BigInt::zero();
         for &group in groups {

@@ -1,6 +1,6 @@
-//! Exact numbers of any length, with PostgreSQL's rules for how many digits a result has.
+//! Exact numbers of arbitrary precision, with PostgreSQL's rules for the scale of results.
 //!
-//! Nearly all numbers fit into a register with all their digits, and are computed with there. Others are [`Long`].
+//! Nearly all numbers fit in a machine word, and take a fast path. The others are [`Long`].
 
 mod groups;
 mod long;
@@ -21,7 +21,7 @@ use std::fmt;
 use std::hash::Hasher;
 use std::sync::Arc;
 
-/// Powers of ten that fit.
+/// The powers of ten that fit in the short form.
 const POWERS: [i64; 19] = {
     let mut powers = [1; 19];
     let mut at = 1;
@@ -35,14 +35,14 @@ const POWERS: [i64; 19] = {
 /// Integers up to here are exact as floating-point numbers, and so are powers of ten up to the 22nd.
 const EXACT_MAX: u64 = 1 << 53;
 
-/// A decimal number. `1.0` and `1.00` are equal, and are written as they were made.
+/// A decimal number. `1.0` and `1.00` are equal, but each keeps its scale for output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Decimal(Form);
 
-/// A number is long only if it has to be: equal ones of one scale have one form.
+/// The long form is used only if necessary, so equal numbers of one scale have the same form.
 #[derive(Clone, PartialEq, Eq)]
 enum Form {
-    /// All digits, as if there were no point, and how many of them stand behind it.
+    /// The unscaled value and the scale.
     Short(i64, u32),
     Long(Arc<Long>),
     Special(Special),
@@ -72,25 +72,25 @@ impl From<Long> for Decimal {
 }
 
 impl Decimal {
-    /// A number of these digits, as many of which as `scale` says stand behind the point.
+    /// Creates a number from its unscaled value and its scale.
     #[inline]
     pub fn new(digits: i64, scale: u32) -> Self {
         Self(Form::Short(digits, scale))
     }
 
-    /// Its digits, as if there were no point, if they fit.
+    /// The unscaled value, if it fits.
     #[inline]
     pub fn digits(&self) -> Option<i64> {
         if let Form::Short(digits, _) = self.0 { Some(digits) } else { None }
     }
 
-    /// The same in as few bytes as they need, the last ones first.
+    /// The unscaled value in the fewest bytes, little-endian.
     #[inline]
     pub fn to_bytes(&self) -> Vec<u8> {
         self.special().map_or_else(|| self.long().digits.to_signed_bytes_le(), Special::to_bytes)
     }
 
-    /// A number of digits as [`Self::to_bytes`] writes them.
+    /// The inverse of [`Self::to_bytes`].
     #[inline]
     pub fn from_bytes(digits: &[u8], scale: u32) -> Self {
         Special::from_bytes(digits)
@@ -115,13 +115,13 @@ impl Decimal {
         }
     }
 
-    /// About how many bytes it takes beside its own.
+    /// Its approximate heap size in bytes.
     #[inline]
     pub fn weight(&self) -> usize {
         if let Form::Long(long) = &self.0 { 64 + long.weight() } else { 0 }
     }
 
-    /// How many digits stand behind the point.
+    /// The number of fractional digits.
     #[inline]
     pub fn scale(&self) -> u32 {
         match &self.0 {
@@ -148,7 +148,7 @@ impl Decimal {
         }
     }
 
-    /// The same with that many digits behind the point; where they are fewer, rounded.
+    /// Changes the scale, rounding if it decreases.
     #[must_use]
     #[inline]
     pub fn with_scale(&self, scale: u32) -> Self {
@@ -164,7 +164,7 @@ impl Decimal {
         self.map_finite(|long| long.with_scale(scale))
     }
 
-    /// Rounded to that many digits behind the point, or before it where that is negative.
+    /// Rounds to this many fractional digits. A negative count rounds before the decimal point.
     #[must_use]
     #[inline]
     pub fn round(&self, scale: i64) -> Self {
@@ -174,28 +174,28 @@ impl Decimal {
         }
     }
 
-    /// Without the digits that are further behind the point.
+    /// Truncates to this many fractional digits.
     #[must_use]
     #[inline]
     pub fn truncate(&self, scale: u32) -> Self {
         self.map_finite(|long| long.truncate(scale))
     }
 
-    /// The largest whole number that is not above it.
+    /// The largest integer that is not greater.
     #[must_use]
     #[inline]
     pub fn floor(&self) -> Self {
         self.map_finite(Long::floor)
     }
 
-    /// The smallest whole number that is not below it.
+    /// The smallest integer that is not less.
     #[must_use]
     #[inline]
     pub fn ceil(&self) -> Self {
         self.map_finite(Long::ceil)
     }
 
-    /// The same on the other side of zero.
+    /// The negation.
     #[must_use]
     #[inline]
     pub fn negate(&self) -> Self {
@@ -206,14 +206,14 @@ impl Decimal {
         }
     }
 
-    /// Without its sign.
+    /// The absolute value.
     #[must_use]
     #[inline]
     pub fn abs(&self) -> Self {
         if self.signum() < 0 { self.negate() } else { self.clone() }
     }
 
-    /// The digits of both with as many behind the point.
+    /// The unscaled values of both numbers at a common scale.
     fn aligned(&self, other: &Self) -> Option<(i128, i128, u32)> {
         let (&Form::Short(left, left_scale), &Form::Short(right, right_scale)) = (&self.0, &other.0) else {
             return None;
@@ -284,7 +284,7 @@ impl Decimal {
         Ok(self.divide_to(other, scale))
     }
 
-    /// The quotient, rounded to that many digits behind the point. `other` is not zero.
+    /// The quotient, rounded to this scale. `other` must not be zero.
     fn divide_to(&self, other: &Self, scale: u32) -> Self {
         if let (&Form::Short(digits, own), &Form::Short(divisor, others)) = (&self.0, &other.0)
             && let Some(shift) = (scale + others).checked_sub(own)
@@ -296,7 +296,7 @@ impl Decimal {
         self.long().divide_to(&other.long(), scale).into()
     }
 
-    /// What a whole quotient leaves.
+    /// The remainder of a truncating division.
     ///
     /// # Errors
     /// `22012`.
@@ -316,7 +316,7 @@ impl Decimal {
         self.square_root_to(transcendental::result_scale(2 * self.first_group().0 + 1, self.scale()))
     }
 
-    /// The same with that many digits behind the point.
+    /// The same with this scale.
     #[inline]
     pub fn square_root_to(&self, scale: u32) -> Option<Self> {
         if !self.is_finite() {
@@ -337,7 +337,7 @@ impl Decimal {
         }
     }
 
-    /// The number that is written with that many digits.
+    /// Converts a float, keeping this many significant digits.
     #[inline]
     pub fn from_f64(number: f64, digits: usize) -> Option<Self> {
         if !number.is_finite() {
@@ -346,13 +346,13 @@ impl Decimal {
         Long::from_f64(number, digits).map(Self::from)
     }
 
-    /// Rounded to a whole number that fits.
+    /// Rounds to an integer, if that fits.
     #[inline]
     pub fn to_i64(&self) -> Option<i64> {
         self.with_scale(0).digits()
     }
 
-    /// Fits it into a column with that many digits altogether and behind the point.
+    /// Applies a column's precision and scale.
     ///
     /// # Errors
     /// `22003`.
@@ -370,7 +370,7 @@ impl Decimal {
         self.long().fit(precision, scale).map(Self::from)
     }
 
-    /// Checks that it is no longer than numbers may be.
+    /// Checks the limits on the number of digits.
     ///
     /// # Errors
     /// `22003`.

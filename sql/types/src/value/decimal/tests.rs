@@ -31,7 +31,7 @@ fn halves_round_away_from_zero() {
 }
 
 #[test]
-fn groups_lead_back() {
+fn digit_groups_round_trip() {
     for text in ["0", "1", "-1.5", "12345.678", "0.00001", "100000000", "99999999.9999"] {
         let original = number(text);
         let (weight, groups) = original.groups();
@@ -42,14 +42,14 @@ fn groups_lead_back() {
 }
 
 #[test]
-fn floats_become_what_they_are_written_as() {
+fn floats_convert_by_their_decimal_text() {
     assert_eq!(Decimal::from_f64(1.1, 15).expect("finite").to_string(), "1.1");
     assert_eq!(Decimal::from_f64(1e20, 15).expect("finite").to_string(), "100000000000000000000");
     assert_eq!(Decimal::from_f64(0.1 + 0.2, 15).expect("finite").to_string(), "0.3");
 }
 
 #[test]
-fn a_number_that_does_not_fit_says_what_would() {
+fn overflow_error_states_the_limit() {
     let error = number("123.45").fit(4, 2).expect_err("too large");
     assert_eq!(error.state(), "22003");
     assert_eq!(number("12.345").fit(4, 2).expect("fits").to_string(), "12.35");

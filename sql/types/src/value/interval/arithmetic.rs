@@ -10,17 +10,17 @@ pub struct Interval {
     pub months: i32,
     /// Days and weeks.
     pub days: i32,
-    /// What is shorter than a day.
+    /// The time part, in microseconds.
     pub micros: i64,
 }
 
 impl Interval {
-    /// About how long it is, with months of 30 days: what intervals are compared by.
+    /// Its approximate length with months of 30 days, by which intervals are compared.
     pub fn length(self) -> i128 {
         (i128::from(self.months) * 30 + i128::from(self.days)) * i128::from(DAY) + i128::from(self.micros)
     }
 
-    /// The sum; none if it is too long.
+    /// The sum, or `None` on overflow.
     pub fn plus(self, other: Self) -> Option<Self> {
         Some(Self {
             months: self.months.checked_add(other.months)?,
@@ -29,7 +29,7 @@ impl Interval {
         })
     }
 
-    /// The same backwards.
+    /// The negation.
     pub fn negate(self) -> Option<Self> {
         Some(Self {
             months: self.months.checked_neg()?,
@@ -38,7 +38,7 @@ impl Interval {
         })
     }
 
-    /// So many times as long. What is left of a month goes into days, and what is left of a day into its time.
+    /// Multiplies it. Fractional months spill into days, and fractional days into the time.
     pub fn multiply(self, factor: f64) -> Option<Self> {
         self.scaled(|number| number * factor)
     }
@@ -63,13 +63,13 @@ impl Interval {
         all_fit.then_some(Self { months: months as i32, days: days as i32, micros: micros as i64 })
     }
 
-    /// Whole days out of its time.
+    /// Converts each 24 hours into a day.
     pub fn justify_hours(self) -> Option<Self> {
         let days = self.days.checked_add(i32::try_from(self.micros / DAY).ok()?)?;
         Some(Self { days, micros: self.micros % DAY, ..self }.with_one_sign())
     }
 
-    /// Whole months out of its days.
+    /// Converts each 30 days into a month.
     pub fn justify_days(self) -> Option<Self> {
         let (months, days) = (self.months.checked_add(self.days / 30)?, self.days % 30);
         Some(match (months.signum(), days.signum()) {
@@ -79,12 +79,12 @@ impl Interval {
         })
     }
 
-    /// Whole days out of its time, and whole months out of its days.
+    /// Converts hours into days, and days into months.
     pub fn justify(self) -> Option<Self> {
         let days = i64::from(self.days) + self.micros / DAY;
         let (months, days, micros) =
             (self.months.checked_add((days / 30) as i32)?, (days % 30) as i32, self.micros % DAY);
-        // The sign of what is less than a month, or of the time alone.
+        // The sign of the days, or of the time if there are none.
         let rest = if days == 0 { micros.signum() } else { days.signum().into() };
         let (months, days) = match (months.signum(), rest) {
             (1, -1) => (months - 1, days + 30),
@@ -94,7 +94,7 @@ impl Interval {
         Some(Self { months, days, micros }.with_one_sign())
     }
 
-    /// Days and time point the same way.
+    /// Gives the days and the time the same sign.
     fn with_one_sign(self) -> Self {
         match (self.days.signum(), self.micros.signum()) {
             (1, -1) => Self { days: self.days - 1, micros: self.micros + DAY, ..self },

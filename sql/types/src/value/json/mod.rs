@@ -1,4 +1,4 @@
-//! Values of `jsonb`: numbers keep all their digits, and the members of an object are in one order, each once.
+//! Values of `jsonb`. Numbers keep all their digits, and the members of an object are sorted and unique.
 
 mod parser;
 
@@ -10,7 +10,7 @@ use crate::error::{Result, SqlError, state};
 use std::cmp::Ordering;
 use std::fmt;
 
-/// Arrays and objects within each other. All code that walks a document recurses. Beyond it: `54001`.
+/// The nesting limit of arrays and objects, because all code that walks a document recurses. Beyond it: `54001`.
 const DEPTH_MAX: usize = 1000;
 
 /// A value of `jsonb`.
@@ -24,14 +24,14 @@ pub enum Json {
     Number(Decimal),
     /// A text.
     Text(String),
-    /// Several values in a row.
+    /// An array.
     Array(Vec<Json>),
-    /// Values by name: shorter names come first.
+    /// An object. Shorter keys sort first.
     Object(Vec<(String, Json)>),
 }
 
 impl Json {
-    /// How many arrays and objects lie within each other.
+    /// The nesting depth of its arrays and objects.
     pub(crate) fn depth(&self) -> usize {
         match self {
             Self::Array(elements) => 1 + elements.iter().map(Self::depth).max().unwrap_or(0),
@@ -69,14 +69,14 @@ impl Json {
         Some(&members[at].1)
     }
 
-    /// The element of that number, from the end where it is negative.
+    /// The element at an index. A negative index counts from the end.
     pub fn element(&self, number: i64) -> Option<&Self> {
         let Self::Array(elements) = self else { return None };
         let at = if number < 0 { number + elements.len() as i64 } else { number };
         elements.get(usize::try_from(at).ok()?)
     }
 
-    /// What stands at the end of a path of names and numbers.
+    /// The value at a path of keys and indexes.
     pub fn at_path<'a>(&self, path: impl IntoIterator<Item = &'a str>) -> Option<&Self> {
         path.into_iter().try_fold(self, |json, step| match json {
             Self::Object(_) => json.member(step),
@@ -85,7 +85,7 @@ impl Json {
         })
     }
 
-    /// Whether everything in `other` is in here, at its place. The order of elements does not count.
+    /// The operator `@>`: whether it contains `other` at the same paths. The order of array elements does not matter.
     pub fn contains(&self, other: &Self) -> bool {
         match self {
             // Only at the top level does an array contain a bare scalar.
@@ -102,7 +102,7 @@ impl Json {
                 .iter()
                 .all(|(name, wanted)| self.member(name).is_some_and(|found| found.includes(wanted))),
             (Self::Array(found), Self::Array(wanted)) => {
-                // After a refusal the answer does not matter: the statement ends.
+                // After a refusal the result does not matter, because the statement ends.
                 let may_go_on = || spend(found.len() * STEP).is_ok();
                 wanted.iter().all(|wanted| may_go_on() && found.iter().any(|found| found.includes(wanted)))
             }
@@ -164,7 +164,7 @@ impl Json {
         }
     }
 
-    /// Its kind, as `jsonb_typeof` says.
+    /// Its type, as `jsonb_typeof` returns it.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Null => "null",
@@ -176,7 +176,7 @@ impl Json {
         }
     }
 
-    /// About how many bytes it takes.
+    /// Its approximate size in bytes.
     pub fn weight(&self) -> usize {
         size_of::<Self>()
             + match self {
@@ -190,7 +190,7 @@ impl Json {
             }
     }
 
-    /// The text itself where it is one; `null` is none.
+    /// Converts it to SQL text: a string without its quotes, and `None` for `null`.
     pub fn to_plain_text(&self) -> Option<String> {
         match self {
             Self::Null => None,
@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_in_order_and_digits_stay() {
+    fn members_are_sorted_and_digits_are_preserved() {
         let json = Json::parse(r#"{"bb": 1.10, "a": [1, 2e3, "x\u00e4\n"], "bb": 12345678901234567890123}"#);
         let text = r#"{"a": [1, 2000, "xä\n"], "bb": 12345678901234567890123}"#;
         assert_eq!(json.expect("is one").to_string(), text);
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn containment_looks_at_places() {
+    fn containment_respects_structure() {
         let json = |text| Json::parse(text).expect("is one");
         assert!(json(r#"{"a": [1, 2, {"b": 3}], "c": 4}"#).contains(&json(r#"{"a": [{"b": 3}, 1]}"#)));
         assert!(!json(r#"{"a": 1}"#).contains(&json(r#"{"b": 1}"#)));

@@ -232,7 +232,7 @@ impl<'a> JsonParts<'a> {
         members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
     }
 
-    /// The element of that number, from the end where it is negative.
+    /// The element at an index. A negative index counts from the end.
     pub fn element(&self, number: i64) -> Option<&'a str> {
         let Self::Array(elements) = self else { return None };
         let at = if number < 0 { number + elements.len() as i64 } else { number };
