@@ -1,15 +1,15 @@
-//! Several nodes that know each other.
+//! A test cluster of one or more nodes.
 
 use super::{DEFAULT_TIMEOUTS, HOOKS, Node, PATIENCE, Ports, eventually, wait_ready};
 use tempfile::TempDir;
 use trandb_client::blocking::Client;
 
-/// Starts with new ports, should somebody else have taken one meanwhile.
+/// How often a start is attempted. Each attempt uses new ports, in case another process has taken one.
 const START_ATTEMPTS: usize = 5;
 
-/// Nodes that know each other, and the directory that holds what they write.
+/// The nodes of a cluster, and the temporary directory that holds their files.
 pub(crate) struct Cluster {
-    // Dropped first, so that nobody writes into the folder any more.
+    // Dropped first, so that no node still writes to the directory when it is removed.
     pub(crate) nodes: Vec<Node>,
     extra: Vec<String>,
     environment: Vec<(&'static str, String)>,
@@ -17,17 +17,17 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// So many nodes as each other's seeds (one has none), all ready. `extra` goes to each.
+    /// Starts nodes that are each other's seeds (a single node has none), and waits until all are ready. Each gets the `extra` arguments.
     pub(crate) fn start(nodes: usize, extra: &[&str]) -> Self {
         Self::start_with(nodes, extra, Vec::new())
     }
 
-    /// The same, of nodes that have debug hooks.
+    /// Like [`Self::start`], with debug hooks.
     pub(crate) fn start_with_hooks(nodes: usize, extra: &[&str]) -> Self {
         Self::start_with(nodes, extra, vec![(HOOKS, "1".to_owned())])
     }
 
-    /// The same, with settings of theirs in the environment.
+    /// Like [`Self::start`], with additional environment variables.
     pub(crate) fn start_with(nodes: usize, extra: &[&str], environment: Vec<(&'static str, String)>) -> Self {
         let extra: Vec<String> = extra.iter().map(|&argument| argument.to_owned()).collect();
         let mut last = String::new();
@@ -53,7 +53,7 @@ impl Cluster {
         Self::start_with(nodes, extra, vec![(HOOKS, "1".to_owned()), (DEFAULT_TIMEOUTS, "1".to_owned())])
     }
 
-    /// One node for each of `hosts`, at the addresses given, its program run by the command line given; all ready.
+    /// Starts one node for each entry of `hosts`, with its addresses and wrapper command, and waits until all are ready.
     pub(crate) fn start_on(hosts: Vec<(Ports, Vec<String>)>, extra: &[&str]) -> Self {
         let extra: Vec<String> = extra.iter().map(|&argument| argument.to_owned()).collect();
         let mut cluster = Self::spawn(hosts, extra, Vec::new());
@@ -61,7 +61,7 @@ impl Cluster {
         cluster
     }
 
-    /// A node in each of these regions, once all have reported theirs. The others reach each at its ports on `host`.
+    /// Starts a node in each given region, and waits until all have reported their regions. Each advertises its ports on `host`.
     pub(crate) fn start_in_regions(nodes: Vec<(Ports, &str)>, host: &str, extra: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let seeds =
@@ -109,7 +109,7 @@ impl Cluster {
         Self { nodes, extra, environment, folder }
     }
 
-    /// Invites one node; the arguments that show it.
+    /// Creates an invitation for one node, and returns the arguments that pass its token.
     pub(crate) fn invite(&self) -> [String; 2] {
         let answer = self.nodes[0].http("POST", "/admin/invitations", &[], b"");
         assert_eq!(answer.status, 201, "{}", answer.text());
@@ -117,7 +117,7 @@ impl Cluster {
         ["--join".to_owned(), token]
     }
 
-    /// Starts one more, invited, with the first node as its seed; waits until it serves.
+    /// Invites and starts another node, with the first node as its seed, and waits until it is ready.
     pub(crate) fn join(&mut self) {
         let at = self.nodes.len();
         let mut arguments = self.extra.clone();
@@ -127,14 +127,14 @@ impl Cluster {
         let folder = self.folder.path().join(at.to_string());
         let mut node = Node::start_by(Vec::new(), &folder, ports, &arguments, self.environment.clone());
         wait_ready(std::slice::from_mut(&mut node)).unwrap_or_else(|why| {
-            // What it waits for is the others' to do.
+            // The join depends on the other nodes, so their logs are included.
             let others: Vec<String> = self.nodes.iter().map(Node::log_tail).collect();
             panic!("{why}\n{}", others.join("\n"))
         });
         self.nodes.push(node);
     }
 
-    /// Waits until so many nodes vote in every group: one of them may fail then.
+    /// Waits until every group has this many voters, so that a test can then stop one of them.
     pub(crate) fn wait_voters(&self, voters: usize) {
         eventually("voters", || {
             let view = self.nodes[0].view();
@@ -143,18 +143,18 @@ impl Cluster {
         });
     }
 
-    /// The native addresses of all nodes, as clients take them.
+    /// The native addresses of all nodes, separated by commas.
     pub(crate) fn addrs(&self) -> String {
         self.nodes.iter().map(|node| node.ports.native.as_str()).collect::<Vec<_>>().join(",")
     }
 
-    /// A client that knows all nodes.
+    /// A client with the addresses of all nodes.
     pub(crate) fn client(&self) -> Client {
         let builder = trandb_client::Client::builder().timeout(PATIENCE);
         Client::connect_with(builder, self.addrs()).expect("a node answers")
     }
 
-    /// Waits until each node leads as many partitions as any other, within one: no leader will move for that any more.
+    /// Waits until the nodes' leader counts differ by at most one, after which rebalancing moves no more leaders.
     pub(crate) fn wait_spread(&self) {
         eventually("leaders that are spread", || {
             let view = self.nodes[0].view();
@@ -166,8 +166,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until every replica of every partition is on `replicas` nodes and holds the same; how many keys
-    /// there are.
+    /// Waits until every partition has `replicas` identical replicas. Returns the total number of keys.
     pub(crate) fn wait_identical(&self, replicas: usize) -> u64 {
         eventually("identical replicas", || {
             let report = self.client().verify().map_err(|error| error.to_string())?;

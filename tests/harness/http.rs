@@ -1,17 +1,17 @@
-//! A small HTTP/1.1 client that says exactly what it is told to: one request, one connection.
+//! A minimal HTTP/1.1 client that sends requests exactly as given, each on its own connection.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// How long one read or write may take.
+/// The timeout of each read and write.
 const STALL_MAX: Duration = Duration::from_secs(60);
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub(crate) struct HttpAnswer {
     pub(crate) status: u16,
-    /// Names in lower case.
+    /// The names are in lower case.
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
 }
@@ -38,7 +38,7 @@ impl HttpAnswer {
     }
 }
 
-/// Sends a request and reads its answer.
+/// Sends a request and reads its response.
 pub(crate) fn request(
     addr: &str,
     method: &str,
@@ -49,7 +49,7 @@ pub(crate) fn request(
     request_within(STALL_MAX, addr, method, path, headers, body)
 }
 
-/// The same with another patience for each read and write.
+/// Like [`request`], with the given timeout for each read and write.
 pub(crate) fn request_within(
     stall_max: Duration,
     addr: &str,
@@ -70,7 +70,7 @@ pub(crate) fn request_within(
     }
     head.push_str("\r\n");
     stream.write_all(head.as_bytes())?;
-    // A server that refuses a body need not read it: its answer counts then, not the broken pipe.
+    // A server that rejects a body may not read it. Its response then takes precedence over the broken pipe.
     let sent = stream.write_all(body);
     let mut bytes = Vec::new();
     let read = stream.read_to_end(&mut bytes);

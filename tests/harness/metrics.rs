@@ -1,9 +1,9 @@
-//! What nodes say of themselves in Prometheus's text format.
+//! Reads a node's metrics, in Prometheus's text format.
 
 use super::Node;
 
 impl Node {
-    /// The most memory that the process ever had.
+    /// The peak resident memory of the process.
     pub(crate) fn peak_bytes(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process_id())).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("the kernel's format");
@@ -11,12 +11,12 @@ impl Node {
         kib * 1024
     }
 
-    /// The samples of that name: what is said of each, in braces, and its value.
+    /// The samples of a metric, each as its labels (in braces) and its value.
     pub(crate) fn samples(&self, name: &str) -> Vec<(String, f64)> {
         self.samples_with(&[], name)
     }
 
-    /// The same, with these headers in the request.
+    /// Like [`Self::samples`], with these request headers.
     pub(crate) fn samples_with(&self, headers: &[(&str, &str)], name: &str) -> Vec<(String, f64)> {
         let text = self.http("GET", "/metrics", headers, b"").text();
         let sample = |line: &str| {
@@ -27,9 +27,9 @@ impl Node {
         text.lines().filter_map(sample).collect()
     }
 
-    /// The sum of the samples of that name with all those labels: zero when there are none.
+    /// The sum of a metric's samples that have all these labels, or zero if there are none.
     pub(crate) fn metric(&self, name: &str, labels: &[&str]) -> f64 {
-        let is_wanted = |said: &str| labels.iter().all(|label| said.contains(label));
-        self.samples(name).iter().filter(|(said, _)| is_wanted(said)).map(|(_, value)| value).sum()
+        let is_wanted = |actual: &str| labels.iter().all(|label| actual.contains(label));
+        self.samples(name).iter().filter(|(actual, _)| is_wanted(actual)).map(|(_, value)| value).sum()
     }
 }

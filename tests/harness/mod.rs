@@ -1,7 +1,7 @@
-//! Nodes as operators run them: real processes with data directories, ports, signals and logs.
+//! Runs nodes as real processes, with data directories, ports, signals and logs.
 //!
-//! Everything is cleaned up on drop. Waiting is always for something, with a deadline that a busy machine can
-//! keep; when it is missed, the panic shows the end of the node's log.
+//! Everything is cleaned up on drop. Every wait polls a condition, with a deadline that is long enough for a busy machine. If the deadline
+//! passes, the panic shows the end of the node's log.
 //!
 //! `TRANDB_TEST_CONFIG` names a configuration file for all nodes that have none of their own.
 
@@ -26,17 +26,17 @@ use std::time::{Duration, Instant};
 use trandb_client::ClusterView;
 use trandb_client::blocking::Client;
 
-/// How long anything may take that takes a second on an idle machine.
+/// The timeout for operations that take about a second on an idle machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Between two looks at something that is waited for.
-const LOOK: Duration = Duration::from_millis(50);
+/// The interval between two checks of an awaited condition.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// In the environment of nodes whose debug hooks or planted faults a test uses. Only debug builds have them, so these nodes
-/// run the program that cargo built for the tests, also when `TRANDB_BIN_DIR` names others.
+/// Marks, as an environment variable, the nodes whose debug hooks or planted faults a test uses. Only debug builds have those, so these
+/// nodes run the binary that Cargo built for the tests, even if `TRANDB_BIN_DIR` is set.
 pub(crate) const HOOKS: &str = "DEBUG_HOOKS";
 
-/// In the environment of nodes that keep the default election timeouts in every tier.
+/// Marks, as an environment variable, the nodes that keep the default election timeouts in every tier.
 const DEFAULT_TIMEOUTS: &str = "DEFAULT_TIMEOUTS";
 
 /// Debug nodes that share two busy cores are often late by more than the default election timeout of 500 ms.
@@ -46,13 +46,13 @@ const RELAXED_TIMEOUTS: [(&str, &str); 3] = [
     ("TRANDB_PEER__HEARTBEATS_MISSED", "10"),
 ];
 
-/// How long a node may take to say whether it is ready.
+/// The timeout of a readiness probe.
 const READINESS_MAX: Duration = Duration::from_secs(3);
 
-/// Exit code of a node that cannot listen where it should.
+/// The exit code of a node that cannot listen on one of its addresses.
 const PORT_IN_USE: i32 = 69;
 
-/// Of a log, in a panic's message.
+/// How much of a node's log a panic message includes.
 const LOG_TAIL_BYTES: usize = 6000;
 
 /// The election timeouts of a cluster, as environment variables. Optimized nodes, as in the long tier, keep the defaults.
@@ -61,26 +61,26 @@ pub(crate) fn timeouts() -> impl Iterator<Item = (&'static str, &'static str)> {
     RELAXED_TIMEOUTS.into_iter().filter(move |_| is_debug)
 }
 
-/// Polls until `look` gives something.
+/// Calls `poll` until it succeeds, and returns its value.
 ///
 /// # Panics
-/// With `what`, when it does not within [`PATIENCE`].
-pub(crate) fn eventually<T, E: Display>(what: &str, look: impl FnMut() -> Result<T, E>) -> T {
-    within(PATIENCE, look).unwrap_or_else(|why| panic!("{what}: not within {PATIENCE:?}: {why}"))
+/// If it does not succeed within [`PATIENCE`]. The message starts with `what`.
+pub(crate) fn eventually<T, E: Display>(what: &str, poll: impl FnMut() -> Result<T, E>) -> T {
+    within(PATIENCE, poll).unwrap_or_else(|why| panic!("{what}: not within {PATIENCE:?}: {why}"))
 }
 
-/// Polls until `look` gives something, or for so long: what it said last then.
-pub(crate) fn within<T, E>(patience: Duration, mut look: impl FnMut() -> Result<T, E>) -> Result<T, E> {
-    let until = Instant::now() + patience;
+/// Calls `poll` until it succeeds or `time_limit` has passed, and returns its last result.
+pub(crate) fn within<T, E>(time_limit: Duration, mut poll: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    let until = Instant::now() + time_limit;
     loop {
-        match look() {
-            Err(_) if Instant::now() < until => std::thread::sleep(LOOK),
+        match poll() {
+            Err(_) if Instant::now() < until => std::thread::sleep(POLL_INTERVAL),
             found => return found,
         }
     }
 }
 
-/// Tells threads to stop at the end of a scope, also when that is a panic: the scope would wait for them for ever.
+/// Sets a stop flag on drop. Without it, a thread scope that panics would wait for its threads forever.
 pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
@@ -89,8 +89,8 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
-/// One of this crate's programs with nothing of this machine's settings: the one that cargo built, given as `built`,
-/// or the one of that name in `TRANDB_BIN_DIR`.
+/// A command for one of this crate's programs, with a [`clean`] environment. It runs `built`, the binary that Cargo built, or the binary of
+/// the same name in `TRANDB_BIN_DIR`.
 pub(crate) fn program(built: &str) -> Command {
     clean(Command::new(chosen(built)))
 }
@@ -104,7 +104,7 @@ pub(crate) fn chosen(built: &str) -> PathBuf {
     }
 }
 
-/// A command without this machine's settings.
+/// Removes the inherited TranDB, OpenTelemetry and logging variables from a command's environment.
 pub(crate) fn clean(mut command: Command) -> Command {
     let ours = |name: &str| ["TRANDB_", "OTEL_", "RUST_LOG"].iter().any(|prefix| name.starts_with(prefix));
     for (name, _) in std::env::vars_os() {
@@ -116,7 +116,7 @@ pub(crate) fn clean(mut command: Command) -> Command {
     command
 }
 
-/// Runs the `trandb` command against some nodes.
+/// Runs the `trandb` command against `addr`. Returns its exit code, standard output and standard error.
 pub(crate) fn trandb(addr: &str, arguments: &[&str]) -> (i32, Vec<u8>, String) {
     let mut command = program(env!("CARGO_BIN_EXE_trandb"));
     command.args(arguments).args(["--addr", addr, "--timeout", "30s"]);
@@ -125,7 +125,7 @@ pub(crate) fn trandb(addr: &str, arguments: &[&str]) -> (i32, Vec<u8>, String) {
     (output.status.code().expect("ends by itself"), output.stdout, error)
 }
 
-/// Runs a node that is expected to refuse to start: its exit code and what it said.
+/// Runs a node that is expected to fail at startup. Returns its exit code and log.
 pub(crate) fn refused(arguments: &[&str]) -> (i32, String) {
     let folder = tempfile::tempdir().expect("a folder");
     let log = folder.path().join("log");
@@ -145,19 +145,19 @@ pub(crate) fn refused(arguments: &[&str]) -> (i32, String) {
             child.wait().expect("is a child");
             panic!("{arguments:?} was not refused: {}", std::fs::read_to_string(&log).unwrap_or_default());
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     };
     (status.code().expect("ends by itself"), std::fs::read_to_string(&log).expect("a log"))
 }
 
-/// One node: its directory, addresses and arguments outlive its process.
+/// A node. Its directory, addresses and arguments are kept across restarts of its process.
 pub(crate) struct Node {
     folder: PathBuf,
     pub(crate) ports: Ports,
     arguments: Vec<String>,
-    /// A command line to run the program by; it must put the program in its own place.
+    /// A command that is prepended to the node's command line. It must `exec` the node, which thus keeps the process ID.
     wrapper: Vec<String>,
-    /// Settings of its own.
+    /// Additional environment variables.
     environment: Vec<(&'static str, String)>,
     child: Option<Child>,
     status: Option<ExitStatus>,
@@ -169,7 +169,7 @@ impl Node {
         Self::start_by(Vec::new(), folder, ports, arguments, Vec::new())
     }
 
-    /// The same, its program run by another, and with settings of its own.
+    /// Like [`Self::start`], with a wrapper command and additional environment variables.
     pub(crate) fn start_by(
         wrapper: Vec<String>,
         folder: &Path,
@@ -231,17 +231,17 @@ impl Node {
         self.status = None;
     }
 
-    /// Its data directory.
+    /// The node's data directory.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.folder.join("data")
     }
 
-    /// Everything it has logged, over all its lives.
+    /// The node's complete log, across restarts.
     pub(crate) fn log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(self.folder.join("log")).unwrap_or_default()).into_owned()
     }
 
-    /// What it wrote to standard output.
+    /// The node's standard output.
     pub(crate) fn out(&self) -> String {
         std::fs::read_to_string(self.folder.join("out")).unwrap_or_default()
     }
@@ -253,7 +253,7 @@ impl Node {
         format!("{} logged: {}", self.ports.http, &log[from..])
     }
 
-    /// Waits until it serves: `/readyz` says so.
+    /// Waits until `/readyz` reports that the node is ready.
     pub(crate) fn wait_ready(&mut self) {
         wait_ready(std::slice::from_mut(self)).unwrap_or_else(|why| panic!("{why}"));
     }
@@ -266,12 +266,12 @@ impl Node {
         }
     }
 
-    /// Waits until its log has `text`.
+    /// Waits until the log contains `text`.
     pub(crate) fn wait_logged(&self, text: &str) {
         self.wait_logged_times(text, 1);
     }
 
-    /// Waits until its log has `text` that many times.
+    /// Waits until the log contains `text` at least `times` times.
     pub(crate) fn wait_logged_times(&self, text: &str, times: usize) {
         eventually(&format!("{text:?} in a log"), || {
             let found = self.log().matches(text).count();
@@ -283,7 +283,7 @@ impl Node {
         Pid::from_child(self.child.as_ref().expect("the node runs"))
     }
 
-    /// Its process, which must run.
+    /// The process ID. The node must be running.
     pub(crate) fn process_id(&self) -> u32 {
         self.child.as_ref().expect("the node runs").id()
     }
@@ -292,16 +292,16 @@ impl Node {
         kill_process(self.pid(), signal).expect("the process is ours");
     }
 
-    /// Ends it without warning, as a power loss would.
+    /// Kills the node with `SIGKILL`, and waits until it has exited.
     pub(crate) fn kill9(&mut self) {
         self.signal(Signal::KILL);
         self.wait_exit();
     }
 
-    /// Freezes it: its connections stay open and nothing answers.
+    /// Freezes the node with `SIGSTOP`: its connections stay open, but it does not respond.
     pub(crate) fn sigstop(&self) {
         self.signal(Signal::STOP);
-        // Its threads go on until the kernel has scheduled the one that takes the signal.
+        // The other threads keep running until the kernel has scheduled the one that receives the signal.
         let is_running = |thread: std::fs::DirEntry| {
             let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
             stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with(['R', 'S']))
@@ -314,17 +314,17 @@ impl Node {
         }
     }
 
-    /// Goes on after [`Self::sigstop`].
+    /// Resumes the node after [`Self::sigstop`].
     pub(crate) fn sigcont(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Asks it to reload its configuration.
+    /// Makes the node reload its configuration.
     pub(crate) fn sighup(&self) {
         self.signal(Signal::HUP);
     }
 
-    /// Asks it to end.
+    /// Requests a graceful shutdown.
     pub(crate) fn sigterm(&self) {
         self.signal(Signal::TERM);
     }
@@ -343,7 +343,7 @@ impl Node {
         self.exited().is_none()
     }
 
-    /// Waits for its end; the exit code, none if a signal ended it.
+    /// Waits until the process exits. Returns its exit code, or `None` if a signal ended it.
     pub(crate) fn wait_exit(&mut self) -> Option<i32> {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -351,11 +351,11 @@ impl Node {
                 return status.code();
             }
             assert!(Instant::now() < until, "the node has not ended\n{}", self.log_tail());
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Starts it again where it was, and waits until it serves. Somebody else may hold one of its ports for a while.
+    /// Restarts the node and waits until it is ready. Retries while another process holds one of its ports.
     pub(crate) fn restart(&mut self) {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -363,11 +363,11 @@ impl Node {
             let Err(why) = wait_ready(std::slice::from_mut(self)) else { return };
             let port_in_use = self.exited().and_then(|status| status.code()) == Some(PORT_IN_USE);
             assert!(port_in_use && Instant::now() < until, "{why}");
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Starts it again with these arguments besides its own, this time.
+    /// Restarts the node with additional arguments, which apply to this start only.
     pub(crate) fn restart_with(&mut self, arguments: &[&str]) {
         assert!(self.exited().is_some(), "the node still runs");
         let own = self.arguments.len();
@@ -376,13 +376,13 @@ impl Node {
         self.arguments.truncate(own);
     }
 
-    /// Loses everything it has on disk; it must not run.
+    /// Deletes the data directory. The node must not be running.
     pub(crate) fn wipe(&mut self) {
         assert!(self.exited().is_some(), "the node still runs");
         std::fs::remove_dir_all(self.data_dir()).expect("the folder is ours");
     }
 
-    /// An HTTP request to it, sent again as long as the answer is that it was not done and that a retry may help.
+    /// Sends an HTTP request, and retries it while the status is 503, which means that it had no effect and may succeed later.
     pub(crate) fn http(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpAnswer {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -390,11 +390,11 @@ impl Node {
             if answer.status != 503 || Instant::now() >= until {
                 return answer;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// One HTTP request to it.
+    /// Sends an HTTP request, without retries.
     pub(crate) fn http_once(
         &self,
         method: &str,
@@ -406,24 +406,24 @@ impl Node {
             .unwrap_or_else(|error| panic!("{method} {path}: {error}\n{}", self.log_tail()))
     }
 
-    /// The cluster as it sees it.
+    /// The node's view of the cluster.
     pub(crate) fn view(&self) -> ClusterView {
         serde_json::from_slice(&self.http("GET", "/admin/cluster", &[], b"").body).expect("a view")
     }
 
-    /// A client that knows this node's address only, and asks it about every key.
+    /// A client that sends all requests to this node.
     pub(crate) fn client(&self) -> Client {
         self.try_client().unwrap_or_else(|error| panic!("{error}\n{}", self.log_tail()))
     }
 
-    /// The same, if the node lets it in.
+    /// Like [`Self::client`], but returns an error if the connection fails.
     pub(crate) fn try_client(&self) -> Result<Client, trandb_client::Error> {
         let builder = trandb_client::Client::builder().leader_hints(false).timeout(PATIENCE);
         Client::connect_with(builder, &self.ports.native)
     }
 }
 
-/// Waits until all serve; fails at once when one ends.
+/// Waits until all nodes are ready. Fails immediately if one exits.
 fn wait_ready(nodes: &mut [Node]) -> Result<(), String> {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -443,7 +443,7 @@ fn wait_ready(nodes: &mut [Node]) -> Result<(), String> {
             Some((why, log)) if Instant::now() >= until => {
                 return Err(format!("a node is not ready within {PATIENCE:?}: {why}\n{log}"));
             }
-            Some(_) => std::thread::sleep(LOOK),
+            Some(_) => std::thread::sleep(POLL_INTERVAL),
         }
     }
 }
@@ -461,7 +461,7 @@ impl Drop for Node {
             );
         }
         if let Some(child) = &mut self.child {
-            // It may have ended by itself.
+            // The process may already have exited.
             let _ = child.kill();
             let _ = child.wait();
         }
