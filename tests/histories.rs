@@ -1,5 +1,5 @@
-//! `trandb soak` drives real nodes under faults; what its clients were told is judged by our judges and by the crate
-//! `adya`, which is not ours. Both must find the faults that are planted in nodes of debug builds.
+//! `trandb soak` runs real nodes under faults. TranDB's own checkers and the independent crate `adya` both check the clients' histories.
+//! Both must find the faults that are planted in debug nodes.
 
 use crate::harness::SOAK_PORTS;
 use adya::{Opts, Report, Valid, Workload, check};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
-/// The histories of a soak, with what they are held to in the words of `adya`.
+/// The histories of a soak, each with its workload and consistency model as `adya` names them.
 const HISTORIES: [(&str, Workload, &str); 4] = [
     ("lists-serializable", Workload::ListAppend, "strict-serializable"),
     ("lists-snapshot", Workload::ListAppend, "strong-snapshot-isolation"),
@@ -16,8 +16,8 @@ const HISTORIES: [(&str, Workload, &str); 4] = [
     ("bank", Workload::RwRegister, "strict-serializable"),
 ];
 
-/// What is planted, one after the other, and for how many seconds each soak goes on. A window of timestamps is used again
-/// only where the oracle moves, which has to be killed for that.
+/// The planted faults, each with the duration of its soaks in seconds. A timestamp window is reused only when the oracle moves, which
+/// requires killing it.
 #[cfg(debug_assertions)]
 const PLANTED: [(&str, u64); 5] = [
     ("skip-validation", 12),
@@ -27,10 +27,10 @@ const PLANTED: [(&str, u64); 5] = [
     ("read-ahead-of-log", 12),
 ];
 
-/// Three nodes take so many ports from their base on.
+/// The size of the port range that three nodes use.
 const SPAN: u16 = 26;
 
-/// A base whose ports are free now, looked for from a place that differs between tests that run at once.
+/// A base port whose range is currently free. The search starts at an offset that differs between concurrent test processes.
 fn port_base() -> u16 {
     let count = (SOAK_PORTS.end - SOAK_PORTS.start) / SPAN;
     let first = std::process::id() as u16 % count;
@@ -39,18 +39,18 @@ fn port_base() -> u16 {
     bases.into_iter().find(free).expect("some ports are free")
 }
 
-/// The soak of the suite.
+/// The duration of the soak in the regular suite.
 const SHORT_SECONDS: u64 = 6;
 
-/// What a soak said, and left.
+/// The directory, exit code and output of a soak.
 struct Soaked {
     folder: tempfile::TempDir,
     code: i32,
-    said: String,
+    printed: String,
 }
 
 fn soak(seconds: u64, planted: Option<&str>) -> Soaked {
-    // Two clusters at once would take each other's ports, and time.
+    // Two concurrent clusters would compete for ports and CPU time.
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
     let folder = tempfile::tempdir().expect("a folder");
@@ -59,7 +59,7 @@ fn soak(seconds: u64, planted: Option<&str>) -> Soaked {
         _ => env!("CARGO_BIN_EXE_trandb").into(),
     };
     let mut command = Command::new(program);
-    // The planted faults want kills. A second network beside a machine's own is for runs that are asked for.
+    // The planted faults need kills. Only the explicitly requested long runs create a network besides the machine's own.
     let network = if planted.is_none() && seconds > SHORT_SECONDS { "auto" } else { "never" };
     command
         .args(["soak", "--network", network, "--time", &format!("{seconds}s")])
@@ -69,41 +69,41 @@ fn soak(seconds: u64, planted: Option<&str>) -> Soaked {
         .envs(planted.map(|fault| ("TRANDB_PLANT", fault)))
         .stdin(Stdio::null());
     let output = command.output().expect("the program runs");
-    let said =
-        [output.stdout, output.stderr].map(|said| String::from_utf8_lossy(&said).into_owned()).concat();
-    Soaked { folder, code: output.status.code().expect("it ends by itself"), said }
+    let printed =
+        [output.stdout, output.stderr].map(|printed| String::from_utf8_lossy(&printed).into_owned()).concat();
+    Soaked { folder, code: output.status.code().expect("it ends by itself"), printed }
 }
 
-/// The second opinion on a history.
-fn judged(folder: &Path, name: &str, workload: Workload, model: &str) -> Report {
+/// Checks a history with `adya`.
+fn check_with_adya(folder: &Path, name: &str, workload: Workload, model: &str) -> Report {
     let text = std::fs::read_to_string(folder.join(format!("{name}.jsonl"))).expect("a history");
     let history = adya::History::from_json(&text).expect("the format of that family");
     check(&history, workload, &Opts { models: vec![model.to_owned()], wfr_keys: true, ..Opts::default() })
 }
 
-/// Soaks, and asserts that both judges find nothing.
-fn sound(seconds: u64) {
+/// Runs a soak, and asserts that neither checker finds an anomaly.
+fn assert_no_anomalies(seconds: u64) {
     let soaked = soak(seconds, None);
-    assert_eq!(soaked.code, 0, "{}", soaked.said);
+    assert_eq!(soaked.code, 0, "{}", soaked.printed);
     for (name, workload, model) in HISTORIES {
-        let report = judged(soaked.folder.path(), name, workload, model);
+        let report = check_with_adya(soaked.folder.path(), name, workload, model);
         assert_eq!(report.valid, Valid::True, "{name}: {:?}", report.anomalies);
     }
-    println!("{}", soaked.said);
+    println!("{}", soaked.printed);
 }
 
-/// Soaks until both judges have found a planted fault: how often that took. The fault may need a failover in the right
-/// moment, so a soak may miss it; but what one judge finds the other finds in the same soak.
+/// Repeats soaks until both checkers find a planted fault, and returns the number of soaks. The fault may need a well-timed failover, so a
+/// soak may miss it. But if `adya` finds it, TranDB's checker must find it in the same soak.
 #[cfg(debug_assertions)]
 fn found_after(fault: &str, seconds: u64, tries: usize) -> usize {
     for nth in 1..=tries {
         let soaked = soak(seconds, Some(fault));
         let broken = |(name, workload, model): (&str, Workload, &str)| {
-            judged(soaked.folder.path(), name, workload, model).valid == Valid::False
+            check_with_adya(soaked.folder.path(), name, workload, model).valid == Valid::False
         };
         let theirs = HISTORIES.into_iter().any(broken);
         let ours = soaked.code == 1;
-        assert!(ours || !theirs, "{fault} was found by the other judge alone: {}", soaked.said);
+        assert!(ours || !theirs, "{fault} was found by the other judge alone: {}", soaked.printed);
         if ours && theirs {
             return nth;
         }
@@ -113,14 +113,14 @@ fn found_after(fault: &str, seconds: u64, tries: usize) -> usize {
 
 #[test]
 #[ignore = "ci"]
-fn real_nodes_keep_their_promises() {
-    sound(SHORT_SECONDS);
+fn a_short_soak_has_no_anomalies() {
+    assert_no_anomalies(SHORT_SECONDS);
 }
 
 #[test]
 #[ignore = "long/histories: searches for a planted fault"]
 #[cfg(debug_assertions)]
-fn a_planted_fault_is_found_by_both_judges() {
+fn both_checkers_find_a_planted_fault() {
     found_after("pass-intent", 6, 5);
 }
 
@@ -129,7 +129,7 @@ fn a_planted_fault_is_found_by_both_judges() {
 fn histories() {
     let seconds =
         std::env::var("TRANDB_SOAK_SECONDS").map_or(300, |text| text.parse().expect("a number of seconds"));
-    sound(seconds);
+    assert_no_anomalies(seconds);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A node of three is away for a million writes and catches up, while clients write at a steady rate: what they notice of it.
+//! One of three nodes misses a million writes and catches up. Measures the effect on clients that write at a steady rate.
 
 use super::figures::{Figures, Spread};
 use super::restart::{SETTLED, client, fill};
@@ -11,20 +11,20 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use trandb_client::Client;
 
-/// Writes per second of those whose time is taken: far from all that the machine can do.
+/// Timed writes per second, well below the machine's capacity.
 const RATE: u64 = 500;
 
-/// How long they write beside nothing else.
-const CALM: Duration = Duration::from_secs(20);
+/// The duration of each baseline measurement.
+const BASELINE_TIME: Duration = Duration::from_secs(20);
 
-/// Entries, of all partitions together, that a replica may be behind without being away: those under way.
-const NEAR: u64 = 200;
+/// The lag in entries, summed over all partitions, at which a node counts as caught up. It allows for entries in flight.
+const LAG_MAX: u64 = 200;
 
-/// Between two looks at whether it has caught up.
-const LOOK: Duration = Duration::from_millis(250);
+/// The interval between two checks of the lag.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long it may take.
-const BACK_MAX: Duration = Duration::from_secs(300);
+/// The time limit for catching up.
+const CATCH_UP_MAX: Duration = Duration::from_secs(300);
 
 #[test]
 #[ignore = "long/chaos: takes four minutes"]
@@ -37,16 +37,16 @@ fn away() {
     figures.note("writes meanwhile", keys);
 
     let writers = Writers::start(&runtime, client(&addrs));
-    std::thread::sleep(CALM);
+    std::thread::sleep(BASELINE_TIME);
     let before = writers.stop(&runtime);
     figures.spread("put, all three there", &before, None);
 
     cluster.nodes[2].kill9();
     runtime.block_on(fill(&addrs[..2], keys));
-    // What so many writes leave to do is not what the third one costs, nor is what two do alone.
+    // The cost of the third node must exclude both the background work after the load and the effect of running on two nodes.
     std::thread::sleep(SETTLED);
     let writers = Writers::start(&runtime, client(&addrs[..2]));
-    std::thread::sleep(CALM);
+    std::thread::sleep(BASELINE_TIME);
     let without = writers.stop(&runtime);
     figures.spread("put, two alone", &without, None);
 
@@ -55,9 +55,9 @@ fn away() {
     cluster.nodes[2].restart();
     figures.note("ready after, s", format_args!("{:.1}", began.elapsed().as_secs_f64()));
     let busy = process::processor_percent(&cluster.nodes, || {
-        while applied(&cluster.nodes[2]) + NEAR < applied(&cluster.nodes[0]) {
-            assert!(began.elapsed() < BACK_MAX, "it does not catch up");
-            std::thread::sleep(LOOK);
+        while applied(&cluster.nodes[2]) + LAG_MAX < applied(&cluster.nodes[0]) {
+            assert!(began.elapsed() < CATCH_UP_MAX, "it does not catch up");
+            std::thread::sleep(POLL_INTERVAL);
         }
     });
     let took = began.elapsed();
@@ -77,12 +77,12 @@ fn away() {
     figures.finish();
 }
 
-/// Entries that a node's replicas have applied.
+/// The sum of the applied indexes of a node's replicas.
 fn applied(node: &Node) -> u64 {
     node.metric("trandb_raft_applied_index", &[]) as u64
 }
 
-/// Puts at a steady rate, each timed from when it was due.
+/// Issues puts at a steady rate, and measures each latency from the put's scheduled time.
 struct Writers {
     stop: Arc<AtomicBool>,
     task: JoinHandle<Vec<Duration>>,

@@ -1,5 +1,5 @@
-//! A bank over all partitions, transferring through all nodes while nodes are killed: the total must hold in every
-//! snapshot that is taken meanwhile and at the end, and no transfer may be lost or done twice.
+//! Bank transfers across all partitions and through all nodes, while nodes are killed. The total must be correct in every snapshot, during
+//! the run and at its end, and no transfer may be lost or applied twice.
 
 use super::figures::Figures;
 use super::settings;
@@ -17,28 +17,28 @@ const ACCOUNTS: u32 = 100;
 const OPENING: u64 = 1000;
 const TOTAL: u64 = ACCOUNTS as u64 * OPENING;
 
-/// The most that one transfer moves.
+/// The largest amount of a transfer.
 const AMOUNT_MAX: u64 = 50;
 
 /// Tasks that take snapshots.
 const AUDITORS: usize = 2;
 
-/// From a restarted node's readiness to the next kill.
+/// The time from a restarted node's readiness to the next kill.
 const CALM_MS: std::ops::Range<u64> = 1500..4000;
 
-/// How long a killed node stays away.
-const AWAY_MS: std::ops::Range<u64> = 200..2500;
+/// How long a killed node stays down.
+const DOWNTIME_MS: std::ops::Range<u64> = 200..2500;
 
-/// Nothing of a transaction may be left after this long.
+/// All transactions must have released their keys after this time.
 const HELD_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-struct Told {
+struct Stats {
     done: u64,
-    /// How many of each kind, and the first one's message.
+    /// The count and the first message of each kind of error.
     failures: BTreeMap<&'static str, (u64, String)>,
     latencies: Vec<Duration>,
-    /// Transfers that were seen to be lost, or done twice.
+    /// Transfers that were found to be lost or applied twice.
     wrong: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ fn number(found: Option<Versioned>) -> u64 {
     found.map_or(0, |found| String::from_utf8_lossy(&found.value).parse().expect("a number"))
 }
 
-/// Moves money, if there is enough, and notes in the client's ledger which transfer of it this was.
+/// Moves money if the balance suffices, and records the transfer's number in the client's ledger.
 async fn transfer(txn: Txn, from: u32, to: u32, amount: u64, ledger: String, nth: u64) -> Result<(), Error> {
     let (paying, paid) = (account(from), account(to));
     let (has, gets) = (number(txn.get(&paying).await?), number(txn.get(&paid).await?));
@@ -61,11 +61,11 @@ async fn transfer(txn: Txn, from: u32, to: u32, amount: u64, ledger: String, nth
     txn.put(ledger, nth.to_string()).await
 }
 
-/// Transfers until stopped. After each the client's ledger must say what it was told.
-async fn customer(client: Client, name: usize, seed: u64, stop: Arc<AtomicBool>) -> Told {
+/// Transfers until stopped, and regularly checks that the client's ledger agrees with the reported outcomes.
+async fn customer(client: Client, name: usize, seed: u64, stop: Arc<AtomicBool>) -> Stats {
     let mut random = StdRng::seed_from_u64(seed);
-    let (mut told, ledger) = (Told::default(), format!("bank/ledger/{name}"));
-    // The last transfer that is surely done, and those after it of which that is not known.
+    let (mut stats, ledger) = (Stats::default(), format!("bank/ledger/{name}"));
+    // The last acknowledged transfer, and the later ones whose outcome is unknown.
     let (mut done, mut open) = (0, Vec::new());
     for nth in 1.. {
         if stop.load(Ordering::Relaxed) {
@@ -77,14 +77,14 @@ async fn customer(client: Client, name: usize, seed: u64, stop: Arc<AtomicBool>)
         let began = Instant::now();
         match client.transact(|txn| transfer(txn, from, to, amount, ledger.clone(), nth)).await {
             Ok(()) => {
-                told.done += 1;
-                told.latencies.push(began.elapsed());
+                stats.done += 1;
+                stats.latencies.push(began.elapsed());
                 done = nth;
                 open.clear();
             }
             Err(error) => {
                 let message = || (0, error.message.clone());
-                told.failures.entry(error.code.row().name).or_insert_with(message).0 += 1;
+                stats.failures.entry(error.code.row().name).or_insert_with(message).0 += 1;
                 if error.code == ErrorCode::Unknown {
                     open.push(nth);
                 }
@@ -95,11 +95,11 @@ async fn customer(client: Client, name: usize, seed: u64, stop: Arc<AtomicBool>)
         {
             let found = number(found);
             if found != done && !open.contains(&found) {
-                told.wrong.push(format!("{ledger} says {found}, its client {done} or one of {open:?}"));
+                stats.wrong.push(format!("{ledger} says {found}, its client {done} or one of {open:?}"));
             }
         }
     }
-    told
+    stats
 }
 
 /// The sum over all accounts in one snapshot.
@@ -114,7 +114,7 @@ async fn audit(client: &Client) -> Result<(usize, u64), Error> {
     Ok((entries.len(), sum))
 }
 
-/// Takes snapshots until stopped: how many, and which were wrong.
+/// Audits snapshots until stopped. Returns the number of correct ones, and a description of each wrong one.
 async fn auditor(client: Client, stop: Arc<AtomicBool>) -> (u64, Vec<String>) {
     let (mut taken, mut wrong) = (0, Vec::new());
     while !stop.load(Ordering::Relaxed) {
@@ -127,7 +127,7 @@ async fn auditor(client: Client, stop: Arc<AtomicBool>) -> (u64, Vec<String>) {
     (taken, wrong)
 }
 
-/// How many undecided transactions hold keys on any node when that has passed, or before if none does.
+/// Waits up to `within` until no undecided transaction holds keys on any node. Returns how many still do.
 fn held_after(cluster: &Cluster, within: Duration) -> u64 {
     let until = Instant::now() + within;
     loop {
@@ -178,12 +178,12 @@ fn bank() {
         std::thread::sleep(Duration::from_millis(random.random_range(CALM_MS)));
         let victim = random.random_range(0..cluster.nodes.len());
         cluster.nodes[victim].kill9();
-        std::thread::sleep(Duration::from_millis(random.random_range(AWAY_MS)));
+        std::thread::sleep(Duration::from_millis(random.random_range(DOWNTIME_MS)));
         cluster.nodes[victim].restart();
         kills += 1;
     }
     stop.store(true, Ordering::Relaxed);
-    let told: Vec<Told> =
+    let stats: Vec<Stats> =
         working.into_iter().map(|task| runtime.block_on(task).expect("a customer does not panic")).collect();
     let took = started.elapsed();
     let audits: Vec<_> =
@@ -195,21 +195,24 @@ fn bank() {
 
     let mut figures = Figures::new("bank: transfers through all nodes while they are killed");
     figures.note("kills", kills);
-    let done: u64 = told.iter().map(|told| told.done).sum();
+    let done: u64 = stats.iter().map(|stats| stats.done).sum();
     figures.note("transfers", done);
     figures.note("transfers per second", format_args!("{:.0}", done as f64 / took.as_secs_f64()));
-    let latencies: Vec<Duration> = told.iter().flat_map(|told| &told.latencies).copied().collect();
+    let latencies: Vec<Duration> = stats.iter().flat_map(|stats| &stats.latencies).copied().collect();
     figures.spread("transfer", &latencies, None);
     let mut failures: BTreeMap<&str, u64> = BTreeMap::new();
-    for (name, (count, example)) in told.iter().flat_map(|told| &told.failures) {
+    for (name, (count, example)) in stats.iter().flat_map(|stats| &stats.failures) {
         println!("{name}, for example: {example}");
         *failures.entry(name).or_default() += count;
     }
     for (name, count) in failures {
         figures.note(format!("transfers, {name}"), count);
     }
-    let wrong: Vec<&String> =
-        audits.iter().flat_map(|(_, wrong)| wrong).chain(told.iter().flat_map(|told| &told.wrong)).collect();
+    let wrong: Vec<&String> = audits
+        .iter()
+        .flat_map(|(_, wrong)| wrong)
+        .chain(stats.iter().flat_map(|stats| &stats.wrong))
+        .collect();
     for example in wrong.iter().take(3) {
         println!("wrong: {example}");
     }

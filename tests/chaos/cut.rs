@@ -1,4 +1,4 @@
-//! One node is cut off from the other two, in network namespaces. It must say so; the pair goes on.
+//! Uses network namespaces to cut one node off from the other two. It must reject requests, while the other two keep serving.
 
 use super::figures::Figures;
 use super::load::Writers;
@@ -12,19 +12,19 @@ use std::time::{Duration, Instant};
 use trandb_cli::network::{Addresses, Network};
 use trandb_client::PartitionId;
 
-/// Within this the node that is alone refuses all writes and linearizable reads.
-const REFUSES: Duration = Duration::from_secs(2);
+/// The time within which the isolated node must reject all writes and linearizable reads.
+const REFUSAL_MAX: Duration = Duration::from_secs(2);
 
-/// Within this every partition takes writes through the pair.
-const GOES_ON: Duration = Duration::from_secs(1);
+/// The time within which every partition must accept writes through the other two nodes.
+const FAILOVER_MAX: Duration = Duration::from_secs(1);
 
-/// How long it stays cut off after all refusals were seen.
-const ALONE: Duration = Duration::from_secs(5);
+/// How long the node stays isolated after it has rejected requests for all partitions.
+const ISOLATION_TIME: Duration = Duration::from_secs(5);
 
-/// When a node that does not refuse is given up on.
+/// The test fails if the node still does not reject requests after this time.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Between two requests for the same partition.
+/// The interval between two requests for the same partition.
 const GAP: Duration = Duration::from_millis(20);
 
 /// Clients that write through the pair.
@@ -57,8 +57,8 @@ fn cut_off() {
     let pair = runtime.spawn(probe.recover(tokio::time::Instant::from_std(cut)));
     let http = &cluster.nodes[alone].ports.http;
     let first = refusals(http, &keys, cut);
-    let goes_on: Vec<Duration> = runtime.block_on(pair).expect("no panic").into_values().collect();
-    std::thread::sleep(ALONE);
+    let failovers: Vec<Duration> = runtime.block_on(pair).expect("no panic").into_values().collect();
+    std::thread::sleep(ISOLATION_TIME);
     let asked = Instant::now();
     let later = refusals(http, &keys, asked);
     let before_healing = writers.acknowledged();
@@ -77,12 +77,12 @@ fn cut_off() {
         figures.within(
             format!("alone: all {what} refused with 503 and Retry-After after"),
             first.took,
-            REFUSES,
+            REFUSAL_MAX,
         );
         figures.must(format!("alone: {what} done after the first refusal"), later.done, 0);
         figures.note(format!("alone: {what} answered otherwise before"), format_args!("{:?}", first.others));
     }
-    figures.spread("pair: until a partition takes writes", &goes_on, Some(GOES_ON));
+    figures.spread("pair: until a partition takes writes", &failovers, Some(FAILOVER_MAX));
     figures.note("pair: writes acknowledged before healing", before_healing);
     figures.note("healed: identical after", format_args!("{identical:.1?}"));
     record.note(&mut figures);
@@ -90,14 +90,14 @@ fn cut_off() {
     figures.finish();
 }
 
-/// What became of one kind of request to the node that is alone, over all partitions.
+/// The results of one kind of request to the isolated node, over all partitions.
 #[derive(Default)]
 struct Refusals {
-    /// Until the last partition refused properly.
+    /// The time until the last partition rejected the request as expected.
     took: Duration,
-    /// Requests that were answered with success.
+    /// The number of successful requests.
     done: usize,
-    /// Other answers, by status.
+    /// The number of other responses, by status.
     others: BTreeMap<u16, usize>,
 }
 
@@ -106,7 +106,7 @@ struct Both {
     reads: Refusals,
 }
 
-/// Asks for every partition until it is refused as it should be.
+/// Sends requests for every partition until each is rejected as expected.
 fn refusals(http: &str, keys: &BTreeMap<PartitionId, String>, since: Instant) -> Both {
     std::thread::scope(|scope| {
         let ask = |method: &'static str| -> Vec<_> {
@@ -144,7 +144,7 @@ fn until_refused(http: &str, method: &str, key: &str, since: Instant) -> Refusal
     panic!("{method} {key} is not refused: {:?} and {} done", refusals.others, refusals.done);
 }
 
-/// Whether the refusal says when to come again.
+/// Whether the response has a valid `Retry-After` header.
 fn may_retry(answer: &HttpAnswer) -> bool {
     answer.header("retry-after").parse::<u32>().is_ok()
 }

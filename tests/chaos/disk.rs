@@ -1,4 +1,4 @@
-//! What a data directory takes on disk, at one moment and over time.
+//! Measures the disk usage of a data directory, once or over time.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Between two looks, and between two lines about them.
+/// The intervals between two samples, and between two printed lines.
 const SAMPLE: Duration = Duration::from_millis(500);
 const LINE: Duration = Duration::from_secs(20);
 
-/// Bytes on disk. Room that a file has and nothing was written to does not count.
+/// Disk usage in bytes. Holes in sparse files do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Used {
     pub(crate) engine: u64,
@@ -19,7 +19,7 @@ pub(crate) struct Used {
 }
 
 impl Used {
-    /// By the data directory `dir`.
+    /// Measures the data directory `dir`.
     pub(crate) fn of(dir: &Path) -> Self {
         let mut used = Self::default();
         for entry in std::fs::read_dir(dir).expect("is there") {
@@ -39,7 +39,7 @@ impl Used {
     }
 }
 
-/// Bytes that the files below a directory take. One that goes while they are counted takes none.
+/// The disk usage of the files below a directory. A file that is deleted during the scan counts as zero.
 fn bytes_below(dir: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
     let bytes_of = |entry: std::io::Result<std::fs::DirEntry>| {
@@ -51,14 +51,14 @@ fn bytes_below(dir: &Path) -> u64 {
     entries.filter_map(bytes_of).sum()
 }
 
-/// Looks at directories again and again.
+/// Samples the disk usage of directories in the background.
 pub(crate) struct Watch {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Used>,
 }
 
 impl Watch {
-    /// Prints what they take together now and then.
+    /// Starts sampling, and periodically prints the total usage.
     pub(crate) fn start(dirs: Vec<PathBuf>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
@@ -87,15 +87,15 @@ impl Watch {
         Self { stop, thread }
     }
 
-    /// The most that they took together at one time.
+    /// Stops sampling, and returns the peak total usage.
     pub(crate) fn most(self) -> Used {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.join().expect("looking does not panic")
+        self.thread.join().expect("sampling does not panic")
     }
 }
 
 #[test]
-fn what_is_written_counts_and_what_is_not_does_not() {
+fn usage_counts_log_and_engine_files_but_not_holes() {
     let folder = tempfile::tempdir().expect("a folder");
     let write = |name: &str, bytes: usize| {
         let path = folder.path().join(name);
@@ -106,10 +106,10 @@ fn what_is_written_counts_and_what_is_not_does_not() {
     write("engine-fjall/keyspaces/1/2", 2 << 20);
     write("IDENTITY", 3 << 20);
     let sparse = std::fs::File::create(folder.path().join("wal/2.wal")).expect("is made");
-    sparse.set_len(64 << 20).expect("has room");
+    sparse.set_len(64 << 20).expect("is extended");
     sparse.sync_all().expect("is synced");
     let used = Used::of(folder.path());
-    // File systems may need some more for a file than what is in it.
+    // A file system may allocate more space for a file than its contents need.
     assert!((1 << 20..2 << 20).contains(&used.log), "{used:?}");
     assert!((2 << 20..3 << 20).contains(&used.engine), "{used:?}");
 }

@@ -1,4 +1,4 @@
-//! The storage engines side by side: the same node, load and data, each engine in turn.
+//! Compares the storage engines, each with the same node, load and data.
 
 use super::disk::Used;
 use super::figures::Figures;
@@ -7,16 +7,16 @@ use crate::harness::{Node, Ports, program, trandb};
 use std::process::Stdio;
 use std::time::Instant;
 
-/// Writes per second that the load asks for; what the machine gives is in the table.
+/// The requested writes per second. The table shows the achieved rate.
 const RATE: &str = "50000";
 
-/// Different keys, of 16 bytes with values of 100.
+/// The number of distinct keys. Keys have 16 bytes, and values 100.
 const KEYS: u64 = 100_000;
 
-/// Checkpoints come as often, so that there are many while load is measured.
+/// Short, so that many checkpoints occur during the measurement.
 const CHECKPOINT_INTERVAL_MS: u64 = 3000;
 
-/// Old versions go soon: what is overwritten is removed from the engine, too.
+/// Short, so that overwritten versions are also removed from the engine.
 const HISTORY_MS: u64 = 5000;
 
 const ENGINES: [&str; 2] = ["sled", "fjall"];
@@ -49,7 +49,7 @@ fn measure(engine: &str, figures: &mut Figures) {
     });
     figures.note(format!("{engine}, writes/s of {RATE} asked"), format_args!("{written:.0}"));
     figures.note(format!("{engine}, % of a core meanwhile"), format_args!("{:.0}", used[0]));
-    // One after the other, so what is gone through per second of work is what an engine can do.
+    // Checkpoints run sequentially, so their total time reflects the engine's throughput.
     let (took, checkpoints) = checkpoints(&node);
     figures.note(format!("{engine}, checkpoints of a partition"), checkpoints);
     figures.note(format!("{engine}, ms for each"), format_args!("{:.0}", took * 1000.0 / checkpoints));
@@ -74,7 +74,7 @@ fn measure(engine: &str, figures: &mut Figures) {
     );
 }
 
-/// Runs the load; operations per second.
+/// Runs the load, and returns the operations per second.
 fn bench(node: &Node, arguments: &[&str], seconds: u64) -> f64 {
     let output = program(env!("CARGO_BIN_EXE_trandb"))
         .args(["--addr", &node.ports.native, "--output", "json", "bench", "-c", "32", "-p", "16"])
@@ -88,7 +88,7 @@ fn bench(node: &Node, arguments: &[&str], seconds: u64) -> f64 {
     report["results"][0]["ops_per_second"].as_f64().expect("is a number")
 }
 
-/// Seconds that checkpoints took, and how many there were.
+/// The total duration of all checkpoints in seconds, and their number.
 fn checkpoints(node: &Node) -> (f64, f64) {
     let [took, count] =
         ["sum", "count"].map(|of| node.metric(&format!("trandb_checkpoint_seconds_{of}"), &[]));

@@ -1,4 +1,4 @@
-//! The table that a run ends with.
+//! The table of results that a run prints at its end.
 
 use super::settings;
 use std::fmt::Display;
@@ -11,11 +11,11 @@ struct Line {
     value: String,
     limit: String,
     kept: bool,
-    /// Whether a miss fails the run even when it is lenient.
+    /// Whether a missed limit fails the run even in lenient mode.
     strict: bool,
 }
 
-/// What a run measured, and what it should have.
+/// The measurements of a run, and their limits.
 pub(crate) struct Figures {
     title: &'static str,
     lines: Vec<Line>,
@@ -27,28 +27,28 @@ impl Figures {
         Self { title, lines: Vec::new() }
     }
 
-    /// Something worth knowing that nothing is promised about.
+    /// Adds a value that has no limit.
     pub(crate) fn note(&mut self, name: impl Into<String>, value: impl Display) {
         self.push(name, value, String::new(), true, false);
     }
 
-    /// A duration of at most `limit`.
+    /// Adds a duration that must not exceed `limit`.
     pub(crate) fn within(&mut self, name: impl Into<String>, value: Duration, limit: Duration) {
         self.push(name, format_args!("{value:.1?}"), format!("<= {limit:?}"), value <= limit, false);
     }
 
-    /// A number of at most `limit`.
+    /// Adds a number that must not exceed `limit`.
     pub(crate) fn at_most(&mut self, name: impl Into<String>, value: f64, limit: f64) {
         self.push(name, format_args!("{value:.1}"), format!("<= {limit}"), value <= limit, false);
     }
 
-    /// What safety demands: no machine is an excuse.
+    /// Adds a safety requirement, which applies even in lenient mode.
     pub(crate) fn must<T: Display + PartialEq>(&mut self, name: impl Into<String>, value: T, wanted: T) {
         let kept = value == wanted;
         self.push(name, value, format!("= {wanted}"), kept, true);
     }
 
-    /// The median, the 99th percentile and the longest of `samples`, of which the last two may have limits.
+    /// Adds the median, the 99th percentile and the maximum of `samples`. `p99` is an optional limit for the 99th percentile.
     pub(crate) fn spread(&mut self, name: &str, samples: &[Duration], p99: Option<Duration>) {
         let Some(spread) = Spread::of(samples) else {
             return self.push(name, "no samples", "some".to_owned(), false, true);
@@ -73,7 +73,7 @@ impl Figures {
         self.lines.push(Line { name: name.into(), value: value.to_string(), limit, kept, strict });
     }
 
-    /// Prints the table and fails the run if something was missed.
+    /// Prints the table, and fails the run if a limit was missed.
     pub(crate) fn finish(self) {
         let name_width = self.lines.iter().map(|line| line.name.chars().count()).max().unwrap_or(0);
         let value_width = self.lines.iter().map(|line| line.value.chars().count()).max().unwrap_or(0);
@@ -90,7 +90,7 @@ impl Figures {
             );
             println!("{}", text.trim_end());
         }
-        self.hand_on();
+        self.append_to_proof_table();
         let missed: Vec<&str> = self
             .lines
             .iter()
@@ -100,8 +100,8 @@ impl Figures {
         assert!(missed.is_empty(), "missed: {}", missed.join(", "));
     }
 
-    /// Adds what was promised to the table of `just proof`, if that runs this: a line each, its cells separated by tabs.
-    fn hand_on(&self) {
+    /// Under `just proof`, appends each figure that has a limit to that recipe's table, as a line of tab-separated cells.
+    fn append_to_proof_table(&self) {
         let Some(table) = std::env::var_os("TRANDB_PROOF") else { return };
         let promised = self.lines.iter().filter(|line| !line.limit.is_empty());
         let rows: String = promised
@@ -116,7 +116,7 @@ impl Figures {
     }
 }
 
-/// Percentiles by rank: a percentile is a sample that was really seen.
+/// Nearest-rank percentiles: each one is an actual sample.
 pub(crate) struct Spread {
     pub(crate) p50: Duration,
     pub(crate) p99: Duration,
@@ -124,7 +124,7 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    /// None of no samples.
+    /// Returns `None` if there are no samples.
     pub(crate) fn of(samples: &[Duration]) -> Option<Self> {
         let mut sorted = samples.to_vec();
         sorted.sort_unstable();
@@ -144,7 +144,7 @@ fn percentiles_are_by_rank() {
 }
 
 #[test]
-fn a_missed_promise_fails_the_run() {
+fn a_violated_requirement_fails_the_run() {
     let mut figures = Figures::new("safety");
     figures.must("lost", 0, 0);
     figures.finish();

@@ -11,13 +11,13 @@ use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-/// Clusters that run side by side. They mostly wait.
+/// The number of clusters that run concurrently. They are mostly idle.
 const CLUSTERS: u64 = 3;
 
 /// Clients of one burst.
 const CLIENTS: usize = 2;
 
-/// A burst lasts until so many writes are acknowledged.
+/// The number of acknowledged writes that ends a burst.
 const BURST: u64 = 100;
 
 /// Replicas of each partition.
@@ -50,7 +50,7 @@ struct Round {
 }
 
 impl Round {
-    /// The native addresses of the nodes that run.
+    /// The native addresses of the running nodes.
     fn addrs(&mut self) -> Vec<String> {
         let nodes = self.cluster.nodes.iter_mut();
         nodes.filter_map(|node| node.is_running().then(|| node.ports.native.clone())).collect()
@@ -104,7 +104,7 @@ fn round(seed: u64) -> (u64, usize) {
     round.settle();
     std::thread::sleep(Duration::from_millis(random.random_range(0..3_000)));
 
-    // The founder knows the most past memberships.
+    // The founder has seen the most past memberships.
     let victim = if random.random_bool(0.6) { 0 } else { random.random_range(0..nodes) };
     round.cluster.nodes[victim].kill9();
     round.burst(|_| {});

@@ -1,4 +1,4 @@
-//! What costs something although nobody asks for anything: connections, and a cluster.
+//! The resource usage of idle connections and of an idle cluster.
 
 use super::figures::Figures;
 use super::probe::{self, Line};
@@ -8,18 +8,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_client::{Connection, TcpDialer};
 
-/// What an idle node may use of a core, in percent.
+/// The CPU limit of an idle node, in percent of a core.
 const PROCESSOR_PERCENT: f64 = 3.0;
 
-/// Before a fresh cluster counts as idle: leaders have found their places.
+/// The time after which a new cluster counts as idle, because its leaders are balanced.
 const SETTLED: Duration = Duration::from_secs(10);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Descriptors of this process that are not the connections.
+/// The file descriptors that this process needs besides the connections.
 const DESCRIPTORS: u64 = 256;
 
-/// Requests on one of the connections while all are open, each answered before the next.
+/// The number of sequential requests on one connection while all others are open.
 const REQUESTS: u64 = 500;
 
 /// How long the connections stay open.
@@ -92,12 +92,12 @@ fn idle_connections() {
         figures.spread("put and get, among them", &crowded, None);
         let mut broken = 0;
         for connection in &mut idle {
-            // Silence is what an open connection has to say.
+            // An open connection delivers nothing, so the receive must time out.
             broken += usize::from(tokio::time::timeout(Duration::ZERO, connection.receive()).await.is_ok());
         }
         figures.must("connections that the node ended", broken, 0);
     });
-    // The others are gone: there is room again.
+    // The idle connections are closed, so the node accepts new ones again.
     let room = crate::harness::eventually("room after the connections have ended", || node.try_client());
     room.put("chaos/after", "room").expect("is written");
     figures.note("memory afterwards, MiB", format_args!("{:.0}", process::memory_mib(node)));

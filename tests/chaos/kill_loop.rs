@@ -1,4 +1,4 @@
-//! A node is killed without warning, again and again, while clients write. Nothing that was acknowledged may be lost.
+//! Repeatedly kills a node while clients write. No acknowledged write may be lost.
 
 use super::figures::{Figures, Spread};
 use super::load::Writers;
@@ -10,12 +10,12 @@ use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// From a restarted node's readiness to the next kill: time for it to be led and followed again, as a machine that
-/// comes back has; jitter on top spreads the kills over the nodes' timers.
+/// The time from a restarted node's readiness to the next kill. It lets the node rejoin its groups as leader and follower, as after a real
+/// reboot. The jitter spreads the kills over the phases of the nodes' timers.
 const CALM_MS: u64 = 2000;
 const CALM_JITTER_MS: u64 = 500;
 
-/// What the 99th percentile of the outages may be.
+/// The limit for the 99th percentile of the outages.
 const OUTAGE_P99: Duration = Duration::from_secs(1);
 
 #[test]

@@ -1,5 +1,5 @@
-//! Rounds of killing and starting again, with values of 4 MiB among the small ones: it starts each time, and nothing that
-//! was acknowledged is lost or changed.
+//! Rounds of kills and restarts under a mix of small and 4 MiB values. The node must always start, and no acknowledged write may be lost or
+//! changed.
 
 use super::disk::Watch;
 use super::figures::Figures;
@@ -15,34 +15,34 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 use trandb_client::{Client, ErrorCode};
 
-/// Rounds, unless the environment says otherwise.
+/// The default number of rounds.
 const ROUNDS: u32 = 200;
 
-/// Writers of small values and of the largest ones, and how many keys each overwrites in turn.
+/// The numbers of writers of small and of maximum-size values, and how many keys each overwrites in turn.
 const SMALL: usize = 8;
 const SMALL_KEYS: usize = 50;
 const LARGE: usize = 3;
 const LARGE_KEYS: usize = 2;
 const LARGE_BYTES: usize = 4 << 20;
 
-/// How long clients write in a round before the kill, and how long after it at least.
+/// How long clients write before the kill of a round, and at least how long after it.
 const BEFORE_MS: std::ops::Range<u64> = 50..700;
 const AFTER: Duration = Duration::from_millis(100);
 
-/// How long a write may take; one that a dead node has swallowed must not hold its writer up for longer.
+/// Bounds how long a write that was sent to a dead node blocks its writer.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(20);
 
-/// A few seconds of history, and checkpoints often: overwritten large values must go, and kills meet checkpoints.
+/// A short history and frequent checkpoints, so that overwritten large values are collected and kills hit running checkpoints.
 const CONFIG: &str =
     "[storage]\nhistory_ms = 2000\ncheckpoint_interval_ms = 1500\ncheckpoint_log_bytes = 67108864\n";
 
 /// A key with one writer, whose values are numbered.
 struct Register {
     name: String,
-    /// Counts up when nobody knows what became of a write, which may be done late: it gets a new key.
+    /// Part of the key. It is incremented after a write with an unknown outcome, which may still be applied later.
     generation: u32,
     large: bool,
     acknowledged: u64,
@@ -69,7 +69,7 @@ impl Register {
         bytes.into()
     }
 
-    /// Whether it may hold this: the last value that was acknowledged, or a later one.
+    /// Whether `found` is the last acknowledged value or a later one.
     fn may_hold(&self, found: Option<&Bytes>) -> bool {
         match found {
             None => self.acknowledged == 0,
@@ -77,7 +77,7 @@ impl Register {
         }
     }
 
-    /// Begins anew where a write may still be under way.
+    /// Moves to a new key if a write may still be in flight.
     fn renew(&mut self) {
         if std::mem::take(&mut self.open) {
             self.generation += 1;
@@ -122,7 +122,7 @@ impl Writer {
         self
     }
 
-    /// Reads all back; what is not as it must be.
+    /// Reads all registers back, and returns a description of each violation.
     async fn check(&mut self, reader: &Client) -> Vec<String> {
         let mut wrong = Vec::new();
         for register in &mut self.registers {
@@ -141,7 +141,7 @@ impl Writer {
                 Err(error) => wrong.push(format!("{key}: {error}")),
             }
             if register.open {
-                // Late or not, nobody looks at it any more, and large ones take room.
+                // The key is no longer checked, even if the write arrives late, and large values use disk space.
                 let _ = reader.delete(&key).await;
                 register.renew();
             }
@@ -221,7 +221,7 @@ fn kill_rounds_of_three() {
 }
 
 #[test]
-fn a_register_holds_what_was_acknowledged_or_tried_since() {
+fn register_accepts_last_acknowledged_or_later_value() {
     let mut register = Register::new("r".into(), false);
     assert!(register.may_hold(None));
     (register.acknowledged, register.tried) = (2, 4);

@@ -12,29 +12,29 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 use trandb_client::Client;
 
-/// The largest value there may be.
+/// The maximum size of a value.
 const VALUE_BYTES: usize = 4 << 20;
 
 /// Clients that write large values.
 const LARGE: usize = 8;
 
-/// Clients that read small ones, one request at a time with a pause, so that latency is measured and not a queue.
+/// Clients that read small values, sequentially and with a pause, so that the latency includes no queueing.
 const SMALL: usize = 4;
 const SMALL_GAP: Duration = Duration::from_millis(5);
 
-/// Different small keys: every partition has some.
+/// The number of distinct small keys, enough to cover every partition.
 const SMALL_KEYS: usize = 200;
 
-/// Each client overwrites this many keys in turn, which bounds what is kept.
+/// Each client overwrites this many keys in turn, which bounds the live data.
 const LARGE_KEYS: usize = 4;
 
-/// Of small gets while large values are written.
+/// The limit for the 99th percentile of small gets while large values are written.
 const SMALL_P99: Duration = Duration::from_millis(10);
 
 #[test]
 #[ignore = "long/chaos: takes a minute"]
 fn large_values() {
-    // What the clients of large values do to a runtime is not what is measured: the small ones have their own.
+    // The small gets have their own runtime, so that the client-side cost of large values does not distort their latency.
     let runtime = Runtime::new().expect("a runtime");
     let small_runtime = Runtime::new().expect("a runtime");
     let cluster = Cluster::start(3, &["--partitions", "3"]);

@@ -1,4 +1,4 @@
-//! Clients that write distinct keys as fast as they are answered, and remember what they were told.
+//! Clients that write distinct keys in a closed loop, and record the outcomes.
 
 use super::figures::Figures;
 use bytes::Bytes;
@@ -12,42 +12,42 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trandb_client::{Client, ErrorCode};
 
-/// Before a client whose write failed tries the next one: a refusal must not turn into a storm of them.
+/// The pause after a failed write, which prevents a storm of rejected requests.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(20);
 
-/// How long reading one key back may take; it is no part of what is measured.
+/// The timeout for reading one key back, which is not part of the measurement.
 const READ_BACK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Messages kept of each kind of failure.
+/// How many messages are printed for each kind of failure.
 const EXAMPLES: usize = 3;
 
-/// What one writer was told. Its keys are numbered from zero.
+/// The outcomes of one writer's writes. Its keys are numbered from zero.
 #[derive(Default)]
-struct Told {
+struct Stats {
     writer: usize,
     written: u64,
-    /// Writes that were not acknowledged: they may be there or not.
+    /// Unacknowledged writes, which may or may not have been applied.
     open: BTreeSet<u64>,
     failures: BTreeMap<String, Vec<String>>,
     latencies: Vec<Duration>,
 }
 
-/// Writers at work.
+/// A set of running writers.
 pub(crate) struct Writers {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
-    tasks: Vec<JoinHandle<Told>>,
+    tasks: Vec<JoinHandle<Stats>>,
     started: Instant,
 }
 
 impl Writers {
-    /// `clients` clients of their own connections. Each knows all of `addrs`; every other one asks the leaders
-    /// directly, the rest all nodes in turn.
+    /// Starts `clients` clients, each with its own connections to all of `addrs`. Every second client sends its requests directly to the
+    /// leaders; the others use all nodes in turn.
     pub(crate) fn start(runtime: &Runtime, addrs: &[String], clients: usize) -> Self {
         Self::numbered(runtime, addrs, 0..clients)
     }
 
-    /// The same for clients with these numbers, which are part of their keys.
+    /// Like [`Self::start`], for clients with these numbers, which are part of their keys.
     pub(crate) fn numbered(runtime: &Runtime, addrs: &[String], numbers: Range<usize>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(AtomicU64::new(0));
@@ -73,42 +73,42 @@ impl Writers {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Ends them; what they wrote and were told.
+    /// Stops the writers, and returns their outcomes.
     pub(crate) fn stop(self, runtime: &Runtime) -> Record {
         self.stop.store(true, Ordering::Relaxed);
         let took = self.started.elapsed();
-        let told = self
+        let stats = self
             .tasks
             .into_iter()
             .map(|task| runtime.block_on(task).expect("a writer does not panic"))
             .collect();
-        Record { told, took }
+        Record { stats, took }
     }
 }
 
-async fn write(client: Client, writer: usize, stop: Arc<AtomicBool>, acknowledged: Arc<AtomicU64>) -> Told {
-    let mut told = Told { writer, ..Told::default() };
+async fn write(client: Client, writer: usize, stop: Arc<AtomicBool>, acknowledged: Arc<AtomicU64>) -> Stats {
+    let mut stats = Stats { writer, ..Stats::default() };
     while !stop.load(Ordering::Relaxed) {
-        let number = told.written;
-        told.written += 1;
+        let number = stats.written;
+        stats.written += 1;
         let began = Instant::now();
         match client.put(key(writer, number), value(writer, number)).await {
             Ok(_) => {
-                told.latencies.push(began.elapsed());
+                stats.latencies.push(began.elapsed());
                 acknowledged.fetch_add(1, Ordering::Relaxed);
             }
             Err(error) => {
-                told.open.insert(number);
+                stats.open.insert(number);
                 let kind = match error.code {
                     ErrorCode::Unknown => "unknown outcome".to_owned(),
                     code => format!("failed ({})", code.row().name),
                 };
-                told.failures.entry(kind).or_default().push(error.to_string());
+                stats.failures.entry(kind).or_default().push(error.to_string());
                 tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
             }
         }
     }
-    told
+    stats
 }
 
 fn key(writer: usize, number: u64) -> String {
@@ -119,21 +119,22 @@ fn value(writer: usize, number: u64) -> Bytes {
     format!("written by {writer} as its number {number}").into()
 }
 
-/// All that was written, and how it went.
+/// The outcomes of all writers.
 pub(crate) struct Record {
-    told: Vec<Told>,
+    stats: Vec<Stats>,
     took: Duration,
 }
 
 impl Record {
     /// Writes that were not acknowledged.
     pub(crate) fn not_acknowledged(&self) -> usize {
-        self.told.iter().map(|told| told.open.len()).sum()
+        self.stats.iter().map(|stats| stats.open.len()).sum()
     }
 
     /// Adds throughput, latencies and failures to a table.
     pub(crate) fn note(&self, figures: &mut Figures) {
-        let latencies: Vec<Duration> = self.told.iter().flat_map(|told| &told.latencies).copied().collect();
+        let latencies: Vec<Duration> =
+            self.stats.iter().flat_map(|stats| &stats.latencies).copied().collect();
         figures.note("writes acknowledged", latencies.len());
         figures.note(
             "writes acknowledged per second",
@@ -143,7 +144,7 @@ impl Record {
             figures.spread("write", &latencies, None);
         }
         let mut failures: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (kind, messages) in self.told.iter().flat_map(|told| &told.failures) {
+        for (kind, messages) in self.stats.iter().flat_map(|stats| &stats.failures) {
             failures.entry(kind).or_default().extend(messages.iter().map(String::as_str));
         }
         for (kind, messages) in failures {
@@ -154,13 +155,12 @@ impl Record {
         }
     }
 
-    /// Reads every acknowledged write back, through any node. Answers how many there are, and which are not as
-    /// they were written.
+    /// Reads every acknowledged write back, through any node. Returns their number, and a description of each one that is lost or wrong.
     pub(crate) fn read_back(&self, runtime: &Runtime, addrs: &[String]) -> (u64, Vec<String>) {
         let readers: Vec<_> = self
-            .told
+            .stats
             .iter()
-            .map(|told| {
+            .map(|stats| {
                 let _within = runtime.enter();
                 let client = Client::builder()
                     .connections_per_node(1)
@@ -168,8 +168,8 @@ impl Record {
                     .build(addrs.to_vec())
                     .expect("there are addresses");
                 let numbers: Vec<u64> =
-                    (0..told.written).filter(|number| !told.open.contains(number)).collect();
-                runtime.spawn(read(client, told.writer, numbers))
+                    (0..stats.written).filter(|number| !stats.open.contains(number)).collect();
+                runtime.spawn(read(client, stats.writer, numbers))
             })
             .collect();
         let mut total = 0;

@@ -1,4 +1,4 @@
-//! A bounded set of keys, overwritten without end: what it takes on disk stays in proportion to it.
+//! Continuously overwrites a fixed set of keys. Disk usage must stay proportional to the live data.
 
 use super::disk::{Used, Watch};
 use super::figures::Figures;
@@ -7,30 +7,29 @@ use crate::harness::{Node, Ports, program};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-/// Different keys, and the bytes of each.
+/// The number of distinct keys, and the size of each.
 const KEYS: u64 = 100_000;
 const KEY_BYTES: u64 = 16;
 
-/// How often one is overwritten, and with how much, unless the environment says otherwise.
+/// The default number of overwrites, and the default size of their values.
 const OVERWRITES: u64 = 10_000_000;
 const VALUE_BYTES: u64 = 1000;
 
-/// How many of them are asked for per second; zero: as fast as answers come, which leaves checkpoints what is left of the
-/// machine.
+/// The requested overwrites per second. Zero is unlimited, in which case checkpoints get only the remaining capacity of the machine.
 const RATE: u64 = 20_000;
 
-/// Old versions are data that is asked for, so there are to be few.
+/// Retained versions are legitimate disk usage, so the history is kept short.
 const HISTORY_MS: u64 = 1000;
 
-/// What a node may take at any time: this many times its live data, and for the engine's journal, segments that are
-/// allocated ahead, and files that are being merged, something besides that does not depend on it.
-const TIMES: u64 = 4;
-const BESIDES: u64 = 256 << 20;
+/// The limit on disk usage at any time: a multiple of the live data, plus a fixed overhead for the engine's journal, preallocated segments
+/// and files that are being merged.
+const FACTOR: u64 = 4;
+const OVERHEAD: u64 = 256 << 20;
 
-/// The load goes on for so long at a time: it ends within as much of what was asked for.
+/// The load runs in slices of this length, so it overshoots the requested number of writes by at most one slice.
 const SLICE_SECONDS: u64 = 10;
 
-/// What is due by itself is done within this: history and two checkpoints, and a minute of collecting garbage.
+/// Background work ends within this time: the history, two checkpoints, and a minute of garbage collection.
 const REST: Duration = Duration::from_secs(90);
 
 #[test]
@@ -79,11 +78,11 @@ fn overwrites() {
             format_args!("{:.2}", used.total() as f64 / live as f64),
         );
     }
-    figures.at_most("on disk at the most, MiB", of_mib(most.total()), of_mib(TIMES * live + BESIDES));
+    figures.at_most("on disk at the most, MiB", of_mib(most.total()), of_mib(FACTOR * live + OVERHEAD));
     figures.finish();
 }
 
-/// Overwrites for a while; how many were acknowledged.
+/// Runs one slice of the load, and returns the number of acknowledged writes.
 fn slice(node: &Node, value_bytes: u64, rate: u64, seed: u64) -> u64 {
     let rate = if rate == 0 { Vec::new() } else { vec!["--rate".to_owned(), rate.to_string()] };
     let output = program(env!("CARGO_BIN_EXE_trandb"))

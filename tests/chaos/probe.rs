@@ -1,4 +1,4 @@
-//! Whether each partition takes writes, seen from one node.
+//! Probes, through one node, whether each partition accepts writes.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -10,19 +10,18 @@ use trandb_client::{
 };
 use trandb_cluster::{EncodedKey, Key};
 
-/// How long a node may take over one try. A try that a dead leader swallowed must not count for longer than this; one
-/// that a busy node works on must be let through.
+/// The deadline of one attempt. It bounds the time that is lost on a dead leader, but must be long enough for a busy node.
 const TRY_MS: u32 = 400;
 
-/// Between two tries.
+/// The pause between two attempts.
 const TRY_GAP: Duration = Duration::from_millis(2);
 
-/// After this a partition counts as never coming back.
+/// The time after which a partition counts as permanently unavailable.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A key of every data partition, named after `purpose`.
+/// One key for each data partition, named after `purpose`.
 pub(crate) fn keys(topology: &Topology, purpose: &str) -> BTreeMap<PartitionId, String> {
     let mut wanted: Vec<PartitionId> = topology.partitions.iter().map(|(_, id, _)| *id).collect();
     wanted.sort_unstable();
@@ -47,7 +46,7 @@ fn partition_of(topology: &Topology, key: &str) -> PartitionId {
     topology.partitions[at].1
 }
 
-/// A bare connection that has at most one request under way.
+/// A raw connection with at most one request in flight.
 pub(crate) struct Line {
     connection: Connection,
     next_id: u64,
@@ -62,7 +61,7 @@ impl Line {
         Self { connection, next_id: 0 }
     }
 
-    /// One request and its answer.
+    /// Sends a request and waits for its response.
     pub(crate) async fn ask(&mut self, deadline_ms: u32, body: Request) -> Result<Response, String> {
         self.next_id += 1;
         let frame = RequestFrame { id: self.next_id, deadline_ms, trace: None, body };
@@ -101,7 +100,7 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    /// Gets ready to write through the node at `addr`.
+    /// Opens the connections to the node at `addr`.
     pub(crate) async fn open(addr: &str, keys: &BTreeMap<PartitionId, String>) -> Self {
         let mut lines = Vec::new();
         for (id, key) in keys {
@@ -110,7 +109,7 @@ impl Probe {
         Self { lines }
     }
 
-    /// Writes to every partition until each has taken one write; how long after `since` each did.
+    /// Retries a write to every partition until it succeeds. Returns each partition's time from `since` to its success.
     pub(crate) async fn recover(self, since: Instant) -> BTreeMap<PartitionId, Duration> {
         let mut tasks = JoinSet::new();
         for (id, key, mut line) in self.lines {

@@ -1,4 +1,4 @@
-//! What the operating system knows about a process. Linux only, as the runs are.
+//! CPU and memory usage of processes, from `/proc`. Like the runs themselves, this requires Linux.
 
 use crate::harness::Node;
 use std::fs;
@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 /// Clock ticks per second of `/proc/<pid>/stat`: fixed in the kernel's interface (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Between two looks at memory.
+/// The interval between two memory samples.
 const SAMPLE: Duration = Duration::from_millis(250);
 
 const BYTES_PER_MIB: f64 = 1024.0 * 1024.0;
 
-/// Resident memory in MiB; none when the process has ended.
+/// Resident memory in MiB, or `None` if the process has exited.
 pub(crate) fn resident_mib(pid: u32) -> Option<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -26,10 +26,10 @@ pub(crate) fn resident_mib(pid: u32) -> Option<f64> {
 /// Processor time used so far, by all threads.
 fn processor_seconds(pid: u32) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process runs");
-    // The command's name, in parentheses, may hold spaces; what follows does not.
+    // The command name, in parentheses, may contain spaces; the later fields do not.
     let (_, fields) = stat.rsplit_once(')').expect("the kernel's format");
     let fields: Vec<&str> = fields.split_whitespace().collect();
-    // utime and stime are fields 14 and 15; the two before the parenthesis's end are cut off.
+    // utime and stime are fields 14 and 15; the first two fields have been removed.
     let ticks = |at: usize| fields[at].parse::<f64>().expect("the kernel's format");
     (ticks(11) + ticks(12)) / TICKS_PER_SECOND
 }
@@ -61,7 +61,7 @@ pub(crate) struct Resident {
 }
 
 impl Memory {
-    /// Watches the nodes as they run now.
+    /// Starts sampling the nodes' current processes.
     pub(crate) fn watch(nodes: &[Node]) -> Self {
         let pids: Vec<u32> = nodes.iter().map(Node::process_id).collect();
         let stop = Arc::new(AtomicBool::new(false));
@@ -79,7 +79,7 @@ impl Memory {
         Self { stop, thread }
     }
 
-    /// One for each node, in the order given.
+    /// Stops sampling, and returns one result for each node, in the original order.
     pub(crate) fn stop(self) -> Vec<Resident> {
         self.stop.store(true, Ordering::Relaxed);
         let samples = self.thread.join().expect("sampling does not panic");
@@ -100,7 +100,7 @@ pub(crate) fn memory_mib(node: &Node) -> f64 {
 }
 
 #[test]
-fn a_process_has_memory_and_used_a_processor() {
+fn reads_memory_and_cpu_time_of_own_process() {
     let own = std::process::id();
     assert!(resident_mib(own).is_some_and(|mib| mib > 0.1));
     assert!(processor_seconds(own) >= 0.0);

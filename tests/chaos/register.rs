@@ -1,5 +1,5 @@
-//! A register per partition that only grows, written through some nodes and read through another: a value lower than
-//! the last one acknowledged before the read was sent is a read from the past.
+//! One monotonically increasing register per partition, written through one node and read through another. A read is stale if it returns
+//! less than the last value that was acknowledged before it was sent.
 
 use super::probe::{self, Line};
 use bytes::Bytes;
@@ -12,24 +12,24 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use trandb_client::{Connection, PartitionId, RequestFrame, Response, ServerFrame, TcpDialer};
 
-/// Between two writes of a register: often enough to see an outage, seldom enough to be no load.
+/// The interval between two writes of a register: short enough to detect an outage, and long enough to add no significant load.
 const WRITE_GAP: Duration = Duration::from_millis(10);
 
-/// How long a node may take over one write.
+/// The deadline of one write.
 const WRITE_TRY_MS: u32 = 500;
 
-/// Between two reads that are sent, whether or not the ones before are answered: a paused node finds many waiting.
+/// The interval between two reads. They do not wait for earlier responses, so a paused node finds many queued when it resumes.
 const READ_GAP: Duration = Duration::from_millis(100);
 
-/// A read that waits in a paused node must still be wanted when it goes on.
+/// Long enough that a read queued in a paused node has not expired when the node resumes.
 const READ_DEADLINE_MS: u32 = 60_000;
 
-/// Of the reads still under way at the end.
+/// How long to wait for the reads that are still in flight at the end.
 const READS_END: Duration = Duration::from_secs(30);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the readers saw.
+/// The results of the readers.
 #[derive(Default)]
 pub(crate) struct Seen {
     pub(crate) reads: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Seen {
     pub(crate) stale: Vec<String>,
 }
 
-/// Writers and readers of all registers, at work.
+/// The running writers and readers of all registers.
 pub(crate) struct Registers {
     stop: Arc<AtomicBool>,
     writers: Vec<JoinHandle<Duration>>,
@@ -68,7 +68,7 @@ impl Registers {
         Self { stop, writers, readers }
     }
 
-    /// Ends them: the longest time that each register took no write, and all that was read.
+    /// Stops all tasks. Returns each register's longest gap between successful writes, and the results of all reads.
     pub(crate) fn stop(self, runtime: &Runtime) -> (Vec<Duration>, Seen) {
         self.stop.store(true, Ordering::Relaxed);
         let join = |task| runtime.block_on(task);
@@ -126,7 +126,7 @@ async fn read(addr: String, key: String, acknowledged: Arc<AtomicU64>, stop: Arc
             frame = connection.receive() => match frame.unwrap_or_else(|error| panic!("{error}")) {
                 ServerFrame::Response { id, result, .. } => {
                     let floor = waiting.remove(&id).expect("an answer to a request under way");
-                    judge(&mut seen, &key, floor, result.map_err(|error| error.to_string()));
+                    check_read(&mut seen, &key, floor, result.map_err(|error| error.to_string()));
                 }
                 other => panic!("{other:?}"),
             },
@@ -135,7 +135,7 @@ async fn read(addr: String, key: String, acknowledged: Arc<AtomicU64>, stop: Arc
                 waiting.insert(next_id, acknowledged.load(Ordering::SeqCst));
                 let body = probe::get(&key);
                 let frame = RequestFrame { id: next_id, deadline_ms: READ_DEADLINE_MS, trace: None, body };
-                // It is written when an answer is waited for.
+                // The frame is flushed by the next `receive`.
                 connection.queue(&frame).expect("a small frame");
             },
         }
@@ -144,7 +144,7 @@ async fn read(addr: String, key: String, acknowledged: Arc<AtomicU64>, stop: Arc
     seen
 }
 
-fn judge(seen: &mut Seen, key: &str, floor: u64, result: Result<Response, String>) {
+fn check_read(seen: &mut Seen, key: &str, floor: u64, result: Result<Response, String>) {
     let found = match result {
         Ok(Response::Value(found)) => number(found.map(|found| found.value)),
         Ok(other) => panic!("{other:?}"),
@@ -170,11 +170,11 @@ fn a_lower_value_than_acknowledged_is_stale() {
         Ok(Response::Value(Some(trandb_client::Versioned { value, version: Default::default(), ends: None })))
     };
     let mut seen = Seen::default();
-    judge(&mut seen, "k", 5, value("5"));
-    judge(&mut seen, "k", 5, value("6"));
-    judge(&mut seen, "k", 5, Err("unavailable".to_owned()));
+    check_read(&mut seen, "k", 5, value("5"));
+    check_read(&mut seen, "k", 5, value("6"));
+    check_read(&mut seen, "k", 5, Err("unavailable".to_owned()));
     assert_eq!((seen.reads, seen.failures, seen.stale.len()), (2, 1, 0));
-    judge(&mut seen, "k", 5, value("4"));
-    judge(&mut seen, "k", 1, Ok(Response::Value(None)));
+    check_read(&mut seen, "k", 5, value("4"));
+    check_read(&mut seen, "k", 1, Ok(Response::Value(None)));
     assert_eq!(seen.stale.len(), 2);
 }

@@ -1,4 +1,4 @@
-//! A node is killed with many keys in it and started again; beside it Redis, which loads its append-only file.
+//! Kills and restarts a node that holds many keys. For comparison, Redis loads its append-only file.
 
 use super::figures::Figures;
 use super::{process, settings};
@@ -16,16 +16,16 @@ use trandb_client::Client;
 
 const VALUE_BYTES: usize = 100;
 
-/// Writers that fill the node; each has one write under way.
+/// The writers that fill the node, each with one write in flight.
 const WRITERS: usize = 256;
 
-/// Keys that Redis is sent before its answers are awaited.
+/// The number of keys that are sent to Redis before its replies are read.
 const PIPELINE: u64 = 1000;
 
-/// How long either may take to come back.
-const BACK_MAX: Duration = Duration::from_secs(300);
+/// The time limit for a restart.
+const RESTART_MAX: Duration = Duration::from_secs(300);
 
-/// After this long nothing of a load is under way any more: the interval between checkpoints, and one of them.
+/// The background work after a load ends within this time: the checkpoint interval plus one checkpoint.
 pub(crate) const SETTLED: Duration = Duration::from_secs(40);
 
 #[test]
@@ -49,7 +49,7 @@ fn key(number: u64) -> String {
     format!("key:{number:012}")
 }
 
-/// Different for each key, and not one byte repeated: nothing can store it in less.
+/// A distinct, incompressible value for each key.
 fn value(number: u64) -> Bytes {
     let mut value = Vec::with_capacity(VALUE_BYTES);
     let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
@@ -92,7 +92,7 @@ fn trandb(keys: u64, figures: &mut Figures) {
         let wrong = runtime.block_on(wrong(&addrs, keys));
         figures.must(format!("TranDB, killed {when}, keys lost or changed"), wrong, 0);
         if settled {
-            // As long after its start as it was looked at before: the first checkpoints and walks have their share of it.
+            // Measures after the same delay as before the kill, because the first checkpoints and background scans also use memory.
             std::thread::sleep(SETTLED);
             let after = process::memory_mib(&node);
             figures.note("TranDB, memory as long after, MiB", format_args!("{after:.0}"));
@@ -101,12 +101,12 @@ fn trandb(keys: u64, figures: &mut Figures) {
     }
 }
 
-/// A patient client of these nodes.
+/// A client of these nodes with a long timeout.
 pub(crate) fn client(addrs: &[String]) -> Client {
     Client::builder().timeout(Duration::from_secs(60)).build(addrs.to_vec()).expect("there are addresses")
 }
 
-/// Writes so many keys of 16 bytes with values of 100, as fast as they are taken.
+/// Writes `keys` keys of 16 bytes with values of 100 bytes, as fast as possible.
 pub(crate) async fn fill(addrs: &[String], keys: u64) {
     let (client, next) = (client(addrs), Arc::new(AtomicU64::new(0)));
     let writers = (0..WRITERS).map(|_| {
@@ -126,7 +126,7 @@ pub(crate) async fn fill(addrs: &[String], keys: u64) {
     }
 }
 
-/// How many keys do not have their value.
+/// The number of keys whose value is missing or wrong.
 async fn wrong(addrs: &[String], keys: u64) -> u64 {
     let (client, next) = (client(addrs), Arc::new(AtomicU64::new(0)));
     let readers = (0..WRITERS).map(|_| {
@@ -150,7 +150,7 @@ async fn wrong(addrs: &[String], keys: u64) -> u64 {
     wrong
 }
 
-/// A Redis that keeps an append-only file, ended with this value.
+/// A Redis server with an append-only file. It is killed on drop.
 struct Redis {
     child: Child,
     port: u16,
@@ -168,9 +168,9 @@ impl Redis {
         Self { child, port }
     }
 
-    /// Waits until it serves: while it loads it says so.
+    /// Waits until the server answers `PING`. It returns an error instead while it is loading.
     fn wait(&self) -> TcpStream {
-        let deadline = Instant::now() + BACK_MAX;
+        let deadline = Instant::now() + RESTART_MAX;
         while Instant::now() < deadline {
             if let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) {
                 stream.write_all(b"*1\r\n$4\r\nPING\r\n").expect("is sent");
@@ -217,7 +217,7 @@ fn redis(keys: u64, figures: &mut Figures) {
         assert!(answer.chunks(OK.len()).all(|one| one == OK), "{}", String::from_utf8_lossy(&answer));
     }
     figures.note("Redis, filled in, s", format_args!("{:.1}", began.elapsed().as_secs_f64()));
-    // Its file is synced once a second.
+    // Redis syncs its file once a second.
     std::thread::sleep(Duration::from_secs(3));
     let before = process::resident_mib(server.child.id()).expect("it runs");
     drop(server);

@@ -1,4 +1,4 @@
-//! The rolling restart of docs/operations.md, with much data written while each node is down. Writes to every partition must go on.
+//! The rolling restart of docs/operations.md, with much data written while each node is down. Every partition must keep accepting writes.
 
 use super::figures::Figures;
 use super::{probe, settings};
@@ -14,7 +14,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// How long a node may take to catch up. Snapshots are throttled, and the last node receives all the data.
 const CATCH_UP_MAX: Duration = Duration::from_secs(600);
 
-/// Between two timed writes to a partition.
+/// The pause between two timed writes to a partition.
 const REST: Duration = Duration::from_millis(10);
 
 /// The size of the values that a stopped node misses.

@@ -1,4 +1,4 @@
-//! What the environment sets about a run.
+//! The settings of a run, from environment variables.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 /// A number from the environment.
 ///
 /// # Panics
-/// When it is set and is none: a run with other bounds than those asked for would mislead.
+/// If the variable is set but invalid: a run with other bounds than the requested ones would be misleading.
 pub(crate) fn number<T: FromStr>(variable: &str, default: T) -> T {
     match std::env::var(variable) {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{variable}: {text:?} is no number in range")),
@@ -14,7 +14,7 @@ pub(crate) fn number<T: FromStr>(variable: &str, default: T) -> T {
     }
 }
 
-/// What all random choices of this run follow from.
+/// The seed of all random choices in this run.
 pub(crate) fn seed() -> u64 {
     let seed = number("TRANDB_CHAOS_SEED", rand::random());
     println!("TRANDB_CHAOS_SEED={seed}");
@@ -36,7 +36,7 @@ pub(crate) fn is_lenient() -> bool {
     std::env::var_os("TRANDB_CHAOS_LENIENT").is_some_and(|value| !value.is_empty())
 }
 
-/// Where the programs come from, for the heading of a run.
+/// The path of the node binary, for the heading of a run.
 pub(crate) fn programs() -> PathBuf {
     match std::env::var_os("TRANDB_BIN_DIR") {
         Some(directory) => PathBuf::from(directory).join("trandb-node"),

@@ -1,4 +1,4 @@
-//! A node that is frozen for a while: its connections stay open, nothing answers, and it does not know.
+//! Freezes a node for a while: its connections stay open, it does not respond, and it is unaware of the pause.
 
 use super::figures::Figures;
 use super::load::Writers;
@@ -14,17 +14,16 @@ use std::time::Instant;
 /// How long the node is frozen.
 const FROZEN: Duration = Duration::from_secs(10);
 
-/// Before the fault and after its end.
+/// How long the load runs before the fault, and after its end.
 const CALM: Duration = Duration::from_secs(3);
 
-/// Clients that write next to the registers, so that there is something to catch up with.
+/// Clients that write besides the registers, so that the frozen node has a backlog to catch up on.
 const CLIENTS: usize = 16;
 
-/// The longest that a partition may take no write through the others.
+/// The longest time for which a partition may accept no write through the other nodes.
 const GAP: Duration = Duration::from_secs(1);
 
-/// What a node may use above what it had before the fault: queues to the frozen node are bounded to 64 MiB, and what
-/// is written meanwhile is kept.
+/// The allowed growth of a node's memory during the fault. Queues to the frozen node are limited to 64 MiB, and new writes are retained.
 const GROWTH_MIB: f64 = 256.0;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Each node in turn is asked to end while clients write. They must not notice.
+//! Sends `SIGTERM` to each node in turn while clients write. No write may fail.
 
 use super::figures::Figures;
 use super::load::Writers;
@@ -6,10 +6,10 @@ use super::settings;
 use crate::harness::Cluster;
 use std::time::{Duration, Instant};
 
-/// Between a node's return and the next one's end.
+/// The time between one node's restart and the next one's shutdown.
 const CALM: Duration = Duration::from_secs(3);
 
-/// The drain time that nodes have by default.
+/// The default drain timeout of a node.
 const DRAIN: Duration = Duration::from_secs(30);
 
 #[test]

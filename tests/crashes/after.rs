@@ -1,4 +1,4 @@
-//! What must hold after a death: others go on, nothing is held, all or nothing was done.
+//! The checks after a crash: other clients proceed, all keys are released, and the transaction is atomic.
 
 use crate::harness::{Cluster, PATIENCE};
 use std::time::{Duration, Instant};
@@ -6,28 +6,28 @@ use tokio::runtime::Runtime;
 use trandb_client::{Client, TxnId, TxnOutcome};
 use trandb_cluster::limits::TXN_LEASE_MS;
 
-/// How long a death may affect others.
+/// How long a crash may affect other clients.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     /// The longest that another client may wait.
     pub(crate) blocked: Duration,
-    /// After that nothing of the transaction is held.
+    /// The time after which the transaction must have released all keys.
     pub(crate) held: Duration,
 }
 
 impl Limits {
-    /// What users are promised, on a machine that does nothing else: a lease and the time until there is a new leader; five
-    /// seconds, and what the gauge may be behind.
-    pub(crate) const PROMISED: Self = Self {
+    /// The guarantees on an otherwise idle machine. `blocked` is a lease plus a leader election; `held` is five seconds plus the gauge's
+    /// lag.
+    pub(crate) const GUARANTEED: Self = Self {
         blocked: Duration::from_millis(TXN_LEASE_MS + 2000),
         held: Duration::from_millis(5000 + 1200),
     };
 
-    /// For tests that run beside others: the same must happen, whenever.
-    pub(crate) const PATIENT: Self = Self { blocked: PATIENCE, held: PATIENCE };
+    /// For tests that run concurrently with others: the same conditions, with generous deadlines.
+    pub(crate) const RELAXED: Self = Self { blocked: PATIENCE, held: PATIENCE };
 }
 
-/// Transactions that hold something on any of these nodes.
+/// The number of transactions that hold keys on these nodes.
 fn held(cluster: &Cluster, nodes: &[usize]) -> u64 {
     nodes.iter().map(|&node| cluster.nodes[node].metric("trandb_txn_held", &[]) as u64).sum()
 }
@@ -38,10 +38,10 @@ async fn timed<T, E>(work: impl Future<Output = Result<T, E>>) -> (Duration, Res
     (began.elapsed(), result)
 }
 
-/// Looks at what a transaction left behind when somebody died, `whole` being keys that only it has written since they
-/// were "old". Its outcome, and how long others took.
-#[allow(clippy::too_many_arguments, reason = "all of them are what the two kinds of deaths have in common")]
-pub(crate) fn look(
+/// Checks the state that a transaction has left after a crash. `whole` lists keys that no other client has written since they were set to
+/// "old". Returns the transaction's outcome, and a description of the delays.
+#[allow(clippy::too_many_arguments, reason = "node crashes and client crashes share all of them")]
+pub(crate) fn verify(
     cluster: &Cluster,
     runtime: &Runtime,
     at: &str,
@@ -53,7 +53,7 @@ pub(crate) fn look(
     txn: TxnId,
 ) -> (TxnOutcome, String) {
     let died = Instant::now();
-    // Others, who want the same keys at once: readers, and writers of the second key of each partition.
+    // Other clients immediately use the same keys: they read the first key of each partition, and write the second.
     let took = runtime.block_on(async {
         let reads = tokio::join!(timed(client.get(&keys[0])), timed(client.get(&keys[2])));
         let writes = async {
@@ -84,7 +84,7 @@ pub(crate) fn look(
     });
     let found: Vec<_> = found.collect();
     if outcome == TxnOutcome::Open && found.iter().any(|(value, _)| value != b"old") {
-        // It has committed between the question and the look.
+        // It has committed between the outcome request and the reads.
         outcome = ask();
         assert_ne!(outcome, TxnOutcome::Open, "{at}: {found:?}");
     }
@@ -92,7 +92,7 @@ pub(crate) fn look(
         TxnOutcome::Committed(when) => {
             assert!(found.iter().all(|found| *found == (b"new".to_vec(), *when)), "{at}: {found:?}");
         }
-        // One that has not ended has nothing that others would see or wait for.
+        // An open transaction has no effects that others could see or wait for.
         TxnOutcome::Aborted(_) | TxnOutcome::Open => {
             assert!(found.iter().all(|(value, _)| value == b"old"), "{at}: {found:?}");
         }

@@ -1,31 +1,31 @@
-//! Who plays which part.
+//! Assigns the roles in a transaction to nodes.
 
-use super::Who;
+use super::Role;
 use crate::harness::{Cluster, eventually};
 use tokio::runtime::Runtime;
 use trandb_client::{Client, NodeId, PartitionId};
 use trandb_cluster::{EncodedKey, Key, KeyspaceId};
 
-/// Which nodes play which part, by their places.
+/// The node in each role, as an index into the cluster's nodes.
 pub(crate) struct Cast {
     pub(crate) coordinator: usize,
     pub(crate) anchor: usize,
     pub(crate) participant: usize,
     pub(crate) oracle: usize,
-    /// Two keys of the anchor, then two of the other partition; the same two again where the commit is in one.
+    /// Two keys of the anchor, then two of the other partition. For a single-partition commit, the first two are repeated.
     pub(crate) keys: [String; 4],
 }
 
-/// Finds a part for each node, once each leads as much as the others.
+/// Waits until the leaders are balanced, and assigns the roles.
 pub(crate) fn cast(
     cluster: &Cluster,
     client: &Client,
     runtime: &Runtime,
     case: usize,
-    who: Who,
+    role: Role,
     one: bool,
 ) -> Cast {
-    // Leadership would move again otherwise, and who is to die would no longer have his part.
+    // Otherwise leadership could still move, and the node that is to crash would lose its role.
     cluster.wait_spread();
     let ids: Vec<NodeId> = cluster.nodes.iter().map(|node| node.view().answered_by).collect();
     eventually("a leader on each node", || {
@@ -43,11 +43,11 @@ pub(crate) fn cast(
         };
         let system = cluster.nodes[0].view().partitions.first().and_then(|system| system.leader);
         let oracle = ids.iter().position(|id| Some(*id) == system).ok_or("nobody leads the system group")?;
-        // Who is to die does nothing else, as far as three nodes go. The anchor's partition comes first of the two.
-        let roles = match who {
-            Who::Coordinator => [[1, 0, 2], [1, 2, 0]],
-            Who::Anchor | Who::Participant => [[0, 1, 2], [0, 2, 1]],
-            Who::Oracle | Who::OracleMeanwhile => [[1, 2, 0], [1, 0, 2]],
+        // The crashing node has no other role, as far as three nodes allow. The anchor is the lower of the two partitions.
+        let roles = match role {
+            Role::Coordinator => [[1, 0, 2], [1, 2, 0]],
+            Role::Anchor | Role::Participant => [[0, 1, 2], [0, 2, 1]],
+            Role::Oracle | Role::OracleMeanwhile => [[1, 2, 0], [1, 0, 2]],
         };
         let roles = roles.map(|roles| roles.map(|after| (oracle + after) % ids.len()));
         let found = roles.into_iter().find_map(|[coordinator, anchor, participant]| {

@@ -1,7 +1,7 @@
-//! A client dies: the program, by `kill -9`, with a transaction open that holds locks and has written, or is committing.
+//! Kills the command-line client with `kill -9`, while its transaction holds locks and has written, or is committing.
 
 use super::after::{self, Limits};
-use super::{MEANWHILE, PARTITIONS, hold, let_go};
+use super::{MEANWHILE, PARTITIONS, hold, release};
 use crate::harness::{Cluster, PATIENCE, program};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
@@ -9,7 +9,7 @@ use std::time::Instant;
 use tokio::runtime::Runtime;
 use trandb_client::{Client, TxnId, TxnOutcome};
 
-/// The command line with its standard streams in our hands.
+/// The command-line client, with piped standard input and output.
 struct Victim {
     child: Child,
     input: ChildStdin,
@@ -30,7 +30,7 @@ impl Victim {
         writeln!(self.input, "{line}").and_then(|()| self.input.flush()).expect("it reads");
     }
 
-    /// What it answers to that.
+    /// Sends a line and returns the response.
     fn ask(&mut self, line: &str) -> String {
         self.say(line);
         let mut answer = String::new();
@@ -55,7 +55,7 @@ fn dies(cluster: &Cluster, runtime: &Runtime, limits: Limits, case: usize, step:
     for key in &keys {
         runtime.block_on(client.put(key, "old")).expect("is written");
     }
-    // One key lies in one partition.
+    // A single key makes it a single-partition commit.
     let mine = if step.starts_with("commit") { &keys[..1] } else { &keys[..] };
     let mut victim = Victim::start(&cluster.nodes[case % all.len()].ports.native);
     let begun = victim.ask("begin");
@@ -68,7 +68,7 @@ fn dies(cluster: &Cluster, runtime: &Runtime, limits: Limits, case: usize, step:
     }
     if !["begun", "locked"].contains(&step) {
         for key in mine {
-            // It prints nothing.
+            // A put prints nothing inside a transaction.
             victim.say(&format!("put {key} new"));
             assert_eq!(victim.ask(&format!("get {key}")), "new", "{at}");
         }
@@ -81,7 +81,7 @@ fn dies(cluster: &Cluster, runtime: &Runtime, limits: Limits, case: usize, step:
     drop(victim);
 
     let died = Instant::now();
-    // Another one that wants the lock.
+    // Another transaction requests the same lock.
     let locked = runtime.block_on(async {
         let other = client.begin().await?;
         other.get_for_update(&keys[0]).await?;
@@ -90,15 +90,15 @@ fn dies(cluster: &Cluster, runtime: &Runtime, limits: Limits, case: usize, step:
     let waited = died.elapsed();
     assert!(locked.is_ok() && waited < limits.blocked, "{at}: the lock after {waited:?}: {locked:?}");
     let whole: Vec<&String> = mine.iter().step_by(2).collect();
-    let (outcome, times) = after::look(cluster, runtime, &at, limits, &all, &client, &keys, &whole, txn);
+    let (outcome, times) = after::verify(cluster, runtime, &at, limits, &all, &client, &keys, &whole, txn);
     assert!(step == "begun" || outcome != TxnOutcome::Open, "{at}");
     println!("{at}: {outcome:?}; its lock was had after {waited:?}; {times}");
-    let_go(cluster, &all, "prepared");
+    release(cluster, &all, "prepared");
 }
 
 pub(crate) fn run(steps: &[&str], limits: Limits) {
     let cluster = Cluster::start_for_failover(3, &["--partitions", PARTITIONS]);
-    // Locks are not replicated: a partition that gets another leader has forgotten them.
+    // Locks are not replicated, so a partition loses them when its leader changes.
     cluster.wait_spread();
     let runtime = Runtime::new().expect("a runtime");
     for (case, step) in steps.iter().enumerate() {

@@ -1,7 +1,7 @@
-//! A node ends at a named step of a transaction's protocol, as its coordinator, as the leader of a partition that takes
-//! part, of the anchor, of the oracle. Whatever the step: nobody is blocked for much longer than the lease, after five
-//! seconds nothing of the transaction is held any more, all of it was done or nothing, and its outcome says which.
-//! The runs over every step hold these times; they want the machine for themselves.
+//! Crashes a node at a named step of the commit protocol, while it is the coordinator, the leader of a participant or of the anchor, or the
+//! oracle. At every step, no client may be blocked for much longer than the lease, the transaction must release all keys within five
+//! seconds, it must be atomic, and its reported outcome must match its effects. The runs over all steps enforce these times, so they need
+//! an otherwise idle machine.
 
 mod after;
 mod cast;
@@ -13,74 +13,74 @@ use after::Limits;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-/// Partitions: enough that every node leads some.
+/// Enough partitions that every node leads some.
 const PARTITIONS: &str = "8";
 
-/// How long others stand still at a step, in milliseconds, so that somebody ends meanwhile.
+/// How long the other nodes pause at a step, in milliseconds, so that the crash occurs during the pause.
 const HELD_FOR_MS: u64 = 700;
 
-/// How long after the beginning of a commit that is held somebody ends.
+/// The time from the start of a paused commit to the crash.
 const MEANWHILE: Duration = Duration::from_millis(250);
 
-/// Who ends.
+/// The role of the node that crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Who {
+enum Role {
     /// The node where the transaction began.
     Coordinator,
-    /// The leader of the partition where it is decided: the first of those that it writes in.
+    /// The leader of the partition that decides the transaction, which is the first one that it writes to.
     Anchor,
-    /// The leader of the other one.
+    /// The leader of the other partition.
     Participant,
-    /// The node that gives out timestamps.
+    /// The node that issues timestamps.
     Oracle,
-    /// The same, by `kill -9` while the others stand still at the step.
+    /// Also the oracle, but killed with `kill -9` while the other nodes pause at the step.
     OracleMeanwhile,
 }
 
-/// What a test of a few seconds looks at: one of each.
-const SOME: &[(Who, &str)] = &[
-    (Who::Coordinator, "prepared"),
-    (Who::Participant, "prepare-applied"),
-    (Who::Anchor, "decide-applied"),
-    (Who::Oracle, "grant"),
-    (Who::OracleMeanwhile, "prepared"),
+/// One case for each role, for the short test.
+const SOME: &[(Role, &str)] = &[
+    (Role::Coordinator, "prepared"),
+    (Role::Participant, "prepare-applied"),
+    (Role::Anchor, "decide-applied"),
+    (Role::Oracle, "grant"),
+    (Role::OracleMeanwhile, "prepared"),
 ];
 
-/// All of them.
-const ALL: &[(Who, &str)] = &[
-    (Who::Coordinator, "one-prepared"),
-    (Who::Coordinator, "prepared"),
-    (Who::Coordinator, "decided"),
-    (Who::Coordinator, "telling"),
-    (Who::Participant, "prepare-taken"),
-    (Who::Participant, "prepare-applied"),
-    (Who::Participant, "resolve-taken"),
-    (Who::Participant, "resolve-applied"),
-    (Who::Anchor, "decide-taken"),
-    (Who::Anchor, "decide-applied"),
-    (Who::Anchor, "finish-taken"),
-    (Who::Anchor, "finish-applied"),
-    (Who::Anchor, "commit-taken"),
-    (Who::Anchor, "commit-applied"),
-    (Who::Oracle, "grant"),
-    (Who::Oracle, "granted"),
-    (Who::Oracle, "reserving"),
-    (Who::Oracle, "reserved"),
-    (Who::OracleMeanwhile, "prepare-taken"),
-    (Who::OracleMeanwhile, "prepare-applied"),
-    (Who::OracleMeanwhile, "one-prepared"),
-    (Who::OracleMeanwhile, "prepared"),
-    (Who::OracleMeanwhile, "decide-taken"),
-    (Who::OracleMeanwhile, "decide-applied"),
-    (Who::OracleMeanwhile, "decided"),
-    (Who::OracleMeanwhile, "telling"),
-    (Who::OracleMeanwhile, "resolve-taken"),
-    (Who::OracleMeanwhile, "resolve-applied"),
-    (Who::OracleMeanwhile, "commit-taken"),
-    (Who::OracleMeanwhile, "commit-applied"),
+/// All cases.
+const ALL: &[(Role, &str)] = &[
+    (Role::Coordinator, "one-prepared"),
+    (Role::Coordinator, "prepared"),
+    (Role::Coordinator, "decided"),
+    (Role::Coordinator, "telling"),
+    (Role::Participant, "prepare-taken"),
+    (Role::Participant, "prepare-applied"),
+    (Role::Participant, "resolve-taken"),
+    (Role::Participant, "resolve-applied"),
+    (Role::Anchor, "decide-taken"),
+    (Role::Anchor, "decide-applied"),
+    (Role::Anchor, "finish-taken"),
+    (Role::Anchor, "finish-applied"),
+    (Role::Anchor, "commit-taken"),
+    (Role::Anchor, "commit-applied"),
+    (Role::Oracle, "grant"),
+    (Role::Oracle, "granted"),
+    (Role::Oracle, "reserving"),
+    (Role::Oracle, "reserved"),
+    (Role::OracleMeanwhile, "prepare-taken"),
+    (Role::OracleMeanwhile, "prepare-applied"),
+    (Role::OracleMeanwhile, "one-prepared"),
+    (Role::OracleMeanwhile, "prepared"),
+    (Role::OracleMeanwhile, "decide-taken"),
+    (Role::OracleMeanwhile, "decide-applied"),
+    (Role::OracleMeanwhile, "decided"),
+    (Role::OracleMeanwhile, "telling"),
+    (Role::OracleMeanwhile, "resolve-taken"),
+    (Role::OracleMeanwhile, "resolve-applied"),
+    (Role::OracleMeanwhile, "commit-taken"),
+    (Role::OracleMeanwhile, "commit-applied"),
 ];
 
-/// What a client had done when it was killed, or the step at which the nodes stood still meanwhile.
+/// The client's last action before it is killed, or the step at which the nodes pause during the kill.
 const CLIENT: &[&str] = &[
     "begun",
     "locked",
@@ -95,7 +95,7 @@ const CLIENT: &[&str] = &[
     "commit-applied",
 ];
 
-/// Has all that are named stand still at a step, once each.
+/// Makes each of these nodes pause once at a step.
 fn hold(cluster: &Cluster, nodes: &[usize], step: &str) {
     for &node in nodes {
         let path = format!("/admin/debug/hold?at={step}&ms={HELD_FOR_MS}");
@@ -103,42 +103,42 @@ fn hold(cluster: &Cluster, nodes: &[usize], step: &str) {
     }
 }
 
-/// Nobody stands still any more.
-fn let_go(cluster: &Cluster, nodes: &[usize], step: &str) {
+/// Cancels the pauses that [`hold`] has set.
+fn release(cluster: &Cluster, nodes: &[usize], step: &str) {
     for &node in nodes {
         let path = format!("/admin/debug/hold?at={step}&ms=0");
         assert_eq!(cluster.nodes[node].http("POST", &path, &[], b"").status, 204);
     }
 }
 
-fn run(cases: &[(Who, &str)], limits: Limits) {
+fn run(cases: &[(Role, &str)], limits: Limits) {
     let mut cluster = Cluster::start_for_failover(3, &["--partitions", PARTITIONS]);
     let runtime = Runtime::new().expect("a runtime");
-    for (case, (who, step)) in cases.iter().enumerate() {
-        node::dies(&mut cluster, &runtime, limits, case, *who, step);
+    for (case, (role, step)) in cases.iter().enumerate() {
+        node::dies(&mut cluster, &runtime, limits, case, *role, step);
     }
     cluster.wait_identical(3);
 }
 
 #[test]
 #[ignore = "ci"]
-fn a_death_leaves_a_transaction_whole_and_nobody_blocked() {
-    run(SOME, Limits::PATIENT);
+fn a_death_leaves_transactions_atomic_and_blocks_no_client() {
+    run(SOME, Limits::RELAXED);
 }
 
 #[test]
 #[ignore = "long/crashes: takes minutes for every step of the protocol"]
-fn a_death_at_every_step_leaves_a_transaction_whole_and_nobody_blocked() {
-    run(ALL, Limits::PROMISED);
+fn a_death_at_every_step_leaves_transactions_atomic_and_blocks_no_client() {
+    run(ALL, Limits::GUARANTEED);
 }
 
 #[test]
-fn a_client_that_dies_blocks_nobody_for_long() {
-    client::run(&["locked", "prepared"], Limits::PATIENT);
+fn a_client_that_dies_blocks_others_only_briefly() {
+    client::run(&["locked", "prepared"], Limits::RELAXED);
 }
 
 #[test]
 #[ignore = "long/crashes: takes minutes for every step of the protocol"]
-fn a_client_that_dies_at_any_step_blocks_nobody_for_long() {
-    client::run(CLIENT, Limits::PROMISED);
+fn a_client_that_dies_at_any_step_blocks_others_only_briefly() {
+    client::run(CLIENT, Limits::GUARANTEED);
 }

@@ -1,33 +1,33 @@
-//! A node ends at a step, or while all others stand still at it.
+//! Crashes a node at a step, or kills it while all other nodes pause at that step.
 
 use super::after::{self, Limits};
 use super::cast::{Cast, cast};
-use super::{MEANWHILE, Who, hold, let_go};
+use super::{MEANWHILE, Role, hold, release};
 use crate::harness::{Cluster, PATIENCE, request};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use trandb_client::{Client, TxnId, TxnOutcome};
 
-/// How often an oracle is asked for a timestamp until it ends.
-const ASK: Duration = Duration::from_millis(20);
+/// The interval between timestamp requests to an oracle that is about to crash.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) fn dies(
     cluster: &mut Cluster,
     runtime: &Runtime,
     limits: Limits,
     case: usize,
-    who: Who,
+    role: Role,
     step: &str,
 ) {
-    let at = format!("{who:?} at {step}");
+    let at = format!("{role:?} at {step}");
     let everyone = runtime.block_on(Client::builder().timeout(PATIENCE).connect(cluster.addrs()));
     let Cast { coordinator, anchor, participant, oracle, keys } =
-        cast(cluster, &everyone.expect("connects"), runtime, case, who, step.starts_with("commit"));
-    let victim = match who {
-        Who::Coordinator => coordinator,
-        Who::Anchor => anchor,
-        Who::Participant => participant,
-        Who::Oracle | Who::OracleMeanwhile => oracle,
+        cast(cluster, &everyone.expect("connects"), runtime, case, role, step.starts_with("commit"));
+    let victim = match role {
+        Role::Coordinator => coordinator,
+        Role::Anchor => anchor,
+        Role::Participant => participant,
+        Role::Oracle | Role::OracleMeanwhile => oracle,
     };
     let living: Vec<usize> = (0..cluster.nodes.len()).filter(|node| *node != victim).collect();
     let addrs: Vec<String> = living.iter().map(|&node| cluster.nodes[node].ports.native.clone()).collect();
@@ -43,7 +43,7 @@ pub(crate) fn dies(
         let path = format!("/txn/{id}/keys/{}", key.replace('/', "%2F"));
         assert_eq!(node.http("PUT", &path, &[], b"new").status, 200, "{at}");
     }
-    if who == Who::OracleMeanwhile {
+    if role == Role::OracleMeanwhile {
         hold(cluster, &living, step);
     } else {
         let path = format!("/admin/debug/end?at={step}");
@@ -51,50 +51,50 @@ pub(crate) fn dies(
         assert_eq!(armed.status, 204, "{}", armed.text());
     }
 
-    let door = cluster.nodes[living[0]].ports.http.clone();
+    let http_addr = cluster.nodes[living[0]].ports.http.clone();
     let path = format!("/txn/{id}/commit");
-    let committing = runtime.spawn_blocking(move || request(&door, "POST", &path, &[], b""));
-    if who == Who::OracleMeanwhile {
+    let committing = runtime.spawn_blocking(move || request(&http_addr, "POST", &path, &[], b""));
+    if role == Role::OracleMeanwhile {
         std::thread::sleep(MEANWHILE);
         cluster.nodes[victim].kill9();
     } else {
-        // An oracle reserves when it is asked for timestamps and few are left, so it is asked, one way or the other.
+        // An oracle reserves timestamps only on a request that finds few left, so requests are sent until it reaches the step.
         let until = Instant::now() + PATIENCE;
-        while who == Who::Oracle && cluster.nodes[victim].is_running() && Instant::now() < until {
+        while role == Role::Oracle && cluster.nodes[victim].is_running() && Instant::now() < until {
             let _ = request(&cluster.nodes[living[0]].ports.http, "GET", "/keys?limit=1", &[], b"");
-            std::thread::sleep(ASK);
+            std::thread::sleep(REQUEST_INTERVAL);
         }
         cluster.nodes[victim].wait_exit();
     }
     let txn: TxnId = id.parse().expect("an id");
     let (mut outcome, times) =
-        after::look(cluster, runtime, &at, limits, &living, &client, &keys, &[&keys[0], &keys[2]], txn);
-    let told = runtime.block_on(committing).expect("asks");
+        after::verify(cluster, runtime, &at, limits, &living, &client, &keys, &[&keys[0], &keys[2]], txn);
+    let response = runtime.block_on(committing).expect("asks");
     if outcome == TxnOutcome::Open {
-        // Its commit was still under way.
+        // The commit was still in progress.
         outcome = runtime.block_on(client.outcome(txn)).expect("is known");
     }
-    // What the client was told, if anything, is what happened.
-    if let Ok(told) = told {
-        match told.status {
+    // If the client has received an outcome, it must be the actual one.
+    if let Ok(response) = response {
+        match response.status {
             200 => assert!(
                 matches!(outcome, TxnOutcome::Committed(_)),
                 "{at}: {outcome:?}, though {}",
-                told.text()
+                response.text()
             ),
             409 => assert!(
                 matches!(outcome, TxnOutcome::Aborted(_)),
                 "{at}: {outcome:?}, though {}",
-                told.text()
+                response.text()
             ),
             503 | 504 => {}
-            other => panic!("{at}: answered {other}: {}", told.text()),
+            other => panic!("{at}: answered {other}: {}", response.text()),
         }
     }
     assert_ne!(outcome, TxnOutcome::Open, "{at}");
     let end = if matches!(outcome, TxnOutcome::Committed(_)) { "committed" } else { "aborted" };
     println!("{at}: {end}; {times}");
-    let_go(cluster, &living, step);
+    release(cluster, &living, step);
     cluster.nodes[victim].restart();
     let again = runtime.block_on(client.outcome(txn)).expect("is known");
     assert_eq!(again, outcome, "{at}: an outcome does not change");

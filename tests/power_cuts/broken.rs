@@ -1,4 +1,4 @@
-//! Disks that fail: a real process is told by `strace` that a sync has failed.
+//! Disk failures: `strace` makes a sync of a real process fail.
 
 use super::settings;
 use crate::harness::{Node, Ports, eventually};
@@ -8,13 +8,13 @@ use trandb_client::blocking::Client;
 use trandb_disk_trace::strace;
 use trandb_runtime::config::EngineKind;
 
-/// What the program logs when it starts its node anew.
-pub(crate) const ANEW: &str = "the node restarts and recovers from disk";
+/// The log message of a process that restarts its node.
+pub(crate) const RESTART_MESSAGE: &str = "the node restarts and recovers from disk";
 
-/// Syncs of one thread before one fails: the log's gets there first, after the node has founded its cluster.
+/// The number of syncs per thread before one fails. The log's thread reaches it first, after the node has bootstrapped its cluster.
 const GOOD_SYNCS: usize = 400;
 
-/// Writes after the node was seen to have come back: too few for the next failure.
+/// The number of writes after the node has recovered, too few to trigger the next failure.
 pub(crate) const MORE: usize = 50;
 
 pub(crate) fn put(
@@ -29,7 +29,7 @@ pub(crate) fn put(
     Ok(())
 }
 
-pub(crate) fn all_there(client: &Client, acknowledged: &[String]) {
+pub(crate) fn assert_present(client: &Client, acknowledged: &[String]) {
     for key in acknowledged {
         assert!(client.get(key).expect("is read").is_some(), "{key} was acknowledged");
     }
@@ -37,7 +37,7 @@ pub(crate) fn all_there(client: &Client, acknowledged: &[String]) {
 
 #[test]
 #[ignore = "ci/system: needs strace"]
-fn a_failed_sync_is_not_tried_again_and_the_node_comes_back_by_itself() {
+fn a_failed_sync_is_not_retried_and_the_node_restarts_itself() {
     strace::require();
     let folder = tempfile::tempdir().expect("a folder");
     let trace = folder.path().join("trace");
@@ -56,18 +56,18 @@ fn a_failed_sync_is_not_tried_again_and_the_node_comes_back_by_itself() {
     let client = node.client();
     let mut acknowledged = Vec::new();
     let until = Instant::now() + Duration::from_secs(120);
-    while !node.log().contains(ANEW) {
+    while !node.log().contains(RESTART_MESSAGE) {
         assert!(Instant::now() < until, "no sync has failed");
-        // One that is not acknowledged is nobody's.
+        // An unacknowledged write may or may not be applied.
         let _ = put(&client, &mut acknowledged, 100);
     }
     node.wait_ready();
     for _ in 0..MORE {
         eventually("a write after the failure", || put(&client, &mut acknowledged, 100));
     }
-    all_there(&client, &acknowledged);
+    assert_present(&client, &acknowledged);
     assert_eq!(node.process_id(), process);
     node.kill9();
     node.restart();
-    all_there(&node.client(), &acknowledged);
+    assert_present(&node.client(), &acknowledged);
 }

@@ -1,4 +1,4 @@
-//! Many cuts of one recording.
+//! Simulates many power cuts in one recording.
 
 use super::judge::{Found, judge};
 use super::load::History;
@@ -14,25 +14,25 @@ use trandb_disk_trace::recording::{Clock, Recording};
 use trandb_runtime::config::Config;
 use trandb_server::{NodeOptions, ProcessInfo, StorageSource};
 
-/// Nodes that are started at the same time: each waits most of its time.
+/// The number of nodes that are checked concurrently. Each is idle most of the time.
 const AT_ONCE: usize = 4;
 
-/// Failures after which a run says no more than how many there are.
+/// The number of failures that are printed. Further ones are only counted.
 const SHOWN: usize = 5;
 
-/// How close to a turning point every other cut is, in beginnings and ends of events.
+/// About half of the cuts fall in a window of this many clock ticks around a critical event.
 const CLOSE: u64 = 6;
 
-/// What was recorded, and what clients were told meanwhile.
+/// A recording, and the clients' history during it.
 pub(crate) struct Run {
     pub(crate) recording: Recording,
     pub(crate) history: History,
 }
 
-/// Judges what a node makes of an image, which it may put into a directory.
-pub(crate) type Try = fn(&Cut<'_>, &Image, &mut StdRng) -> Result<(), String>;
+/// Starts a node on an image, which it may write to a directory, and checks the node.
+pub(crate) type CheckFn = fn(&Cut<'_>, &Image, &mut StdRng) -> Result<(), String>;
 
-/// One cut, and what it is judged by.
+/// One cut, and the context for checking it.
 pub(crate) struct Cut<'a> {
     pub(crate) history: &'a History,
     pub(crate) runtime: &'a Handle,
@@ -41,34 +41,33 @@ pub(crate) struct Cut<'a> {
 }
 
 impl Cut<'_> {
-    /// Starts a node and judges it; what it held.
+    /// Starts a node and checks it. Returns its contents.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A description of the violation.
     pub(crate) fn judge(&self, options: NodeOptions) -> Result<Found, String> {
         self.runtime.block_on(judge(options, self.history, self.at))
     }
 }
 
-/// How long a run goes on.
+/// When a run ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// All cuts are made, since each of them counts.
+    /// After all cuts.
     Done,
-    /// One of them has failed, which is what is wanted to be seen.
+    /// After the first failure, for tests that expect one.
     Failure,
 }
 
 impl Run {
-    /// Cuts the power so many times; how many of them went wrong.
-    pub(crate) fn cut(self, cuts: usize, until: Until, seed: u64, judged: Try) -> usize {
+    /// Simulates up to `cuts` power cuts, and returns how many failed the check.
+    pub(crate) fn cut(self, cuts: usize, until: Until, seed: u64, judged: CheckFn) -> usize {
         println!("recorded: {}", self.recording.summary());
-        let (puts, told) = self
-            .history
-            .values()
-            .flatten()
-            .fold((0, 0), |(all, told), attempt| (all + 1, told + usize::from(attempt.told.is_some())));
-        println!("{puts} writes, {told} acknowledged, of {} keys", self.history.len());
+        let (puts, acked) =
+            self.history.values().flatten().fold((0, 0), |(all, acked), attempt| {
+                (all + 1, acked + usize::from(attempt.acked.is_some()))
+            });
+        println!("{puts} writes, {acked} acknowledged, of {} keys", self.history.len());
         let mut random = StdRng::seed_from_u64(seed);
         let points = self.points(cuts, &mut random);
         let run = Arc::new(self);
@@ -83,7 +82,7 @@ impl Run {
             let threads = batch.iter().map(|&(cut, left, seed)| {
                 let run = run.clone();
                 let runtime = runtime.handle().clone();
-                // A thread each: what rebuilds and opens disks blocks.
+                // Each cut gets a thread, because rebuilding and opening a disk blocks.
                 std::thread::spawn(move || (left, run.cut_once(&runtime, cut, left, seed, judged)))
             });
             for thread in threads.collect::<Vec<_>>() {
@@ -105,7 +104,7 @@ impl Run {
         all.len()
     }
 
-    /// Where the power goes, what is left, and by which dice.
+    /// Chooses the point of each cut, which unsynced events survive it, and its seed.
     fn points(&self, cuts: usize, random: &mut StdRng) -> Vec<(Clock, Left, u64)> {
         let turning: Vec<Clock> = self
             .recording
@@ -133,7 +132,7 @@ impl Run {
         at: Clock,
         left: Left,
         seed: u64,
-        judged: Try,
+        judged: CheckFn,
     ) -> Result<(), String> {
         let mut random = StdRng::seed_from_u64(seed);
         let folder = TempDir::new().expect("a folder");
@@ -145,7 +144,7 @@ impl Run {
     }
 }
 
-/// A node of this process.
+/// The options of an in-process node.
 pub(crate) fn options(config: Config, storage: StorageSource) -> NodeOptions {
     let process = ProcessInfo {
         machine: String::new(),

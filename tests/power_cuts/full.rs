@@ -1,8 +1,8 @@
-//! Disks that are full: nodes on small file systems of their own, which takes root to mount.
+//! Full disks. The nodes run on small file systems of their own, and mounting those requires root.
 //!
 //! `just system-tests full` runs these.
 
-use super::broken::{ANEW, MORE, all_there, put};
+use super::broken::{MORE, RESTART_MESSAGE, assert_present, put};
 use super::settings;
 use crate::harness::{Node, Ports, StopOnDrop, eventually, request};
 use rand::rngs::StdRng;
@@ -18,11 +18,11 @@ use trandb_client::Batch;
 use trandb_client::blocking::Client;
 use trandb_runtime::config::EngineKind;
 
-/// A file system of its own, in memory unless it was mounted by somebody else.
+/// A mounted file system, which is a tmpfs unless the caller has mounted it.
 pub(crate) struct Mount(PathBuf);
 
 impl Mount {
-    /// One that is to be unmounted in the end.
+    /// Adopts an existing mount, to unmount it on drop.
     pub(crate) fn at(at: &Path) -> Self {
         Self(at.to_owned())
     }
@@ -38,7 +38,7 @@ impl Mount {
         self.run("mount", &["-o", &format!("remount,size={mib}m")]);
     }
 
-    /// Leaves so much room and no more.
+    /// Resizes the file system so that exactly `kib` KiB are free.
     pub(crate) fn leave(&self, kib: u64) {
         let is = rustix::fs::statvfs(&self.0).expect("is mounted");
         let used = (is.f_blocks - is.f_bfree) * is.f_frsize / 1024;
@@ -68,11 +68,11 @@ impl Drop for Mount {
     }
 }
 
-/// Of values with which a disk is filled.
+/// The size of the values that fill a disk.
 pub(crate) const VALUE_BYTES: usize = 300_000;
 
-/// What a node says that cannot start for lack of room.
-const WAITS: &str = "of free space on the disk of its data directory";
+/// The message of a node that cannot start for lack of disk space.
+const NO_SPACE_MESSAGE: &str = "of free space on the disk of its data directory";
 
 /// Bytes that cannot be compressed.
 pub(crate) fn noise(bytes: usize, seed: usize) -> Vec<u8> {
@@ -83,7 +83,7 @@ pub(crate) fn noise(bytes: usize, seed: usize) -> Vec<u8> {
 
 pub(crate) fn impatient_client(node: &Node) -> Client {
     let builder = trandb_client::Client::builder().timeout(Duration::from_secs(3));
-    Client::connect_with(builder, &node.ports.native).expect("is let in")
+    Client::connect_with(builder, &node.ports.native).expect("connects")
 }
 
 /// A node whose disk has only its reserve left, and the keys that it has acknowledged.
@@ -108,7 +108,7 @@ fn node_at_its_reserve(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>
     panic!("the disk does not fill up");
 }
 
-/// A node whose log has met a full disk: what was acknowledged before, and what it says.
+/// A node whose log has hit a full disk, with the keys that it acknowledged before and the error that it now returns.
 fn full_node(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>, trandb_client::Error) {
     let (folder, mount, node, acknowledged) = node_at_its_reserve(engine);
     mount.fill();
@@ -133,19 +133,19 @@ fn a_full_disk_is_survived_with_nothing_lost() {
     assert!(readiness.status == 503 && readiness.text().contains("the disk is full"));
     assert!(node.http_once("GET", "/metrics", &[], b"").text().contains("trandb_wal_full 1"));
     assert!(node.log().contains("the log is waiting for free disk space"));
-    all_there(&client, &acknowledged);
+    assert_present(&client, &acknowledged);
 
     mount.resize(1000);
     eventually("a write after there is room", || put(&client, &mut acknowledged, VALUE_BYTES));
     node.wait_ready();
-    println!("started anew {} times", node.log().matches(ANEW).count());
+    println!("started anew {} times", node.log().matches(RESTART_MESSAGE).count());
     for _ in 0..MORE {
         eventually("a write after there is room", || put(&client, &mut acknowledged, VALUE_BYTES));
     }
-    all_there(&node.client(), &acknowledged);
+    assert_present(&node.client(), &acknowledged);
     node.kill9();
     node.restart();
-    all_there(&node.client(), &acknowledged);
+    assert_present(&node.client(), &acknowledged);
     drop(node);
     drop(mount);
     drop(folder);
@@ -153,9 +153,9 @@ fn a_full_disk_is_survived_with_nothing_lost() {
 
 #[test]
 #[ignore = "ci/system: mounts a file system, which takes root"]
-fn a_full_disk_at_the_start_is_waited_for() {
-    // What is left on the disk in KiB. sled is not to be opened without any, and with a little it depends whether it is opened,
-    // and partitions load. fjall needs none before it is written to.
+fn startup_on_a_full_disk_waits_for_free_space() {
+    // The free disk space in KiB. sled must not be opened without any; with a little, it may or may not open and load the partitions. fjall
+    // needs none until it is written to.
     let left =
         [(EngineKind::Sled, 0), (EngineKind::Sled, 64), (EngineKind::Sled, 600), (EngineKind::Fjall, 0)];
     for (engine, kib) in left {
@@ -168,16 +168,16 @@ fn a_full_disk_at_the_start_is_waited_for() {
         });
         println!("{engine}, {kib} KiB: {} {}", answer.status, answer.text());
         if (engine, kib) == (EngineKind::Sled, 0) {
-            assert!(answer.status == 503 && answer.text().contains(WAITS), "{}", answer.text());
-            assert!(node.log().contains(WAITS));
+            assert!(answer.status == 503 && answer.text().contains(NO_SPACE_MESSAGE), "{}", answer.text());
+            assert!(node.log().contains(NO_SPACE_MESSAGE));
         }
-        // Longer than it takes to look for room. However far it came, it does not end.
+        // Longer than the interval between checks for free space. However far the startup got, the node must not exit.
         std::thread::sleep(Duration::from_secs(2));
         assert!(node.is_running(), "{}", node.log());
         mount.resize(1000);
         node.wait_ready();
         let client = node.client();
-        all_there(&client, &acknowledged);
+        assert_present(&client, &acknowledged);
         eventually("a write after there is room", || put(&client, &mut acknowledged, 100));
         drop(node);
         drop(mount);
@@ -188,7 +188,7 @@ fn a_full_disk_at_the_start_is_waited_for() {
 /// How long writes may fail or wait when one of three disks is full.
 const GAP_MAX: Duration = Duration::from_secs(10);
 
-/// How many groups each node leads, as `node` sees it.
+/// How many groups each node leads, in the view of `node`.
 fn leads(node: &Node) -> BTreeMap<u64, usize> {
     let mut leads = BTreeMap::new();
     for partition in node.view().partitions {
@@ -199,7 +199,7 @@ fn leads(node: &Node) -> BTreeMap<u64, usize> {
 
 #[test]
 #[ignore = "long/chaos: mounts a file system, which takes root"]
-fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
+fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_continue() {
     const WRITERS: usize = 4;
     let folder = tempfile::tempdir().expect("a folder");
     let home = |at: usize| folder.path().join(at.to_string());
@@ -228,13 +228,13 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
     });
 
     let acknowledged = Mutex::new(Vec::new());
-    // The longest that one took, retries included, since the disk was full.
+    // The longest duration of a write since the disk filled up, including retries.
     let gap = Mutex::new(Duration::ZERO);
     let (stop, is_full) = (AtomicBool::new(false), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let _stop = StopOnDrop(&stop);
         for writer in 0..WRITERS {
-            // Each knows one of the nodes that have room, and writes wherever its keys are.
+            // Each writer connects to one of the nodes with free space, and its keys may be in any partition.
             let client = nodes[1 + writer % 2].client();
             let (stop, is_full, acknowledged, gap) = (&stop, &is_full, &acknowledged, &gap);
             scope.spawn(move || {
@@ -267,7 +267,7 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
         println!("leads nothing after {:?}", since.elapsed());
         assert!(since.elapsed() < GAP_MAX);
         let before = acknowledged.lock().expect("no panic").len();
-        // Longer than it takes to spread leaders anew: none comes back.
+        // Longer than leader rebalancing takes: no leader may return to the full node.
         while since.elapsed() < GAP_MAX {
             std::thread::sleep(Duration::from_millis(200));
             assert_eq!(leads(&nodes[1]).get(&small), None);
@@ -294,7 +294,7 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
         leads => Err(format!("{leads:?}")),
     });
     let acknowledged = acknowledged.into_inner().expect("no panic");
-    all_there(&nodes[0].client(), &acknowledged);
+    assert_present(&nodes[0].client(), &acknowledged);
     eventually("replicas that hold the same", || {
         let report = nodes[0].client().verify().map_err(|error| error.to_string())?;
         let all = report.partitions.iter().all(|part| part.replicas.iter().all(|(_, digest)| digest.is_ok()));

@@ -1,6 +1,6 @@
-//! Recorded inside: a node of this process, on a disk door and an engine that write down what they are asked for.
+//! In-process recording: the node runs in this process, on a disk interface and a storage engine that record their calls.
 
-use super::cuts::{self, Cut, Run, Try, Until};
+use super::cuts::{self, CheckFn, Cut, Run, Until};
 use super::recorder::{Recorder, RecordingDisk, RecordingEngine};
 use super::{load, settings};
 use rand::RngExt;
@@ -18,17 +18,17 @@ use trandb_runtime::engine::{Engine, MemoryEngine};
 use trandb_runtime::fault::plant_named;
 use trandb_server::{DiskWork, NodeOptions, StorageSource, start};
 
-/// The fault that the process which runs [`cuts_with_a_fault`] plants.
+/// The environment variable that names the fault for [`cuts_with_a_fault`] to plant.
 const FAULT: &str = "TRANDB_POWER_CUT_FAULT";
 
-/// Smaller than may be configured: there are many of them in a short run.
+/// Below the configurable minimum, so that a short run has many segments.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
-/// Where the disk of a node of this process begins.
+/// The root directory on the disk of an in-process node.
 const ROOT: &str = "";
 
 fn storage(disk: Arc<dyn Disk>, engine: Arc<dyn Engine>) -> StorageSource {
-    // The identity is kept by the directory, which is recorded outside.
+    // The identity is stored by the data directory, which only the `strace` recordings cover.
     let identity = Identity::fresh(InstanceId(5));
     StorageSource::Given { disk, engine, identity: Arc::new(Mutex::new(identity)), work: DiskWork::Threads }
 }
@@ -60,7 +60,7 @@ fn record(seed: u64) -> Run {
             stamp,
         )
         .await
-        // Nobody ends it in order: it loses its power.
+        // The node is not shut down, because it is meant to lose power.
     });
     runtime.shutdown_background();
     Run { recording: recorder.take(), history }
@@ -68,7 +68,7 @@ fn record(seed: u64) -> Run {
 
 fn restore(image: &Image) -> NodeOptions {
     let disk = SimDisk::volatile();
-    image.write_to(&disk, ROOT.as_ref()).expect("memory has room");
+    image.write_to(&disk, ROOT.as_ref()).expect("is in memory");
     options(Arc::new(disk), Arc::new(image.engine.clone()))
 }
 
@@ -80,12 +80,12 @@ fn once(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {
     cut.judge(restore(image)).map(drop)
 }
 
-/// What recovers is cut off once more: while it recovers, while it serves, or at its end. Nobody has written since, so what it
-/// had the first time it must have the second.
+/// Cuts the power a second time: during recovery, while the node serves, or during its shutdown. No client has written in between, so the
+/// node must have the same contents after both cuts.
 fn twice(cut: &Cut<'_>, image: &Image, random: &mut StdRng) -> Result<(), String> {
     let recorder = Recorder::default();
     let disk = RecordingDisk::new(recorder.clone());
-    image.write_to(&disk, ROOT.as_ref()).expect("memory has room");
+    image.write_to(&disk, ROOT.as_ref()).expect("is in memory");
     image.sync_on(&disk, ROOT.as_ref()).expect("all of it is there");
     let engine = RecordingEngine { engine: MemoryEngine::new(), recorder: recorder.clone() };
     copy_engine(&image.engine, Arc::new(engine.clone()));
@@ -106,14 +106,14 @@ fn twice(cut: &Cut<'_>, image: &Image, random: &mut StdRng) -> Result<(), String
     }
 }
 
-fn failed_cuts(until: Until, judged: Try) -> usize {
+fn failed_cuts(until: Until, judged: CheckFn) -> usize {
     let seed = settings::seed();
     record(seed).cut(settings::cuts(), until, seed, judged)
 }
 
 #[test]
 #[ignore = "ci/system: starts a node for each cut"]
-fn no_cut_loses_what_the_disk_door_synced() {
+fn no_cut_loses_synced_data_in_process() {
     assert_eq!(failed_cuts(Until::Done, once), 0);
 }
 
@@ -123,8 +123,7 @@ fn no_second_cut_during_recovery_loses_anything() {
     assert_eq!(failed_cuts(Until::Done, twice), 0);
 }
 
-/// Is run by [`a_sync_that_is_left_out_inside_is_found`] in a process of its own, since faults are planted in whole
-/// processes.
+/// [`a_sync_that_is_left_out_inside_is_found`] runs this in a separate process, because a planted fault affects the whole process.
 #[test]
 #[ignore = "helper: is the process with the fault"]
 fn cuts_with_a_fault() {

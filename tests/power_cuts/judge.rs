@@ -1,28 +1,28 @@
-//! Starts a node on what is left of a disk and holds what it has against what clients were told.
+//! Starts a node on a disk image, and checks its contents against the clients' history.
 
-use super::load::{Attempt, History, twin, value};
+use super::load::{Attempt, History, paired_key, value};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_client::{Client, ScanRequest};
 use trandb_server::{NodeOptions, start};
 
-/// How long a node may take to start and be read: more is as bad as refusing to start.
+/// The time limit for starting and reading a node. Exceeding it counts as a failure to start.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What every judged node is made to write, and no load does.
+/// The key and value that are written to every checked node. The load never writes this key.
 const AFTER: (&str, &str) = ("after", "the cut");
 
-/// What a node held: keys and values.
+/// The keys and values of a node.
 pub(crate) type Found = BTreeMap<String, Bytes>;
 
-/// More keys than there can be.
+/// More keys than the load can write.
 const KEYS_MAX: usize = 100_000;
 
-/// What a node has that was started on what a cut had left, but for what it was made to write then.
+/// Starts a node on the image of a cut and checks it. Returns its contents, without the key that the check has written.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// The first violation.
 pub(crate) async fn judge(options: NodeOptions, history: &History, cut: u64) -> Result<Found, String> {
     tokio::time::timeout(PATIENCE, start_and_check(options, history, cut))
         .await
@@ -38,7 +38,7 @@ async fn start_and_check(options: NodeOptions, history: &History, cut: u64) -> R
     };
     node.shutdown().await;
     let mut found = checked?;
-    // One whose power was cut twice has it from the first time.
+    // After a second cut, the node may have this key from the first check.
     if found.get(AFTER.0).is_some_and(|value| value == AFTER.1) {
         found.remove(AFTER.0);
     }
@@ -46,14 +46,14 @@ async fn start_and_check(options: NodeOptions, history: &History, cut: u64) -> R
     Ok(found)
 }
 
-/// Everything that the node has; and that it takes writes again.
+/// Reads all contents of the node, and checks that it accepts writes again.
 async fn read(addr: &str, postgres: Option<String>) -> Result<Found, String> {
-    let told = |error: trandb_client::Error| format!("the node refuses: {error}");
-    let client = Client::builder().timeout(PATIENCE).connect(addr.to_owned()).await.map_err(told)?;
-    let (entries, more) = client.pages(ScanRequest::default()).collect(KEYS_MAX).await.map_err(told)?;
+    let fail = |error: trandb_client::Error| format!("the node refuses: {error}");
+    let client = Client::builder().timeout(PATIENCE).connect(addr.to_owned()).await.map_err(fail)?;
+    let (entries, more) = client.pages(ScanRequest::default()).collect(KEYS_MAX).await.map_err(fail)?;
     assert!(!more, "the load writes fewer keys");
-    client.put(AFTER.0, AFTER.1).await.map_err(told)?;
-    if client.get(AFTER.0).await.map_err(told)?.is_none_or(|found| found.value != AFTER.1) {
+    client.put(AFTER.0, AFTER.1).await.map_err(fail)?;
+    if client.get(AFTER.0).await.map_err(fail)?.is_none_or(|found| found.value != AFTER.1) {
         return Err("a write after the cut cannot be read back".to_owned());
     }
     let text = |key: Bytes| String::from_utf8_lossy(&key).into_owned();
@@ -63,18 +63,18 @@ async fn read(addr: &str, postgres: Option<String>) -> Result<Found, String> {
     Ok(entries.into_iter().map(|entry| (text(entry.key), entry.value)).chain(tables).collect())
 }
 
-/// Holds what was found against what was asked for until `cut`.
+/// Checks the contents against the writes that were sent up to `cut`.
 fn check(found: &Found, history: &History, cut: u64) -> Result<(), String> {
-    if let Some(stranger) = found.keys().find(|key| !history.contains_key(*key)) {
-        return Err(format!("key {stranger:?} was never written"));
+    if let Some(unexpected) = found.keys().find(|key| !history.contains_key(*key)) {
+        return Err(format!("key {unexpected:?} was never written"));
     }
     let mut numbers = BTreeMap::new();
     for (key, attempts) in history {
-        let number = which(key, found.get(key), attempts, cut)?;
+        let number = visible_attempt(key, found.get(key), attempts, cut)?;
         numbers.insert(key.as_str(), number);
     }
     for (key, number) in &numbers {
-        if let Some(other) = twin(key)
+        if let Some(other) = paired_key(key)
             && numbers[other.as_str()] != *number
         {
             return Err(format!(
@@ -86,10 +86,15 @@ fn check(found: &Found, history: &History, cut: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// Whose attempt a key shows: the last that was acknowledged before the cut, or a later one. Zero is none.
-fn which(key: &str, found: Option<&Bytes>, attempts: &[Attempt], cut: u64) -> Result<usize, String> {
-    let told = |attempt: &Attempt| attempt.told.is_some_and(|told| told <= cut);
-    let acknowledged = attempts.iter().rposition(told).map_or(0, |at| at + 1);
+/// The number of the attempt that a key reflects, or zero for none. It must be the last one acknowledged before the cut, or a later one.
+fn visible_attempt(
+    key: &str,
+    found: Option<&Bytes>,
+    attempts: &[Attempt],
+    cut: u64,
+) -> Result<usize, String> {
+    let is_acked = |attempt: &Attempt| attempt.acked.is_some_and(|acked| acked <= cut);
+    let acknowledged = attempts.iter().rposition(is_acked).map_or(0, |at| at + 1);
     let sent = attempts.partition_point(|attempt| attempt.sent <= cut).max(acknowledged);
     for number in acknowledged..=sent {
         let bytes = number.checked_sub(1).and_then(|at| attempts[at].bytes);
@@ -114,7 +119,7 @@ mod tests {
     use super::*;
 
     fn history() -> History {
-        let attempt = |bytes, sent, told| Attempt { bytes, sent, told };
+        let attempt = |bytes, sent, acked| Attempt { bytes, sent, acked };
         let single = vec![
             attempt(Some(50), 1, Some(2)),
             attempt(None, 3, Some(4)),
@@ -143,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_acknowledged_or_sent_may_be_there() {
+    fn accepts_only_acknowledged_or_in_flight_writes() {
         verdict(0, None, 0, 0).unwrap();
         verdict(1, Some((1, 50)), 1, 1).unwrap();
         verdict(3, Some((1, 50)), 1, 1).unwrap();
         verdict(3, None, 2, 2).unwrap();
         verdict(7, Some((4, 70)), 1, 1).unwrap();
         let wrong = [
-            // Lost, an older one, one that was not sent yet, one that nobody wrote.
+            // A lost value, an outdated one, one that had not been sent yet, and one that was never written.
             verdict(2, None, 1, 1),
             verdict(6, Some((1, 50)), 1, 1),
             verdict(3, Some((3, 60)), 1, 1),
@@ -159,7 +164,7 @@ mod tests {
             verdict(7, Some((4, 70)), 2, 1),
         ];
         assert!(wrong.iter().all(Result::is_err), "{wrong:?}");
-        let stranger = BTreeMap::from([("other".to_owned(), Bytes::new())]);
-        assert!(check(&stranger, &history(), 0).is_err());
+        let unexpected = BTreeMap::from([("other".to_owned(), Bytes::new())]);
+        assert!(check(&unexpected, &history(), 0).is_err());
     }
 }

@@ -1,5 +1,5 @@
-//! Clients that overwrite and remove their own keys, some of them two at a time in one transaction, and remember what
-//! they asked for and when they were told that it was done. Meanwhile an operator splits and merges partitions.
+//! Clients that overwrite and delete their own keys, some of them in transactions of two keys, and record when each write was sent and
+//! acknowledged. Meanwhile, an operator splits and merges partitions.
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -11,43 +11,43 @@ use std::time::Duration;
 use trandb_client::{Batch, Client, Error, Txn};
 use trandb_cluster::layout::LayoutRequest;
 
-/// Clients that write single keys, each of its own.
+/// Clients that write single keys. No two clients share a key.
 const WRITERS: usize = 12;
 
 /// Clients that write two keys at once, mostly of different partitions.
 const PAIR_WRITERS: usize = 3;
 
-/// Keys of each client: so few that most are overwritten and removed again and again.
+/// The keys of each client: few enough that most are overwritten and deleted repeatedly.
 const KEYS: usize = 12;
 
-/// Of the values, in bytes: most are small, some fill pages, a few are as large as they may be.
+/// Value sizes in bytes: most values are small, some span several pages, and a few reach the maximum size.
 const SMALL: usize = 300;
 const MEDIUM: usize = 40_000;
 const LARGE: usize = 4 << 20;
 
-/// Values of more than [`MEDIUM`] bytes in one run, over all clients: they fill a segment each four.
+/// The number of values above [`MEDIUM`] bytes in one run, over all clients. Four of the largest fill a segment.
 const LARGE_VALUES: usize = 10;
 
-/// Splits and merges in one run. Each leaves partitions behind that every judged node has to start.
+/// Splits and merges in one run. Each leaves partitions behind that every checked node has to start.
 const RESHAPES: usize = 3;
 
-/// Says where a recording is: its clock, or the time.
+/// Returns the current point of a recording: its clock, or the wall-clock time.
 pub(crate) type Stamp = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// Something that a client wanted of a key.
+/// A write or delete that a client has sent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Attempt {
-    /// Bytes of the value; none removes the key.
+    /// The size of the value, or `None` for a delete.
     pub(crate) bytes: Option<usize>,
     pub(crate) sent: u64,
-    /// When the client had been told that it is done; none if it never was.
-    pub(crate) told: Option<u64>,
+    /// When the client received the acknowledgement, if it did.
+    pub(crate) acked: Option<u64>,
 }
 
-/// What clients wanted of their keys, in order.
+/// The attempts on each key, in order.
 pub(crate) type History = BTreeMap<String, Vec<Attempt>>;
 
-/// The value of the attempt of that number (from one on): no other has the same.
+/// The unique value of an attempt. Attempts are numbered from one.
 pub(crate) fn value(key: &str, number: usize, bytes: usize) -> Bytes {
     let mut value = format!("{key} {number} {bytes} ").into_bytes();
     let mut state = (number as u64) << 32 | bytes as u64;
@@ -59,12 +59,12 @@ pub(crate) fn value(key: &str, number: usize, bytes: usize) -> Bytes {
     value.into()
 }
 
-/// The key that is written together with `key`, if it is one of two.
-pub(crate) fn twin(key: &str) -> Option<String> {
+/// The key that is written together with `key`, if that is the first of a pair.
+pub(crate) fn paired_key(key: &str) -> Option<String> {
     key.strip_prefix("pair/a").map(|rest| format!("pair/b{rest}"))
 }
 
-/// Runs the load against a node's native and PostgreSQL addresses until it is `enough`.
+/// Runs the load against a node's native and PostgreSQL addresses until `enough` completes.
 pub(crate) async fn run(
     [addr, postgres]: [&str; 2],
     enough: impl Future<Output = ()>,
@@ -145,14 +145,14 @@ impl Writer {
     fn begin(&mut self, key: &str, bytes: Option<usize>) -> usize {
         let sent = (self.stamp)();
         let attempts = self.history.entry(key.to_owned()).or_default();
-        attempts.push(Attempt { bytes, sent, told: None });
+        attempts.push(Attempt { bytes, sent, acked: None });
         attempts.len()
     }
 
-    fn told(&mut self, key: &str) {
+    fn acked(&mut self, key: &str) {
         let now = (self.stamp)();
         let attempts = self.history.get_mut(key).expect("was begun");
-        attempts.last_mut().expect("was begun").told = Some(now);
+        attempts.last_mut().expect("was begun").acked = Some(now);
     }
 
     fn bytes(&mut self) -> Option<usize> {
@@ -178,7 +178,7 @@ impl Writer {
             None => self.client.delete(&key).await.map(drop),
         };
         done.unwrap_or_else(|error| panic!("{key}: {error}"));
-        self.told(&key);
+        self.acked(&key);
     }
 
     async fn write_pair(&mut self, name: String) {
@@ -196,7 +196,7 @@ impl Writer {
         };
         done.unwrap_or_else(|error| panic!("{name}: {error}"));
         for key in &keys {
-            self.told(key);
+            self.acked(key);
         }
     }
 
@@ -226,7 +226,7 @@ mod tests {
             assert!(all[at + 1..].iter().all(|other| other != one));
         }
         assert_eq!(value("a", 1, 0), value("a", 1, 0));
-        assert_eq!(twin("pair/a/1/2").as_deref(), Some("pair/b/1/2"));
-        assert_eq!(twin("single/1/2"), None);
+        assert_eq!(paired_key("pair/a/1/2").as_deref(), Some("pair/b/1/2"));
+        assert_eq!(paired_key("single/1/2"), None);
     }
 }

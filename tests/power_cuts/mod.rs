@@ -1,6 +1,6 @@
-//! Power cuts: what a node under load does to its disk is recorded, the disk is rebuilt as it may look when the power
-//! goes at some point of that, and a node is started on it. It must start, every write that was acknowledged before
-//! must be there, and nothing that was never written.
+//! Power cuts. The disk operations of a node under load are recorded, the disk is rebuilt as a power cut at some point could leave it, and
+//! a node is started on it. The node must start, must have every write that was acknowledged before the cut, and must have no data that was
+//! never written.
 //!
 //! ```text
 //! load ─▶ node ─▶ disk          recording: every change, and when it began and ended
@@ -9,25 +9,24 @@
 //! history ───────▶ judge ◀─ node on the rebuilt disk
 //! ```
 //!
-//! It is recorded twice. *Inside*, a node of this process works through a disk door and a storage engine that write
-//! down what they are asked for; what an engine may lose is what its port says ([`trandb_runtime::engine`]).
-//! *Outside*, `strace` watches the system calls of a real process with its data directory, those of its storage engine
-//! among them, once for each that there is.
+//! There are two kinds of recording. *Inside*, an in-process node uses a disk interface and a storage engine that record their calls; the
+//! engine's contract ([`trandb_runtime::engine`]) defines which data it may lose. *Outside*, `strace` records the system calls of a real
+//! process on its data directory, including those of the storage engine, once for each engine.
 //!
-//! Whether the judge finds anything is tried with faults planted: a sync is left out, and must be missed.
+//! Planted faults test the checker itself: a sync is omitted, and the checker must detect the loss.
 //!
 //! `.ci/run system` makes twenty cuts of each recording, and `just power-cuts` a thousand.
 //!
-//! | variable | means | default |
+//! | variable | meaning | default |
 //! |---|---|---|
 //! | `TRANDB_POWER_CUTS` | cuts of each recording | 50 |
-//! | `TRANDB_POWER_CUT_MS` | for how long the load runs at the least | 2500 |
-//! | `TRANDB_POWER_CUT_SEED` | what random choices follow from | drawn, and printed |
+//! | `TRANDB_POWER_CUT_MS` | the minimum duration of the load | 2500 |
+//! | `TRANDB_POWER_CUT_SEED` | the seed of all random choices | random, and printed |
 //!
 //! # Caveats
 //!
-//! A write is torn at sectors of 512 bytes, which a disk writes wholly or not at all. Names (created, renamed,
-//! removed) are lost one by one, as POSIX allows; file systems with a journal keep them in order.
+//! Writes are torn at sectors of 512 bytes, which a disk writes atomically. Directory changes (create, rename, remove) are lost
+//! independently, as POSIX allows; journaling file systems preserve their order.
 
 mod broken;
 mod cuts;

@@ -1,5 +1,4 @@
-//! Recorded outside: a real process with its data directory, its system calls watched by `strace`, once with each storage
-//! engine that there is on disk.
+//! External recording: `strace` traces the system calls of a real process on its data directory, once for each on-disk storage engine.
 
 use super::cuts::{self, Cut, Run, Until};
 use super::{load, settings, trace_file};
@@ -15,13 +14,13 @@ use trandb_runtime::config::{EngineKind, Secret};
 use trandb_runtime::disk::RealDisk;
 use trandb_server::{NodeOptions, StorageSource};
 
-/// Where a node keeps its data within its folder, which is what is recorded.
+/// The data directory within a node's directory. The latter is the root of the recording.
 const DATA: &str = "data";
 
-/// Checkpoints of a recording, over all partitions, at the least.
+/// The minimum number of checkpoints in a recording, over all partitions.
 const CHECKPOINTS: f64 = 24.0;
 
-/// Recordings that are tried: a trace may be useless.
+/// How often a recording is attempted, because a trace may be unusable.
 const ATTEMPTS: usize = 3;
 
 /// `storage.cipher`; empty for a directory that is not encrypted.
@@ -64,19 +63,18 @@ fn record_once(engine: EngineKind, cipher: &str, seed: u64, fault: Option<&str>)
     node.kill9();
     let trace = trace_file::read_when_done(&trace, &home)?;
     for attempt in history.values_mut().flatten() {
-        // What a client sent was sent before the node wrote it, what it was told after.
+        // A request is sent before the node writes it, and acknowledged afterwards.
         attempt.sent = trace.clock_at(attempt.sent);
-        attempt.told = attempt.told.map(|told| trace.clock_at(told));
+        attempt.acked = attempt.acked.map(|acked| trace.clock_at(acked));
     }
     Ok(Run { recording: trace.recording, history })
 }
 
-/// Ends once the load has run for its time and the node has written so many checkpoints that its log has been purged
-/// again and again: before that no engine is needed for what was acknowledged, whatever it lost. Slow machines take
-/// longer.
+/// Completes once the load has run for its duration and the node has written enough checkpoints to purge its log several times. Until then,
+/// the log alone could recover all acknowledged writes and would hide any loss in the engine. Slow machines take longer.
 async fn is_checkpointed(node: &Node) {
     tokio::time::sleep(settings::load_time()).await;
-    // It blocks nobody: the writers run on the runtime's own threads.
+    // This blocks no writer, because they run on the runtime's worker threads.
     let written = || node.metric("trandb_checkpoint_seconds_count", &[]);
     while written() < CHECKPOINTS {
         // Each checkpoint has its own deadline: a stalled node fails the test, a slow one does not.
@@ -89,7 +87,7 @@ async fn is_checkpointed(node: &Node) {
 }
 
 fn restore(engine: EngineKind, cipher: &str, image: &Image, folder: &Path) -> NodeOptions {
-    image.write_to(&RealDisk, folder).expect("there is room");
+    image.write_to(&RealDisk, folder).expect("is written");
     let mut config = settings::judged(settings::config(&folder.join(DATA)));
     config.storage.engine = engine.into();
     if cipher != PLAIN {
@@ -119,10 +117,10 @@ fn encrypted_with_sled(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(
     cut.judge(restore(EngineKind::Sled, AES, image, cut.folder)).map(drop)
 }
 
-/// A fault shows in one of some seven cuts: more than enough for luck to play no part.
+/// A fault shows in about one of seven cuts, so this many cuts practically cannot miss it.
 const CUTS_UNTIL_FOUND: usize = 400;
 
-/// How many cuts went wrong.
+/// Records a run, and returns the number of cuts that failed the check.
 fn failed_cuts(engine: EngineKind, cipher: &str, fault: Option<&str>) -> usize {
     strace::require();
     let seed = settings::seed();
@@ -142,13 +140,13 @@ fn failed_cuts(engine: EngineKind, cipher: &str, fault: Option<&str>) -> usize {
 
 #[test]
 #[ignore = "ci/system: needs strace"]
-fn no_cut_loses_what_a_process_synced_with_sled() {
+fn no_cut_loses_synced_data_with_sled() {
     assert_eq!(failed_cuts(EngineKind::Sled, PLAIN, None), 0);
 }
 
 #[test]
 #[ignore = "ci/system: needs strace"]
-fn no_cut_loses_what_a_process_encrypted() {
+fn no_cut_loses_synced_data_with_encryption() {
     for (engine, cipher) in [(EngineKind::Fjall, AES), (EngineKind::Sled, AES), (EngineKind::Fjall, CHACHA)] {
         assert_eq!(failed_cuts(engine, cipher, None), 0, "{engine} with {cipher}");
     }
@@ -156,7 +154,7 @@ fn no_cut_loses_what_a_process_encrypted() {
 
 #[test]
 #[ignore = "ci/system: needs strace"]
-fn no_cut_loses_what_a_process_synced_with_fjall() {
+fn no_cut_loses_synced_data_with_fjall() {
     assert_eq!(failed_cuts(EngineKind::Fjall, PLAIN, None), 0);
 }
 
@@ -168,20 +166,20 @@ fn is_found(engine: EngineKind, fault: &str) {
 #[test]
 #[cfg(debug_assertions)]
 #[ignore = "ci/system: needs strace"]
-fn a_sync_that_is_left_out_outside_is_found() {
+fn detects_an_omitted_log_sync() {
     is_found(EngineKind::Sled, "ack-before-sync");
 }
 
 #[test]
 #[cfg(debug_assertions)]
 #[ignore = "ci/system: needs strace"]
-fn a_sync_of_the_engine_that_is_left_out_outside_is_found_with_sled() {
+fn detects_an_omitted_engine_sync_with_sled() {
     is_found(EngineKind::Sled, "engine-without-sync");
 }
 
 #[test]
 #[cfg(debug_assertions)]
 #[ignore = "ci/system: needs strace"]
-fn a_sync_of_the_engine_that_is_left_out_outside_is_found_with_fjall() {
+fn detects_an_omitted_engine_sync_with_fjall() {
     is_found(EngineKind::Fjall, "engine-without-sync");
 }

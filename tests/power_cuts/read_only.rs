@@ -1,6 +1,6 @@
-//! Disks that become read-only. Mounting them takes root, and making them fail `strace`: `just system-tests` runs these tests.
+//! Disks that become read-only. Mounting them requires root, and injecting errors requires `strace`: `just system-tests` runs these tests.
 
-use super::broken::{ANEW, all_there, put};
+use super::broken::{RESTART_MESSAGE, assert_present, put};
 use super::full::Mount;
 use super::settings;
 use crate::harness::{Node, Ports, eventually, request};
@@ -13,18 +13,18 @@ use trandb_client::blocking::Client;
 use trandb_disk_trace::strace;
 use trandb_runtime::config::EngineKind;
 
-/// What a node says of such a disk.
+/// The node's message for a read-only disk.
 const READ_ONLY: &str = "the disk is read-only";
 
-/// Longer than a node would take that starts anew as often as it may.
+/// Longer than a node would take to exhaust its restarts.
 const READS: Duration = Duration::from_secs(8);
 
 fn client(node: &Node) -> Client {
     let builder = trandb_client::Client::builder().timeout(Duration::from_secs(3));
-    Client::connect_with(builder, &node.ports.native).expect("is let in")
+    Client::connect_with(builder, &node.ports.native).expect("connects")
 }
 
-/// Writes until that is refused for the disk's sake.
+/// Writes until a put is rejected because the disk is read-only.
 fn refusal(client: &Client, acknowledged: &mut Vec<String>) -> Error {
     eventually("a refusal that names the disk", || match put(client, acknowledged, 100) {
         Err(error) if error.message.contains(READ_ONLY) => Ok(error),
@@ -41,7 +41,7 @@ fn mount_ext4(image: &Path, at: &Path) -> Mount {
 
 #[test]
 #[ignore = "ci/system: mounts a file system, which takes root"]
-fn a_disk_that_becomes_read_only_after_an_error_is_read_on() {
+fn reads_continue_after_an_error_makes_the_disk_read_only() {
     let folder = tempfile::tempdir().expect("a folder");
     let (home, image) = (folder.path().join("node"), folder.path().join("image"));
     std::fs::create_dir_all(home.join("data")).expect("the folder is ours");
@@ -56,25 +56,25 @@ fn a_disk_that_becomes_read_only_after_an_error_is_read_on() {
         put(&reader, &mut acknowledged, 1000).expect("is written");
     }
 
-    // What ext4 does by itself after an error, while the node goes on writing.
+    // Forces the abort that ext4 performs after an error, while the node keeps writing.
     mount.run("mount", &["-o", "remount,abort"]);
     println!("after {} writes: {}", acknowledged.len(), refusal(&reader, &mut acknowledged));
     let since = Instant::now();
     while since.elapsed() < READS {
-        all_there(&reader, &acknowledged);
+        assert_present(&reader, &acknowledged);
         std::thread::sleep(Duration::from_millis(200));
     }
     assert!(node.is_running(), "{}", node.log());
-    assert!(!node.log().contains(ANEW), "{}", node.log());
+    assert!(!node.log().contains(RESTART_MESSAGE), "{}", node.log());
     let readiness = node.http_once("GET", "/readyz", &[], b"");
     assert!(readiness.status == 503 && readiness.text().contains(READ_ONLY), "{}", readiness.text());
 
-    // Such a file system is writable again when it was mounted anew, for which nobody may use it.
+    // The file system becomes writable only by mounting it again, which requires that no process uses it.
     node.kill9();
     drop(mount);
     let mount = mount_ext4(&image, &home.join("data"));
     node.restart();
-    all_there(&node.client(), &acknowledged);
+    assert_present(&node.client(), &acknowledged);
     put(&node.client(), &mut acknowledged, 100).expect("is written");
     drop(node);
     drop(mount);
@@ -106,20 +106,19 @@ fn a_start_on_a_read_only_disk_waits_until_it_is_writable() {
         assert!(node.is_running(), "{}", node.log());
         mount.run("mount", &["-o", "remount,rw"]);
         node.wait_ready();
-        all_there(&node.client(), &acknowledged);
+        assert_present(&node.client(), &acknowledged);
         put(&node.client(), &mut acknowledged, 100).expect("is written");
         drop(node);
         drop(mount);
     }
 }
 
-/// Writes to files of one thread before the disk takes no more, and then those that it refuses: the log's thread gets there first,
-/// and tries four times a second.
+/// Lets a thread's first writes succeed, and fails the given range. The log's thread reaches it first, and retries four times a second.
 const REFUSED: &str = "pwrite64:error=EROFS:when=300..360";
 
 #[test]
 #[ignore = "ci/system: needs strace"]
-fn a_disk_that_is_writable_again_is_written_to_again() {
+fn writes_resume_when_the_disk_is_writable_again() {
     strace::require();
     let folder = tempfile::tempdir().expect("a folder");
     let home = folder.path().join("node");
@@ -131,14 +130,14 @@ fn a_disk_that_is_writable_again_is_written_to_again() {
     let until = Instant::now() + Duration::from_secs(120);
     while !node.log().contains("the log waits until its disk is writable") {
         assert!(Instant::now() < until, "the disk takes all writes");
-        // One that is not acknowledged is nobody's.
+        // An unacknowledged write may or may not be applied.
         let _ = put(&writer, &mut acknowledged, 100);
     }
     let refusal = refusal(&writer, &mut acknowledged);
     println!("after {} writes: {refusal}", acknowledged.len());
-    all_there(&writer, &acknowledged);
+    assert_present(&writer, &acknowledged);
     eventually("a write when the disk takes it", || put(&writer, &mut acknowledged, 100));
     node.wait_ready();
-    all_there(&writer, &acknowledged);
-    assert!(!node.log().contains(ANEW), "{}", node.log());
+    assert_present(&writer, &acknowledged);
+    assert!(!node.log().contains(RESTART_MESSAGE), "{}", node.log());
 }

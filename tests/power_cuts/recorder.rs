@@ -1,4 +1,4 @@
-//! A disk door and a storage engine that write down what they are asked for.
+//! A disk interface and a storage engine that record their calls.
 
 use bytes::Bytes;
 use std::io;
@@ -13,20 +13,20 @@ use trandb_disk_trace::recording::{Clock, FileId, Recording, Step, What};
 use trandb_runtime::disk::{Disk, DiskFile, DiskLock, SimDisk};
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine, RunReader, RunStorage, RunWriter};
 
-/// What a sync takes: as long as on a good disk, so that the log gathers batches meanwhile.
+/// The duration of a sync. It matches a fast disk, so that the log accumulates batches meanwhile.
 const SYNC: Duration = Duration::from_micros(200);
 
-/// A recording that several doors write to.
+/// A recording that the disk and the engine share.
 #[derive(Clone, Default)]
 pub(crate) struct Recorder(Arc<Mutex<Recording>>);
 
 impl Recorder {
-    /// The point that the recording is at.
+    /// The recording's current clock.
     pub(crate) fn now(&self) -> Clock {
         self.lock().now()
     }
 
-    /// What was recorded.
+    /// Takes the recording, and leaves an empty one.
     pub(crate) fn take(&self) -> Recording {
         std::mem::take(&mut self.lock())
     }
@@ -35,7 +35,7 @@ impl Recorder {
         self.0.lock().expect("no holder of this lock panics")
     }
 
-    /// Something that takes some time; an error says that the recording ends with it.
+    /// Records the start and end of an operation. If the operation fails, its event never ends.
     fn event<T, E>(&self, what: What, act: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
         let event = self.lock().begin(what);
         let done = act();
@@ -46,7 +46,7 @@ impl Recorder {
     }
 }
 
-/// A disk in memory, recorded.
+/// An in-memory disk that records its operations.
 pub(crate) struct RecordingDisk {
     disk: SimDisk,
     recorder: Recorder,
@@ -150,7 +150,7 @@ impl DiskFile for RecordingFile {
 /// Runs are recorded as those of this partition, which does not exist.
 const RUNS: PartitionId = PartitionId(u32::MAX);
 
-/// An engine in memory, recorded.
+/// An in-memory engine that records its operations.
 #[derive(Clone)]
 pub(crate) struct RecordingEngine {
     pub(crate) engine: MemoryEngine,

@@ -1,6 +1,6 @@
 //! The disk reserve: however fast puts fill a disk, deletes can free it again.
 
-use super::broken::all_there;
+use super::broken::assert_present;
 use super::full::{Mount, VALUE_BYTES, impatient_client, noise};
 use super::settings;
 use crate::harness::{Node, PATIENCE, Ports, eventually};
@@ -71,7 +71,7 @@ fn fill_and_free(size: usize, environment: &[(&'static str, String)]) {
     for (seed, key) in deleted.iter().take(acknowledged.len() / 2).enumerate() {
         eventually("a put into the freed space", || client.put(key, noise(VALUE_BYTES, seed)));
     }
-    all_there(&client, kept);
+    assert_present(&client, kept);
 }
 
 #[test]

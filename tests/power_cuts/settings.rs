@@ -1,4 +1,4 @@
-//! What the environment sets about a run, and how its nodes are set up.
+//! The settings of a run, from environment variables, and the configuration of its nodes.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use trandb_runtime::config::{Config, EngineKind};
 /// A number from the environment.
 ///
 /// # Panics
-/// When it is set and is none.
+/// If the variable is set but is not a number.
 fn number(variable: &str, default: u64) -> u64 {
     match std::env::var(variable) {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{variable}: {text:?} is no number")),
@@ -20,19 +20,19 @@ pub(crate) fn cuts() -> usize {
     number("TRANDB_POWER_CUTS", 50) as usize
 }
 
-/// For how long the load runs.
+/// The minimum duration of the load.
 pub(crate) fn load_time() -> Duration {
     Duration::from_millis(number("TRANDB_POWER_CUT_MS", 2500))
 }
 
-/// What all random choices of this run follow from.
+/// The seed of all random choices in this run.
 pub(crate) fn seed() -> u64 {
     let seed = number("TRANDB_POWER_CUT_SEED", rand::random());
     println!("TRANDB_POWER_CUT_SEED={seed}");
     seed
 }
 
-/// Checkpoints, purges and new segments happen all the time; what is set for nodes of this process is set for others, too.
+/// These make checkpoints, purges and new segments frequent. They apply both to in-process nodes and to separate processes.
 const CHECKPOINT_INTERVAL_MS: u64 = 100;
 const KEPT_ENTRIES: u64 = 16;
 const HISTORY_MS: u64 = 1000;
@@ -44,7 +44,7 @@ pub(crate) const SPILL_BYTES: u64 = 1;
 /// The smallest that may be configured.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// A node alone, on free ports, with its data in `dir`.
+/// The configuration of a single node, on free ports, with its data in `dir`.
 pub(crate) fn config(dir: &Path) -> Config {
     let mut config = Config::default();
     config.node.data_dir = dir.to_owned();
@@ -64,13 +64,13 @@ pub(crate) fn config(dir: &Path) -> Config {
     config
 }
 
-/// The same for a node that is judged: it is read in pages, which must not come too late for what they began with.
+/// Adapts a configuration for a node that is checked. It is scanned in pages, so the history must outlast the scan's snapshot.
 pub(crate) fn judged(mut config: Config) -> Config {
     config.storage.history_ms = Config::default().storage.history_ms;
     config
 }
 
-/// The same for a process, with that engine.
+/// The settings of [`config`] as environment variables, for a process with this engine.
 pub(crate) fn environment(engine: EngineKind) -> Vec<(&'static str, String)> {
     vec![
         ("TRANDB_STORAGE__ENGINE", engine.to_string()),

@@ -7,7 +7,7 @@ use crate::sql::statements::try_connect;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The fewest that are ingested.
+/// The smallest number of rows that is loaded by bulk ingest.
 const ROWS: u64 = 1000;
 
 const TABLES_MAX: usize = 8;
@@ -15,13 +15,13 @@ const TABLES_MAX: usize = 8;
 /// Spreads the loads over several checkpoints.
 const PAUSE: Duration = Duration::from_millis(150);
 
-/// Loads tables until it is `over`. This blocks.
+/// Loads tables until `over` is set. This blocks.
 pub(super) fn load(addr: &str, over: &AtomicBool, stamp: &Stamp) -> History {
     let (mut client, mut history) = (try_connect(addr).expect("the node answers"), History::new());
     for number in (0..TABLES_MAX).take_while(|_| !over.load(Ordering::Relaxed)) {
         let (name, sent) = (format!("loaded_{number}"), stamp());
         run(&mut client, &format!("CREATE TABLE {name} AS SELECT generate_series(1, {ROWS}) AS id"));
-        history.insert(name, vec![Attempt { bytes: Some(0), sent, told: Some(stamp()) }]);
+        history.insert(name, vec![Attempt { bytes: Some(0), sent, acked: Some(stamp()) }]);
         std::thread::sleep(PAUSE);
     }
     history

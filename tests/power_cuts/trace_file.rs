@@ -6,18 +6,18 @@ use std::path::Path;
 use std::time::Duration;
 use trandb_disk_trace::strace::{Trace, read};
 
-/// Between two looks at whether the trace is complete.
-const LOOK: Duration = Duration::from_millis(100);
+/// The interval between two checks of the trace.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits until a trace of a process that was killed is complete and reads what the process did below `root`.
+/// Waits until the trace of a killed process is complete, and reads the process's operations below `root`.
 ///
 /// # Errors
-/// The line that shows that the trace is not of what the process did.
+/// The line that shows the trace to be unreliable.
 pub(crate) fn read_when_done(trace: &Path, root: &Path) -> Result<Trace, String> {
     let mut bytes = None;
     eventually("a complete trace", || {
-        // The process is waited for, but whoever traced it may still write.
-        std::thread::sleep(LOOK);
+        // The process has exited, but `strace` may still be writing.
+        std::thread::sleep(POLL_INTERVAL);
         let now = std::fs::metadata(trace).map(|meta| meta.len()).unwrap_or_default();
         let same = bytes.replace(now) == Some(now) && is_complete(trace, now);
         if same { Ok(()) } else { Err(format!("{now} bytes")) }
@@ -25,7 +25,7 @@ pub(crate) fn read_when_done(trace: &Path, root: &Path) -> Result<Trace, String>
     read(trace, root)
 }
 
-/// Whether the last line says that somebody has ended.
+/// Whether the last line reports an exit.
 fn is_complete(trace: &Path, bytes: u64) -> bool {
     let mut end = [0; 4];
     let read =

@@ -1,4 +1,4 @@
-//! A disk as it may look after the power has gone.
+//! The possible states of a disk after a power cut.
 
 use crate::recording::{Clock, Event, FileId, Recording, Step, What, rename};
 use bytes::Bytes;
@@ -12,21 +12,21 @@ use trandb_cluster::PartitionId;
 use trandb_runtime::disk::Disk;
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine};
 
-/// What a disk writes wholly or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
-/// In such pieces a file is written, or left out where it is empty.
+/// Files are written in pages of this size. Pages that contain only zeros are skipped.
 const PAGE_BYTES: usize = 1 << 16;
-static NOTHING: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+static ZERO_PAGE: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
-/// What is left of all that was not synced.
+/// Which of the unsynced events survive a cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Left {
     Nothing,
     All,
-    /// What came first, the last write of it torn.
+    /// A prefix of the events, with its last write torn.
     Beginning,
-    /// Any events, their writes torn into sectors.
+    /// A random subset of the events, with writes torn at sector boundaries.
     Some,
 }
 
@@ -34,7 +34,7 @@ impl Left {
     pub const ALL: [Self; 4] = [Self::Nothing, Self::All, Self::Beginning, Self::Some];
 }
 
-/// A disk, and the storage engine beside it.
+/// The contents of a disk and of its storage engine.
 #[derive(Default)]
 pub struct Image {
     dirs: BTreeMap<PathBuf, ()>,
@@ -43,19 +43,19 @@ pub struct Image {
     pub engine: MemoryEngine,
 }
 
-/// What is known to be on the disk at a cut.
+/// The changes that are known to be durable at a cut.
 struct Synced {
-    /// Until when each file's changes are.
+    /// For each file, the point before which its changes are durable.
     files: BTreeMap<FileId, Clock>,
     dirs: BTreeMap<PathBuf, Clock>,
-    /// Until when each partition's are.
+    /// The same for each partition of the engine.
     engine: BTreeMap<PartitionId, Clock>,
 }
 
 impl Synced {
     fn at(events: &[&Event], cut: Clock) -> Self {
         let mut synced = Self { files: BTreeMap::new(), dirs: BTreeMap::new(), engine: BTreeMap::new() };
-        // A sync that has ended covers what had ended when it began.
+        // A completed sync covers the events that had completed when it began.
         for event in events.iter().filter(|event| event.ended.is_some_and(|ended| ended <= cut)) {
             match &event.what {
                 What::Sync(file) => {
@@ -64,7 +64,7 @@ impl Synced {
                 What::SyncDir(dir) => {
                     synced.dirs.insert(dir.clone(), event.begun);
                 }
-                // The engine's calls come one after the other: a commit covers itself, too.
+                // Engine calls are sequential, so a commit also covers itself.
                 What::Engine(partition, Step::Commit(_) | Step::Drop | Step::Run(..)) => {
                     synced.engine.insert(*partition, event.begun + 1);
                 }
@@ -92,7 +92,7 @@ impl Synced {
 }
 
 impl Image {
-    /// What may be there when the power goes at `cut`.
+    /// Builds one possible image after a power cut at `cut`.
     pub fn after(recording: &Recording, cut: Clock, left: Left, random: &mut StdRng) -> Self {
         let until = recording.events.partition_point(|event| event.begun <= cut);
         let events: Vec<&Event> = recording.events[..until].iter().collect();
@@ -100,7 +100,7 @@ impl Image {
         let unsynced = events.iter().filter(|event| !synced.has(event)).count();
         let beginning = random.random_range(0..=unsynced);
         let share = random.random_range(0.05..0.95);
-        // Rarely whole and rarely in many pieces: what matters is which sectors.
+        // Synced events are applied in full, and the others as `left` specifies.
         let mut seen = 0;
         let mut image = Self::default();
         let mut live = BTreeMap::new();
@@ -123,7 +123,7 @@ impl Image {
         image
     }
 
-    /// The file that a name stood for when it was changed: should an earlier change be lost, another may have it.
+    /// The file that a name referred to at the time of the event. If an earlier event is lost, the name may refer to another file.
     fn live_file(&self, live: &mut BTreeMap<PathBuf, FileId>, what: &What) -> Option<FileId> {
         match what {
             What::Create(file, path) => {
@@ -184,7 +184,7 @@ impl Image {
         }
     }
 
-    /// Applies it wholly, in part, or not at all.
+    /// Applies an event completely, partly, or not at all.
     fn tear(&mut self, what: &What, file: Option<FileId>, share: f64, random: &mut StdRng) {
         match what {
             What::Write { file, offset, data } => {
@@ -192,7 +192,7 @@ impl Image {
                 let whole = random.random_bool(0.5);
                 let keep_whole = random.random_bool(share);
                 while from < data.len() {
-                    // Sectors lie at multiples of their size in the file, not in the write.
+                    // Sector boundaries are relative to the start of the file, not of the write.
                     let at = *offset as usize + from;
                     let to = data.len().min(from + SECTOR_BYTES - at % SECTOR_BYTES);
                     if if whole { keep_whole } else { random.random_bool(share) } {
@@ -201,7 +201,7 @@ impl Image {
                     from = to;
                 }
             }
-            // Of what is only put or removed, any part may be there; the rest is there or not.
+            // Any subset of an engine's puts or removals may survive; other events are atomic.
             What::Engine(partition, Step::Put(versions)) => {
                 let kept = versions.iter().filter(|_| random.random_bool(share)).cloned().collect();
                 self.apply(&What::Engine(*partition, Step::Put(kept)), file);
@@ -210,7 +210,7 @@ impl Image {
                 let gone = names.iter().filter(|_| random.random_bool(share)).cloned().collect();
                 self.apply(&What::Engine(*partition, Step::Remove(gone)), file);
             }
-            // A commit that is there has everything before it.
+            // An unsynced commit is dropped, because a surviving one would imply all earlier changes.
             What::Engine(_, Step::Commit(_)) => {}
             other => {
                 if random.random_bool(share) {
@@ -232,12 +232,12 @@ impl Image {
         content[offset..offset + data.len()].copy_from_slice(data);
     }
 
-    /// Names that a walk from the top finds: one in a directory that was lost is lost with it.
+    /// Whether all ancestors of a path exist. An entry of a lost directory is lost with it.
     fn reachable(&self, path: &Path) -> bool {
         path.ancestors().skip(1).all(|dir| dir.as_os_str().is_empty() || self.dirs.contains_key(dir))
     }
 
-    /// Puts it below `root` of a disk.
+    /// Writes the image below `root` on a disk.
     pub fn write_to(&self, disk: &dyn Disk, root: &Path) -> io::Result<()> {
         for dir in self.dirs.keys().filter(|dir| self.reachable(dir)) {
             disk.create_dir_all(&root.join(dir))?;
@@ -246,9 +246,9 @@ impl Image {
             let content = self.files.get(file).map(Vec::as_slice).unwrap_or_default();
             let file = disk.create(&root.join(path))?;
             file.set_len(content.len() as u64)?;
-            // Much of a log is room that nothing was written to yet.
+            // Much of a log is preallocated space that has not been written yet.
             for (at, page) in content.chunks(PAGE_BYTES).enumerate() {
-                if page != &NOTHING[..page.len()] {
+                if page != &ZERO_PAGE[..page.len()] {
                     file.write_at(page, (at * PAGE_BYTES) as u64)?;
                 }
             }
@@ -256,7 +256,7 @@ impl Image {
         Ok(())
     }
 
-    /// Syncs what [`Self::write_to`] has put there, names included.
+    /// Syncs the files and directories that [`Self::write_to`] has created.
     pub fn sync_on(&self, disk: &dyn Disk, root: &Path) -> io::Result<()> {
         for path in self.names.keys().filter(|path| self.reachable(path)) {
             disk.open(&root.join(path))?.sync_all()?;
@@ -273,7 +273,7 @@ pub fn store_run(engine: &MemoryEngine, id: u64, blocks: &[Bytes]) -> Result<(),
     writer.finish()
 }
 
-/// Puts a copy of an engine into another one, committed as far as it is.
+/// Copies the contents of an engine into another one, with the same commits.
 pub fn copy_engine(from: &MemoryEngine, to: Arc<dyn Engine>) {
     const MEMORY: &str = "memory does not fail";
     let (runs, copies) = (Arc::new(from.clone()).runs(), to.clone().runs());
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_is_there_and_the_rest_may_be() {
+    fn synced_changes_survive_and_unsynced_ones_may() {
         let path = PathBuf::from("a/b");
         let recording = record(vec![
             What::MakeDir("a".into()),
@@ -337,7 +337,7 @@ mod tests {
         assert_eq!(content(&after(end, Left::Nothing), "a/b"), Some(b"one".into()));
         assert_eq!(content(&after(end, Left::Nothing), "a/c"), None);
         assert_eq!(content(&after(end, Left::All), "a/c"), Some(b"onetwo".into()));
-        // The directory's sync has begun and not ended.
+        // The directory's sync has begun but not completed.
         assert_eq!(content(&after(11, Left::Nothing), "a/b"), None);
         assert_eq!(content(&after(12, Left::Nothing), "a/b"), Some(b"one".into()));
         let seen: BTreeSet<_> = (0..64)
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_renamed_with_all_that_is_in_it() {
+    fn renaming_a_directory_moves_its_contents() {
         let recording = record(vec![
             What::MakeDir("a".into()),
             What::MakeDir("a/b".into()),
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_only_what_had_ended_when_it_began() {
+    fn a_sync_covers_only_writes_completed_before_it_began() {
         let mut recording = record(vec![What::Create(1, "f".into()), What::SyncDir("".into())]);
         let first = recording.begin(write(1, 0, b"x"));
         let sync = recording.begin(What::Sync(1));

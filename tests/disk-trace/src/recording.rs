@@ -1,4 +1,4 @@
-//! What was done to a disk, in order.
+//! An ordered recording of disk operations.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
 
-/// A file, whatever its name is.
+/// Identifies a file independently of its name.
 pub type FileId = usize;
 
-/// Counts beginnings and ends of events: a point in a recording.
+/// A point in a recording. It advances whenever an event begins or ends.
 pub type Clock = u64;
 
-/// What an event does. Paths are relative to what is recorded.
+/// The operation of an event. Paths are relative to the recorded directory.
 #[derive(Debug, Clone)]
 pub enum What {
     MakeDir(PathBuf),
@@ -24,12 +24,12 @@ pub enum What {
         offset: u64,
         data: Bytes,
     },
-    /// The file gets this length.
+    /// Sets the file's length.
     Length {
         file: FileId,
         bytes: u64,
     },
-    /// The file gets at least this length.
+    /// Extends the file to at least this length.
     Allocate {
         file: FileId,
         bytes: u64,
@@ -39,7 +39,7 @@ pub enum What {
     Engine(PartitionId, Step),
 }
 
-/// What a storage engine was asked for.
+/// A call to a storage engine.
 #[derive(Debug, Clone)]
 pub enum Step {
     Put(Vec<StoredVersion>),
@@ -52,7 +52,7 @@ pub enum Step {
 }
 
 impl What {
-    /// Whether it is one of the few moments on which most depends, as opposed to one of many writes.
+    /// Whether this is one of the rare operations that are critical for recovery, as opposed to one of the many writes.
     pub fn is_turning_point(&self) -> bool {
         match self {
             Self::Write { .. } | Self::Sync(_) | Self::Engine(_, Step::Put(_) | Step::Remove(_)) => false,
@@ -68,11 +68,11 @@ impl What {
     }
 }
 
-/// Something that was done.
+/// An operation, with its start and end.
 #[derive(Debug, Clone)]
 pub struct Event {
     pub begun: Clock,
-    /// None: the recording ended before it did.
+    /// `None` if the operation did not complete within the recording.
     pub ended: Option<Clock>,
     pub what: What,
 }
@@ -87,7 +87,7 @@ pub struct Recording {
     files: usize,
 }
 
-/// Moves what is called `from`, or lies below that, to `to`; what was called so before is replaced.
+/// Renames `from`, and all paths below it, to `to`. Existing entries with the new names are replaced.
 pub(crate) fn rename<T>(names: &mut BTreeMap<PathBuf, T>, from: &Path, to: &Path) {
     let moved: Vec<PathBuf> = names.keys().filter(|path| path.starts_with(from)).cloned().collect();
     for path in moved {
@@ -99,7 +99,7 @@ pub(crate) fn rename<T>(names: &mut BTreeMap<PathBuf, T>, from: &Path, to: &Path
 }
 
 impl Recording {
-    /// Now: later than all that has begun or ended.
+    /// The current point, which is not before any recorded start or end.
     pub fn now(&self) -> Clock {
         self.clock
     }
@@ -109,17 +109,17 @@ impl Recording {
         self.clock
     }
 
-    /// Something begins; the number by which to say that it has ended.
+    /// Records the start of an event, and returns the index to pass to [`Self::end`].
     pub fn begin(&mut self, what: What) -> usize {
         let begun = self.tick();
         self.events.push(Event { begun, ended: None, what });
         self.events.len() - 1
     }
 
-    /// It has ended, well.
+    /// Records the successful end of an event.
     pub fn end(&mut self, event: usize) {
         let ended = self.tick();
-        // Unknown after a recording was taken, which a node need not notice.
+        // The event is unknown if the recording has been taken while the node was still running.
         let Some(event) = self.events.get_mut(event) else { return };
         event.ended = Some(ended);
         match &event.what {
@@ -137,19 +137,19 @@ impl Recording {
         }
     }
 
-    /// A new file of that name.
+    /// Registers a new file under this name.
     pub fn name(&mut self, path: &Path) -> FileId {
         self.files += 1;
         self.names.insert(path.to_owned(), self.files);
         self.files
     }
 
-    /// The file of that name.
+    /// The file that has this name.
     pub fn file(&self, path: &Path) -> Option<FileId> {
         self.names.get(path).copied()
     }
 
-    /// Whether a directory of that name was made.
+    /// Whether a directory with this name has been created.
     pub fn is_dir(&self, path: &Path) -> bool {
         self.dirs.contains_key(path)
     }

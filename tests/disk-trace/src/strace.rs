@@ -1,8 +1,8 @@
-//! Reads what `strace` says a process did to the files below a folder.
+//! Parses `strace` output into a recording of a process's operations on the files below a directory.
 //!
-//! A line is a call with its arguments and what it returned; when another thread's line comes between, it is two lines, the
-//! first `unfinished`, the second `resumed`. A call may show its effect from its first line on, and has ended with
-//! its last. Whatever could change a file in a way that is not understood here fails the run.
+//! Each line is a system call with its arguments and result. If another thread's line interrupts it, the call takes two lines, marked
+//! `unfinished` and `resumed`. A call may take effect from its first line on, and is complete at its last. Any call that could change a
+//! file in an unsupported way fails the run.
 
 use crate::recording::{Clock, FileId, Recording, What};
 use bytes::Bytes;
@@ -10,16 +10,16 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Component, Path, PathBuf};
 
-/// What is traced: all that changes files, and all that says which file a number stands for.
+/// The traced calls: those that change files, and those that determine which file a descriptor refers to.
 const CALLS: &str = "open,openat,openat2,creat,close,dup,dup2,dup3,fcntl,lseek,write,pwrite64,writev,pwritev,pwritev2,\
                      ftruncate,truncate,fallocate,rename,renameat,renameat2,unlink,unlinkat,mkdir,mkdirat,rmdir,\
                      link,linkat,symlink,symlinkat,fsync,fdatasync,sync_file_range,sync,syncfs,msync,mmap,\
                      copy_file_range,sendfile,splice,io_uring_setup";
 
-/// Bytes of a value and what is around it: no write may be cut short in the trace.
+/// The longest string in a trace. It exceeds the largest value plus its framing, because no write may be truncated.
 const STRING_BYTES: usize = 64 << 20;
 
-/// The command line before the one of the program; the process stays the child of whoever starts it.
+/// The command to prepend to a program's command line. The program remains a direct child of the process that starts it.
 pub fn wrapper(trace: &Path) -> Vec<String> {
     let trace = trace.to_str().expect("our own folder").to_owned();
     let (calls, bytes) = (format!("trace={CALLS}"), STRING_BYTES.to_string());
@@ -41,7 +41,7 @@ pub fn wrapper(trace: &Path) -> Vec<String> {
     arguments.map(str::to_owned).to_vec()
 }
 
-/// As [`wrapper`], to make calls fail: `fault` is what `strace` is to inject, the call's name first.
+/// Like [`wrapper`], but makes calls fail. `fault` is an `strace` injection expression, which starts with the call's name.
 pub fn faulty(trace: &Path, fault: &str) -> Vec<String> {
     let trace = trace.to_str().expect("our own folder").to_owned();
     let call = fault.split(':').next().unwrap_or_default();
@@ -50,7 +50,7 @@ pub fn faulty(trace: &Path, fault: &str) -> Vec<String> {
 }
 
 /// # Panics
-/// If this machine has no `strace`, or one that may not trace: a test that needs it must not pass without it.
+/// If `strace` is missing or not permitted to trace: a test that needs it must not pass without it.
 pub fn require() {
     let tried = std::process::Command::new("strace").args(["-f", "-qq", "-e", "trace=none", "true"]).output();
     match tried {
@@ -60,7 +60,7 @@ pub fn require() {
     }
 }
 
-/// What was done, and when.
+/// A recording, and the wall-clock times of its events.
 #[derive(Default)]
 pub struct Trace {
     pub recording: Recording,
@@ -69,7 +69,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// How far the recording was at that time: all that ended before it has, though what was under way may have, too.
+    /// The recording's clock at a wall-clock time. All calls that ended earlier are complete at that point; calls in progress may be too.
     pub fn clock_at(&self, micros: u64) -> Clock {
         let at = self.times.partition_point(|(time, _)| *time < micros);
         self.times.get(at).map_or(self.recording.now(), |(_, clock)| *clock)
@@ -88,7 +88,7 @@ pub fn read(trace: &Path, root: &Path) -> Result<Trace, String> {
     reader.done()
 }
 
-/// What an open file's number stands for.
+/// The target of a file descriptor.
 #[derive(Debug, Clone)]
 enum Open {
     File { id: FileId, at: usize, append: bool },
@@ -99,7 +99,7 @@ enum Open {
 struct Call {
     name: String,
     arguments: String,
-    /// What it began to do, where that shows before it returns.
+    /// The call's event, if its effect can become visible before it returns.
     event: Option<usize>,
 }
 
@@ -107,14 +107,14 @@ struct Call {
 struct Reader {
     root: PathBuf,
     trace: Trace,
-    /// By file number; several may stand for the same open file.
+    /// Indexes into `opened`, by file descriptor. Several descriptors may refer to the same open file.
     open: BTreeMap<i64, usize>,
     opened: Vec<Open>,
-    /// How long files are.
+    /// The current length of each file.
     lengths: BTreeMap<FileId, u64>,
-    /// By thread.
+    /// The unfinished calls, by thread.
     calls: BTreeMap<u32, Call>,
-    /// The first call that was given another one's end.
+    /// The first call that was reported with another call's result.
     mistaken: Option<String>,
 }
 
@@ -136,11 +136,11 @@ impl Reader {
         }
         if let Some(resumed) = rest.strip_prefix("<... ") {
             let (_, tail) = resumed.split_once(" resumed>").unwrap_or_else(|| panic!("{}", start(line)));
-            // Threads that were there before the trace was may end a call that it has not seen begin.
+            // A thread that predates the trace may finish a call whose start was not traced.
             if let Some(mut call) = self.calls.remove(&thread) {
-                let (more, result, said) = split_result(tail);
+                let (more, result, info) = split_result(tail);
                 call.arguments.push_str(more);
-                self.end(call, result, said);
+                self.end(call, result, info);
             }
             return;
         }
@@ -150,24 +150,24 @@ impl Reader {
             self.calls.insert(thread, call);
             return;
         }
-        let (arguments, result, said) = split_result(tail);
+        let (arguments, result, info) = split_result(tail);
         let call = self.begin(name, arguments);
-        self.end(call, result, said);
+        self.end(call, result, info);
     }
 
-    /// A call begins: what it writes may be there from now on.
+    /// Handles the start of a call, from which point its writes may be on disk.
     fn begin(&mut self, name: &str, arguments: &str) -> Call {
         let what = self.effect(name, arguments);
         self.measure(what.as_ref());
         let event = what.map(|what| self.trace.recording.begin(what));
         if name == "close" {
-            // The number may be given out again before the call is seen to return.
+            // The descriptor may be reused before the trace shows that the call has returned.
             self.open.remove(&fd(arguments));
         }
         Call { name: name.to_owned(), arguments: arguments.to_owned(), event }
     }
 
-    /// Notes how long a file is after that.
+    /// Updates a file's length after an operation.
     fn measure(&mut self, what: Option<&What>) {
         let (file, bytes, shrinks) = match what {
             Some(What::Write { file, offset, data }) => (*file, offset + data.len() as u64, false),
@@ -179,7 +179,7 @@ impl Reader {
         *length = if shrinks { bytes } else { bytes.max(*length) };
     }
 
-    /// What a call does to what is recorded.
+    /// The effect of a call on the recorded directory.
     fn effect(&mut self, name: &str, arguments: &str) -> Option<What> {
         let opened = || self.open.get(&fd(arguments)).map(|&at| self.opened[at].clone());
         let file = || match opened() {
@@ -245,24 +245,24 @@ impl Reader {
                 None
             }
             "io_uring_setup" => panic!("io_uring does not show in a trace"),
-            // `sync_file_range` promises nothing that outlasts a power cut.
+            // `sync_file_range` guarantees no durability across a power cut.
             _ => None,
         }
     }
 
-    /// A call returns, with a result of which the trace has `said` more.
-    fn end(&mut self, call: Call, result: Option<i64>, said: &str) {
+    /// Handles the return of a call. `info` is the full text of its result.
+    fn end(&mut self, call: Call, result: Option<i64>, info: &str) {
         let Call { name, arguments, event } = call;
-        // It ended with its process, having done what it was to do, or a part of that.
+        // The process died during the call, which may have taken effect completely or partly.
         let Some(result) = result else { return };
         if let Some(event) = event {
             if result < 0 {
                 assert!(
                     !matches!(name.as_str(), "write" | "pwrite64"),
-                    "a write failed with {said}: {}",
+                    "a write failed with {info}: {}",
                     start(&arguments)
                 );
-                // It did nothing: an event that never ends and whose effect is none.
+                // The call had no effect, so its event becomes a no-op that never ends.
                 self.trace.recording.events[event].what = What::SyncDir(PathBuf::from("/"));
                 return;
             }
@@ -271,8 +271,8 @@ impl Reader {
                 _ => 0,
             };
             if result != whole {
-                // On a busy machine `strace` rarely misses how a call ended, and takes a later one's end for it. A write
-                // that is cut short is useless, too.
+                // On a busy machine, `strace` occasionally misses a call's result and reports that of a later call instead. A short write
+                // also makes the trace unusable.
                 let what = format!("{name} is said to return {result}, not {whole}: {}", start(&arguments));
                 self.mistaken.get_or_insert(what);
                 return;
@@ -321,7 +321,7 @@ impl Reader {
         self.open.insert(fd, self.opened.len() - 1);
     }
 
-    /// Another number for the same open file.
+    /// Registers a duplicated file descriptor.
     fn same(&mut self, arguments: &str, new: i64) {
         match self.open.get(&fd(arguments)).copied() {
             Some(opened) => self.open.insert(new, opened),
@@ -337,7 +337,7 @@ impl Reader {
         }
     }
 
-    /// A path that a call names, below the root; the call may name the directory that it starts from.
+    /// Resolves a call's path relative to the root. The call may pass a directory descriptor as the base.
     fn path_at(&self, name: &str, arguments: &str, path: &Bytes) -> Option<PathBuf> {
         let number = arguments.split(", ").next().and_then(|number| number.parse::<i64>().ok());
         match number.filter(|_| name.ends_with("at")).and_then(|fd| self.open.get(&fd)) {
@@ -349,7 +349,7 @@ impl Reader {
         }
     }
 
-    /// A path below the root; none if it is elsewhere.
+    /// A path relative to the root, or `None` if it is outside.
     fn path(&self, path: &Bytes) -> Option<PathBuf> {
         let path = Path::new(text(path));
         let within = path.strip_prefix(&self.root).ok()?;
@@ -362,17 +362,17 @@ fn text(path: &Bytes) -> &str {
     std::str::from_utf8(path).expect("our paths are text")
 }
 
-/// For messages: lines may have millions of characters.
+/// Truncates a line for a message, because lines may have millions of characters.
 fn start(line: &str) -> &str {
     &line[..line.len().min(200)]
 }
 
-/// Arguments and what was returned.
+/// Splits the rest of a line into the arguments, the return value and the text of the result.
 fn split_result(tail: &str) -> (&str, Option<i64>, &str) {
     let (arguments, result) =
         tail.rsplit_once(") = ").or_else(|| split_padded(tail)).unwrap_or_else(|| panic!("{}", start(tail)));
-    // Files interrupt only who is being killed: that is no failure, but an end with its process. So is an error without
-    // a name: `strace` was told of the kill as the call began, and takes the call's own number for what it returned.
+    // File operations are interrupted only when the process is killed, so `EINTR` means that it died, not that the call failed. So does an
+    // unnamed error: `strace` learned of the kill as the call began, and mistook the call's number for its result.
     let ended = ["?", "-1 EINTR ", "-1 (errno "].iter().any(|end| result.starts_with(end));
     (arguments, (!ended).then(|| number(result.split(' ').next().unwrap_or_default())), result)
 }
@@ -396,7 +396,7 @@ fn fd(arguments: &str) -> i64 {
     arguments.split(", ").next().and_then(|fd| fd.parse().ok()).unwrap_or(-1)
 }
 
-/// The strings among the arguments, which are wholly in hexadecimal.
+/// The string arguments, which are entirely hex-escaped.
 fn strings(arguments: &str) -> Vec<Bytes> {
     assert!(!arguments.contains("\"..."), "a string was cut short: {}", start(arguments));
     let hex = |digits: &[u8]| {
@@ -465,14 +465,14 @@ mod tests {
         assert!(trace.recording.events[8..].iter().all(|interrupted| interrupted.ended.is_none()));
         let (sync, write) = (&trace.recording.events[3], &trace.recording.events[4]);
         assert!(sync.begun < write.begun && sync.ended > write.ended);
-        // Told between the sync's end and the next line: a cut from there on must show what it covers.
+        // An acknowledgement between the sync's end and the next line: any cut from there on must include the synced data.
         assert_eq!(trace.clock_at(1_000_009), sync.ended.expect("ended"));
         assert!(trace.clock_at(1_000_008) < sync.ended.expect("ended"));
     }
 
     #[test]
-    fn a_call_with_the_end_of_another_is_noticed() {
-        let said = |began: String, ended: &str| {
+    fn detects_a_result_attributed_to_the_wrong_call() {
+        let info = |began: String, ended: &str| {
             let opened = format!(
                 "7 1.000001 openat(AT_FDCWD, {}, O_RDWR|O_CREAT|O_CLOEXEC, 0600) = 5",
                 hex("/root/f")
@@ -482,14 +482,14 @@ mod tests {
         let (write, sync) = (format!("pwrite64(5, {}, 2, 0", hex("ab")), "fdatasync(5".to_owned());
         for ended in ["7 1.000003 <... pwrite64 resumed>) = 66512", "7 1.000003 <... pwrite64 resumed>) = 1"]
         {
-            let said = said(write.clone(), ended).expect("two bytes were to be written");
+            let info = info(write.clone(), ended).expect("two bytes were to be written");
             assert!(
-                said.starts_with("pwrite64 is said to return ") && said.contains(", not 2: 5, "),
-                "{said}"
+                info.starts_with("pwrite64 is said to return ") && info.contains(", not 2: 5, "),
+                "{info}"
             );
         }
-        assert_eq!(said(write, "7 1.000003 <... pwrite64 resumed>) = 2"), None);
-        let said = said(sync, "7 1.000003 <... fdatasync resumed>) = 25").expect("a sync returns nothing");
-        assert_eq!(said, "fdatasync is said to return 25, not 0: 5");
+        assert_eq!(info(write, "7 1.000003 <... pwrite64 resumed>) = 2"), None);
+        let info = info(sync, "7 1.000003 <... fdatasync resumed>) = 25").expect("a sync returns nothing");
+        assert_eq!(info, "fdatasync is said to return 25, not 0: 5");
     }
 }
