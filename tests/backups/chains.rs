@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 
 /// A way in which a file is lost.
 #[derive(Debug, Clone, Copy)]
-enum Harm {
+enum Damage {
     Remove,
     Truncate,
     /// The size stays the same.
     Overwrite,
 }
 
-impl Harm {
+impl Damage {
     fn apply(self, path: &Path) {
         let size = fs::read(path).expect("is read").len();
         match self {
@@ -60,7 +60,7 @@ fn a_backup_after_any_damage_is_a_full_one_that_lists_and_restores() {
     let names = ["oldest", "latest", "first manifest", "last manifest", "data"];
     let cases = names
         .into_iter()
-        .flat_map(|name| [Harm::Remove, Harm::Truncate, Harm::Overwrite].map(|harm| (name, harm)));
+        .flat_map(|name| [Damage::Remove, Damage::Truncate, Damage::Overwrite].map(|harm| (name, harm)));
     for (nth, (name, harm)) in cases.enumerate() {
         let directory = folder.path().join(nth.to_string());
         let url = directory.display().to_string();
@@ -115,7 +115,7 @@ fn a_damaged_destination_still_refuses_a_wrong_key_and_another_cluster() {
             ("manifest", manifest(&directory, 1)),
         ];
         for (_, path) in files.iter().filter(|(name, _)| *name != intact) {
-            Harm::Truncate.apply(path);
+            Damage::Truncate.apply(path);
         }
 
         refused(&owner, &create(&wrong), "the key is wrong");
@@ -130,7 +130,7 @@ fn a_damaged_destination_still_refuses_a_wrong_key_and_another_cluster() {
 #[ignore = "ci"]
 fn pruning_keeps_a_chain_until_a_newer_one_verifies() {
     let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
-    for harm in [Harm::Remove, Harm::Overwrite] {
+    for harm in [Damage::Remove, Damage::Overwrite] {
         let directory = folder.path().join(format!("{harm:?}"));
         let url = directory.display().to_string();
         back_up(&cluster, "one", &url);
@@ -167,7 +167,7 @@ fn pruning_leaves_foreign_files_and_chains_with_an_unreadable_manifest() {
     ];
     let foreign = foreign.map(|name| file(directory, &name, "not a backup"));
     let intact = fs::read(manifest(directory, 3)).expect("is read");
-    Harm::Overwrite.apply(&manifest(directory, 3));
+    Damage::Overwrite.apply(&manifest(directory, 3));
 
     let prune = format!("backup prune {url} --keep 0 --yes");
     let result = cli(&cluster, &prune);
@@ -175,7 +175,7 @@ fn pruning_leaves_foreign_files_and_chains_with_an_unreadable_manifest() {
     fs::write(manifest(directory, 3), intact).expect("is written");
     assert_eq!(restored(&cluster, &format!("{url} --backup 4")), "three");
 
-    Harm::Remove.apply(&manifest(directory, 3));
+    Damage::Remove.apply(&manifest(directory, 3));
     assert_eq!(cli(&cluster, &prune), "1 backup deleted\n");
     assert!(data_files(directory, 3).is_empty());
     assert!(foreign.iter().all(|path| Path::new(path).exists()));
@@ -210,7 +210,7 @@ fn increments_and_pruning_read_few_manifests_of_a_long_chain() {
 
 #[test]
 #[ignore = "ci/system: mounts a file system, which takes root"]
-fn a_backup_to_a_full_disk_leaves_no_files_and_names_the_way_out() {
+fn a_backup_to_a_full_disk_leaves_no_files_and_names_the_remedy() {
     let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
     let (mount, url) = (Mount::new(folder.path(), 10), folder.path().display().to_string());
     back_up(&cluster, "one", &url);
@@ -226,7 +226,7 @@ fn a_backup_to_a_full_disk_leaves_no_files_and_names_the_way_out() {
 
 #[test]
 #[ignore = "ci"]
-fn a_foreign_file_that_blocks_a_backup_is_named_with_the_way_out() {
+fn a_foreign_file_that_blocks_a_backup_is_named_with_the_remedy() {
     let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
     let url = folder.path().display().to_string();
     back_up(&cluster, "one", &url);

@@ -59,7 +59,7 @@ fn every_missing_truncated_or_altered_file_and_a_wrong_key_is_named() {
 
 #[test]
 #[ignore = "ci"]
-fn an_encrypted_cluster_writes_a_plain_backup_only_when_told_to() {
+fn an_encrypted_cluster_writes_a_plain_backup_only_on_request() {
     let cluster =
         Cluster::start_with(1, &["--partitions", "1"], vec![("TRANDB_STORAGE__KEY", KEY.to_owned())]);
     let folder = tempfile::tempdir().expect("a folder");

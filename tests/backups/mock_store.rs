@@ -1,4 +1,4 @@
-//! A small S3 server on loopback that can be told to fail. It lists three keys per page.
+//! A small S3 server on loopback, with fault injection. It lists three keys per page.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};

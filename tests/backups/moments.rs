@@ -48,7 +48,7 @@ fn transfer(addrs: &[String], stop: &AtomicBool, seed: u64) {
 fn write_keys(client: &trandb_client::blocking::Client, stop: &AtomicBool) {
     for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         let key = |offset: u32| format!("k{}", (number * 7 + offset) % 30);
-        // The source at each moment is the judge, so a failed write does not matter.
+        // The restores are compared with the source at each moment, so a failed write does not matter.
         let _ = client.batch(Batch::new().put(key(0), number.to_string()).put(key(1), "pair").delete(key(2)));
         std::thread::sleep(Duration::from_millis(10));
     }

@@ -1,14 +1,14 @@
-//! Every command in the README and in `docs/` works, in the order in which they stand.
+//! Checks that every command in the README and in `docs/` works, in the order of the text.
 //!
-//! Commands are typed into one shell, as a reader does. What stands for something that the reader has just seen, `<id>` or
-//! `<version>`, is replaced by it. Hosts and ports are replaced by those of the test's nodes.
+//! The commands run in one shell, as a reader would type them. The placeholders `<id>` and `<version>` are replaced with the value that was
+//! last printed. Hosts and ports are replaced with those of the test's nodes.
 
 use crate::harness::{Cluster, Node, Ports, clean, eventually};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-/// The pages that need only a running node, in the order in which a reader meets them.
+/// The pages that need only a running node, in reading order.
 const BASIC: [&str; 8] = [
     "README.md",
     "docs/command-line.md",
@@ -34,7 +34,7 @@ const OTHERS: [&str; 10] = [
     "docs/upgrading.md",
 ];
 
-/// Commands that are not typed. They build, or they run until they are stopped; `local.rs`, `demo.rs`, `prompt.rs`, `cluster/recovery.rs`
+/// Commands that are skipped, because they build or run until they are stopped. `local.rs`, `demo.rs`, `prompt.rs`, `cluster/recovery.rs`
 /// and the tests of `trandb-sim` run those programs.
 const NOT_RUN: [&str; 9] = [
     ".ci/run ",
@@ -48,7 +48,7 @@ const NOT_RUN: [&str; 9] = [
     "TRANDB_PEER_SECRET=",
 ];
 
-/// Says that a command has ended, and how.
+/// The marker that precedes a command's exit code.
 const END: &str = "-- ended with ";
 
 fn repository() -> PathBuf {
@@ -123,7 +123,7 @@ fn the_operations_page_works() {
     for command in ["docs/operations.md", "docs/upgrading.md"].iter().flat_map(|page| commands(&read(page))) {
         if command.ends_with("remove n3") {
             cluster.nodes[third].kill9();
-            // It is refused until the others have noticed.
+            // The removal is refused until the other nodes have detected the failure.
             eventually(&command, || shell.run(&format!("{command} --yes")));
         } else {
             run += shell.run_all([command.replace("finalize", "finalize --yes")]);
@@ -246,7 +246,7 @@ fn programs() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_trandb")).parent().expect("a folder")
 }
 
-/// The commands of all blocks of shell, without comments; one may go over several lines.
+/// The commands in all `sh` blocks, without comments. A command may span several lines.
 fn commands(text: &str) -> Vec<String> {
     let blocks = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut commands = Vec::new();
@@ -281,12 +281,12 @@ fn commands(text: &str) -> Vec<String> {
 /// A shell that keeps its variables from one command to the next.
 struct Shell {
     process: Child,
-    /// Where commands leave their files.
+    /// The working directory of the commands.
     folder: tempfile::TempDir,
     ports: Ports,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
-    /// What the commands have printed so far.
+    /// The output of all commands so far.
     seen: String,
 }
 
@@ -304,7 +304,7 @@ impl Shell {
             .spawn()
             .expect("there is a shell");
         let mut input = process.stdin.take().expect("is piped");
-        // An answer that refuses is a failure, too.
+        // An HTTP error status also counts as a failure.
         writeln!(input, "exec 2>&1\ncurl() {{ command curl -sS --fail-with-body --max-time 60 \"$@\"; }}")
             .expect("is read");
         let output = BufReader::new(process.stdout.take().expect("is piped"));
@@ -361,7 +361,7 @@ impl Shell {
         }
     }
 
-    /// The last value that was shown under that name in an answer.
+    /// The last value that was printed for a JSON field of this name.
     fn last(&self, name: &str) -> Option<String> {
         let (_, value) = self.seen.rsplit_once(&format!("\"{name}\":"))?;
         Some(
@@ -377,7 +377,7 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The shell may already have exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

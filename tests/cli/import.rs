@@ -1,4 +1,4 @@
-//! `trandb import` and `trandb export` on a real node: what is killed in the middle, and the way there and back.
+//! `trandb import` and `trandb export` on a real node: interrupted imports, and round trips.
 
 use crate::harness::{Cluster, Node, eventually, program, trandb};
 use bytes::Bytes;
@@ -16,14 +16,14 @@ fn rows(from: usize, to: usize) -> String {
     (from..to).map(|at| format!("user/{at:06},value {at}\n")).collect()
 }
 
-/// An import of what it is given on standard input.
+/// Starts an import that reads from standard input.
 fn import(node: &Node, resume: &Path) -> Child {
     let mut command = program(env!("CARGO_BIN_EXE_trandb"));
     command.args(["import", "-", "--format", "csv", "--addr", &node.ports.native, "--resume"]).arg(resume);
     command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program runs")
 }
 
-/// Gives it half of the rows, and waits until it has stored some of them and said so in its progress file.
+/// Sends half of the rows, and waits until the import has stored some and recorded that in its progress file.
 fn feed_half(import: &mut Child, resume: &Path) {
     let input = import.stdin.as_mut().expect("a pipe");
     input
@@ -35,12 +35,12 @@ fn feed_half(import: &mut Child, resume: &Path) {
 
 fn end(import: Child) -> String {
     let output = import.wait_with_output().expect("it ends");
-    let said = String::from_utf8(output.stderr).expect("messages are text");
-    assert!(output.status.success(), "{said}");
-    said
+    let log = String::from_utf8(output.stderr).expect("messages are text");
+    assert!(output.status.success(), "{log}");
+    log
 }
 
-/// All entries below a prefix.
+/// All entries with a prefix.
 fn all(client: &Client, prefix: &'static str) -> Vec<(Bytes, Bytes)> {
     let mut scan = ScanRequest { prefix: prefix.into(), limit: 10_000, ..ScanRequest::default() };
     let mut entries = Vec::new();
@@ -54,7 +54,7 @@ fn all(client: &Client, prefix: &'static str) -> Vec<(Bytes, Bytes)> {
     }
 }
 
-/// What is there of the rows, as a file has them.
+/// The stored rows, formatted as CSV.
 fn stored(node: &Node) -> String {
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let rows = all(&node.client(), "user/").into_iter();
@@ -63,7 +63,7 @@ fn stored(node: &Node) -> String {
 
 #[test]
 #[ignore = "ci"]
-fn an_import_that_is_killed_goes_on_where_it_was() {
+fn a_killed_import_resumes() {
     let folder = tempfile::tempdir().expect("a folder");
     let resume = folder.path().join("progress");
     let cluster = Cluster::single(&["--partitions", "4"]);
@@ -72,21 +72,21 @@ fn an_import_that_is_killed_goes_on_where_it_was() {
     feed_half(&mut first, &resume);
     first.kill().and_then(|()| first.wait()).expect("is a child");
 
-    // Absent if the rows that were stored are passed over.
+    // This key stays absent if the second import skips the rows that were already stored.
     node.client().delete("user/000000").expect("is deleted");
     let mut second = import(node, &resume);
     let mut input = second.stdin.take().expect("a pipe");
     input.write_all(format!("key,value\n{}", rows(0, ROWS)).as_bytes()).expect("it reads");
     drop(input);
-    let said = end(second);
-    assert!(said.contains("resuming an interrupted import after row "), "{said}");
+    let log = end(second);
+    assert!(log.contains("resuming an interrupted import after row "), "{log}");
     assert!(stored(node) == rows(1, ROWS), "other rows");
     assert!(!resume.exists(), "its progress is not needed any more");
 }
 
 #[test]
 #[ignore = "ci"]
-fn an_import_outlasts_the_death_of_its_node() {
+fn an_import_survives_a_crash_of_its_node() {
     let folder = tempfile::tempdir().expect("a folder");
     let resume = folder.path().join("progress");
     let mut cluster = Cluster::single(&["--partitions", "4"]);
@@ -103,7 +103,7 @@ fn an_import_outlasts_the_death_of_its_node() {
 }
 
 #[test]
-fn what_was_exported_is_imported_bit_for_bit() {
+fn export_and_import_round_trip_exactly() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -118,20 +118,20 @@ fn what_was_exported_is_imported_bit_for_bit() {
     for name in ["all.csv", "all.jsonl"] {
         let file = folder.path().join(name);
         let file = file.to_str().expect("is text");
-        let (code, out, said) = trandb(addr, &["export", file, "--prefix", "k/"]);
-        assert_eq!((code, out.len()), (0, 0), "{said}");
-        assert!(said.contains("exported 257 rows"), "{said}");
-        let (code, _, said) = trandb(addr, &["export", file]);
-        assert!(code == 2 && said.contains("exists. Replace it? Cannot ask for confirmation"), "{said}");
+        let (code, out, log) = trandb(addr, &["export", file, "--prefix", "k/"]);
+        assert_eq!((code, out.len()), (0, 0), "{log}");
+        assert!(log.contains("exported 257 rows"), "{log}");
+        let (code, _, log) = trandb(addr, &["export", file]);
+        assert!(code == 2 && log.contains("exists. Replace it? Cannot ask for confirmation"), "{log}");
 
         for (key, _) in before.iter().filter(|(key, _)| key.starts_with(b"k/")) {
             client.delete(key).expect("is deleted");
         }
         assert_eq!(all(&client, "").len(), 1);
         client.put("k/large", "stays").expect("is written");
-        let (code, out, said) = trandb(addr, &["import", file, "--on-conflict", "skip", "-o", "json"]);
+        let (code, out, log) = trandb(addr, &["import", file, "--on-conflict", "skip", "-o", "json"]);
         let done: serde_json::Value = serde_json::from_slice(&out).expect("is JSON");
-        assert_eq!((code, &done["stored"], &done["existed"]), (0, &256.into(), &1.into()), "{said}");
+        assert_eq!((code, &done["stored"], &done["existed"]), (0, &256.into(), &1.into()), "{log}");
         assert_eq!(client.get("k/large").expect("is read").expect("is there").value, "stays");
         assert_eq!(trandb(addr, &["import", file]).0, 0);
         assert!(all(&client, "") == before, "{name}");
@@ -149,30 +149,27 @@ fn a_bad_row_is_named_and_nothing_is_dropped_silently() {
     let file = file.to_str().expect("is text");
     let cluster = Cluster::single(&["--partitions", "4"]);
     let (addr, client) = (&cluster.nodes[0].ports.native, cluster.nodes[0].client());
-    let (code, _, said) = trandb(addr, &["import", file]);
-    assert_eq!(code, 65, "{said}");
-    assert!(
-        said.contains("users.csv:3: the key is empty\n") && said.contains("stored up to row 1;"),
-        "{said}"
-    );
+    let (code, _, log) = trandb(addr, &["import", file]);
+    assert_eq!(code, 65, "{log}");
+    assert!(log.contains("users.csv:3: the key is empty\n") && log.contains("stored up to row 1;"), "{log}");
     assert!(client.get("3").expect("is read").is_none());
-    let (code, _, said) = trandb(addr, &["import", file, "--skip-bad"]);
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains("users.csv:3: the key is empty\n") && said.contains("1 bad row"), "{said}");
+    let (code, _, log) = trandb(addr, &["import", file, "--skip-bad"]);
+    assert_eq!(code, 0, "{log}");
+    assert!(log.contains("users.csv:3: the key is empty\n") && log.contains("1 bad row"), "{log}");
     let eve = client.get("3").expect("is read").expect("is there");
     assert_eq!(eve.value, r#"{"name":"Eve","age":"50"}"#);
 }
 
 #[test]
 #[ignore = "ci"]
-fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
+fn an_export_keeps_expiry_times_and_binary_keys_and_reports_omissions() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];
     let run = |arguments: &[&str]| {
-        let (code, out, said) = trandb(&node.ports.native, arguments);
-        assert_eq!(code, 0, "{arguments:?}: {said}");
-        (out, said)
+        let (code, out, log) = trandb(&node.ports.native, arguments);
+        assert_eq!(code, 0, "{arguments:?}: {log}");
+        (out, log)
     };
     let keyspace = |name: &str, options: &[&str]| {
         run(&[&["keyspace", "create", name, "--keys", "bytes"], options].concat());
@@ -195,8 +192,8 @@ fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
     for format in ["csv", "jsonl"] {
         let file = folder.path().join(format!("source.{format}"));
         let file = file.to_str().expect("is text");
-        let (_, said) = run(&["export", file, "--keyspace", "source"]);
-        assert!(said.contains("Not included: the keyspaces ") && said.contains("SQL tables"), "{said}");
+        let (_, log) = run(&["export", file, "--keyspace", "source"]);
+        assert!(log.contains("Not included: the keyspaces ") && log.contains("SQL tables"), "{log}");
         let target = keyspace(format, &[]);
         run(&["import", file, "--keyspace", format]);
         assert!(contents(&target) == contents(&source), "{format}");
@@ -214,8 +211,8 @@ fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
     lines.extend(b"{\"key\":\"kept\",\"value\":\"2\",\"expires_ms\":1}\n{\"key\":\"gone\",\"value\":\"\",\"expires_ms\":1}\n");
     let file = folder.path().join("cache.jsonl");
     std::fs::write(&file, lines).expect("is written");
-    let (_, said) = run(&["import", file.to_str().expect("is text"), "--keyspace", "cache"]);
-    assert!(said.contains("2 rows had expired"), "{said}");
+    let (_, log) = run(&["import", file.to_str().expect("is text"), "--keyspace", "cache"]);
+    assert!(log.contains("2 rows had expired"), "{log}");
     let kept = cache.get("kept").expect("is read").expect("is there");
     assert_eq!((&kept.value[..], kept.ends, cache.get("gone").expect("is read")), (&b"1"[..], None, None));
 }
@@ -231,8 +228,8 @@ fn rows_are_ingested_unless_the_keyspace_has_a_default_ttl() {
         std::fs::write(&file, format!("key,value\n{rows}")).expect("is written");
         let before = node.metric("trandb_ingested_keys_total", &[]);
         let command = ["import", file.to_str().expect("is text"), "-o", "json"];
-        let (code, out, said) = trandb(addr, &[&command[..], flags].concat());
-        assert_eq!(code, 0, "{said}");
+        let (code, out, log) = trandb(addr, &[&command[..], flags].concat());
+        assert_eq!(code, 0, "{log}");
         let done: serde_json::Value = serde_json::from_slice(&out).expect("is JSON");
         let is_ingested = node.metric("trandb_ingested_keys_total", &[]) > before;
         (done["stored"].as_u64(), done["existed"].as_u64(), is_ingested)

@@ -17,7 +17,7 @@ fn local(home: &Path, base: u16) -> Command {
 
 #[test]
 #[ignore = "ci"]
-fn its_data_stays_and_its_nodes_come_back_when_asked() {
+fn keeps_its_data_and_restarts_nodes_on_request() {
     let home = tempfile::tempdir().expect("a folder");
     let base = free_port_base();
     let addr = format!("127.0.0.1:{base},127.0.0.1:{}", base + 20);
@@ -27,7 +27,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     terminal.wait_for(&format!("trandb/local-{base}, kept for the next start"));
     assert_eq!(trandb(&addr, &["put", "a", "1"]).0, 0);
 
-    // Beside it, nothing is started or touched.
+    // A second instance starts nothing and changes nothing.
     let beside = local(home.path(), base).output().expect("the program runs");
     let error = String::from_utf8_lossy(&beside.stderr).into_owned();
     assert_eq!(beside.status.code(), Some(69), "{error}");
@@ -63,7 +63,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
 
 #[test]
 #[ignore = "ci"]
-fn it_begins_anew_only_when_that_is_confirmed() {
+fn a_fresh_start_requires_confirmation() {
     let home = tempfile::tempdir().expect("a folder");
     let base = free_port_base();
     let addr = format!("127.0.0.1:{base}");
@@ -88,7 +88,7 @@ fn it_begins_anew_only_when_that_is_confirmed() {
 }
 
 #[test]
-fn its_nodes_end_with_it() {
+fn nodes_exit_with_the_command() {
     let home = tempfile::tempdir().expect("a folder");
     let base = free_port_base();
     let mut terminal = Terminal::run(local(home.path(), base).args(["--nodes", "1"]));

@@ -1,11 +1,10 @@
-//! The `trandb` program as scripts see it, without a cluster: exit codes, what goes where, and what a peer that speaks
-//! no protocol of ours does to it.
+//! The `trandb` command in scripts, without a cluster: exit codes, output streams, and servers that speak another protocol.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
-/// The program with nothing of this machine's settings.
+/// The command, without the inherited address and history settings.
 fn trandb(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_trandb"));
     command.args(args).env_remove("TRANDB_ADDR").env_remove("TRANDB_HISTORY").stdin(Stdio::null());
@@ -21,11 +20,11 @@ fn result(output: Output) -> (i32, String, String) {
     (output.status.code().expect("ends by itself"), text(output.stdout), text(output.stderr))
 }
 
-/// An address where nothing listens: a port that only the system's administrator can take, and nobody does.
+/// An address without a listener: the port is privileged and unused.
 const NOWHERE: &str = "127.0.0.1:1";
 
 #[test]
-fn it_says_what_it_is() {
+fn prints_version_completions_and_manual_page() {
     let (code, out, err) = run(&["--version"]);
     assert_eq!((code, err.as_str()), (0, ""));
     assert!(out.starts_with(concat!("trandb ", env!("CARGO_PKG_VERSION"), " (")), "{out}");
@@ -63,7 +62,7 @@ fn a_wrong_command_line_exits_2() {
 }
 
 #[test]
-fn words_of_habit_and_settings_without_effect_are_refused_with_the_right_ones() {
+fn foreign_commands_and_ineffective_settings_fail_with_a_hint() {
     for (line, wanted) in [
         ("set a b", "the equivalent command is `put KEY VALUE`"),
         ("ls", "the equivalent command is `scan --prefix TEXT`"),
@@ -84,7 +83,7 @@ fn words_of_habit_and_settings_without_effect_are_refused_with_the_right_ones() 
 
 #[test]
 fn an_address_needs_no_port() {
-    // Whether a node listens there does not matter, only where it is looked for.
+    // Only the resolved address matters, not whether a node listens there.
     for (addr, wanted) in
         [("localhost", "localhost:7400"), ("127.0.0.9", "127.0.0.9:7400"), ("::1", "[::1]:7400")]
     {
@@ -94,7 +93,7 @@ fn an_address_needs_no_port() {
 }
 
 #[test]
-fn nobody_there_exits_69_with_a_message_and_no_data() {
+fn an_unreachable_node_exits_69_with_a_message_and_no_data() {
     for command in ["get k", "put k v", "scan", "cluster status", "health", "bench -s 1"] {
         let mut args: Vec<_> = command.split(' ').collect();
         args.extend(["--addr", NOWHERE]);
@@ -115,7 +114,7 @@ fn a_peer_of_another_protocol_exits_69_and_is_named() {
         .expect("the program runs");
     let (mut stream, _) = listener.accept().expect("the program connects");
     stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").expect("is read");
-    // Held open until the other side has had enough.
+    // Keeps the connection open until the client closes it.
     let _ = stream.read_to_end(&mut Vec::new());
     let (code, _, err) = result(program.wait_with_output().expect("the program ends"));
     assert_eq!(code, 69, "{err}");
@@ -123,7 +122,7 @@ fn a_peer_of_another_protocol_exits_69_and_is_named() {
 }
 
 #[test]
-fn configuration_is_checked_and_shown_as_the_node_would_take_it() {
+fn config_check_and_show_parse_the_file_as_a_node_does() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("node.toml");
     std::fs::write(&file, "[http]\naddr = \"127.0.0.1:9999\"\n").expect("is written");
@@ -153,11 +152,11 @@ fn the_shown_tls_directory_is_the_nodes_and_not_the_clients() {
 }
 
 #[test]
-fn a_local_cluster_without_its_program_says_so() {
+fn a_local_cluster_reports_a_missing_node_binary() {
     let folder = tempfile::tempdir().expect("a folder");
     let alone = folder.path().join("trandb");
     std::fs::copy(env!("CARGO_BIN_EXE_trandb"), &alone).expect("is copied");
-    // Another test that starts a program meanwhile holds what was open here until it has begun.
+    // If another test forks during the copy, its child keeps the file open until its `exec`.
     let output = loop {
         match Command::new(&alone).args(["local"]).current_dir(&folder).output() {
             Err(error) if error.kind() == ErrorKind::ExecutableFileBusy => std::thread::yield_now(),
@@ -202,7 +201,7 @@ fn a_new_client_certificate_or_a_renewal_keeps_the_hosts_and_the_shared_client()
 }
 
 #[test]
-fn check_judges_a_history() {
+fn check_finds_anomalies_in_a_history() {
     let skew = r#"
 {"type":"invoke","f":"txn","process":0,"value":[["r","x",null],["append","y",1]]}
 {"type":"invoke","f":"txn","process":1,"value":[["r","y",null],["append","x",1]]}

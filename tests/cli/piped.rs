@@ -18,7 +18,7 @@ fn spawn(addr: &str) -> Child {
 fn run(addr: &str, lines: &str) -> (i32, String, String) {
     let mut child = spawn(addr);
     let mut input = child.stdin.take().expect("is piped");
-    // Beside reading, since neither side waits for the other for ever.
+    // Writes on another thread, because the command blocks if its output is not read.
     let output = std::thread::scope(|scope| {
         scope.spawn(move || input.write_all(lines.as_bytes()).expect("is read"));
         child.wait_with_output().expect("ends")
@@ -28,14 +28,14 @@ fn run(addr: &str, lines: &str) -> (i32, String, String) {
 }
 
 #[test]
-fn lines_are_done_side_by_side_and_answered_in_order() {
+fn lines_are_pipelined_and_answered_in_order() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.native;
     let mut lines =
         "# a comment, then values as they stand\nput j {\"a\":1}\nPUT greeting hello,  world\n\n".to_owned();
     let mut expected = Vec::new();
     for at in 0..3000 {
-        // Each key is written and read again at once, which must be seen.
+        // Each key is read immediately after its write, and the read must see the write.
         writeln!(lines, "put k/{at} {at}\nget k/{at}").expect("memory");
         expected.push(at.to_string());
     }

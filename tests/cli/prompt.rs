@@ -5,7 +5,7 @@ use crate::harness::{Cluster, program, trandb};
 use std::os::unix::fs::PermissionsExt;
 
 #[test]
-fn what_is_typed_is_kept_and_completed() {
+fn the_prompt_completes_keys_and_saves_its_history() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.native;
     let folder = tempfile::tempdir().expect("a folder");
@@ -16,7 +16,7 @@ fn what_is_typed_is_kept_and_completed() {
     terminal.wait_for_prompt();
     terminal.press("PUT user/ada {\"name\": \"Ada\"}\r");
     terminal.wait_for_prompt();
-    // There is only one key that begins so.
+    // Only one key has this prefix.
     terminal.press("get us\t\r");
     terminal.wait_for("\n{\"name\": \"Ada\"}");
     terminal.wait_for_prompt();

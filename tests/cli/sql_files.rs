@@ -81,7 +81,7 @@ fn a_file_may_have_a_byte_order_mark_and_the_rows_of_a_copy() {
 }
 
 #[test]
-fn a_file_that_fails_leaves_nothing_or_says_what_it_left() {
+fn a_failed_file_rolls_back_or_reports_its_committed_part() {
     let database = Database::start();
     database.query("CREATE TABLE t (id int PRIMARY KEY)");
     for _ in 0..2 {

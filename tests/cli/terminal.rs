@@ -1,4 +1,4 @@
-//! A program at a terminal, as far as it can tell.
+//! Runs a program on a pseudo-terminal.
 
 use crate::harness::{PATIENCE, within};
 use rustix::process::{Pid, Signal, kill_process};
@@ -12,14 +12,14 @@ use std::os::unix::ffi::OsStringExt;
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
 
-/// What programs ask a terminal for its cursor with, and one answer.
-const WHERE_IS_THE_CURSOR: &str = "\x1b[6n";
-const AT_THE_TOP: &[u8] = b"\x1b[1;1R";
+/// The escape sequence that queries the cursor position, and a reply to it.
+const CURSOR_QUERY: &str = "\x1b[6n";
+const CURSOR_REPLY: &[u8] = b"\x1b[1;1R";
 
 pub(crate) struct Terminal {
     keyboard: File,
     shown: Arc<Mutex<String>>,
-    /// Up to where [`Self::wait_for`] has looked.
+    /// The offset in the output up to which [`Self::wait_for`] has matched.
     seen: usize,
     child: Child,
 }
@@ -49,12 +49,12 @@ impl Terminal {
         let shows = shown.clone();
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
-            // An error means that the program has ended.
+            // An error means that the program has exited.
             while let Ok(length @ 1..) = screen.read(&mut bytes) {
                 let text = String::from_utf8_lossy(&bytes[..length]);
                 shows.lock().expect("no panic").push_str(&text);
-                for _ in text.matches(WHERE_IS_THE_CURSOR) {
-                    let _ = answers.write_all(AT_THE_TOP);
+                for _ in text.matches(CURSOR_QUERY) {
+                    let _ = answers.write_all(CURSOR_REPLY);
                 }
             }
         });
@@ -65,7 +65,7 @@ impl Terminal {
         self.keyboard.write_all(keys.as_bytes()).expect("is read");
     }
 
-    /// Waits until `text` is shown after what was waited for before.
+    /// Waits until `text` appears in the output after the previous match.
     pub(crate) fn wait_for(&mut self, text: &str) {
         let found = within(PATIENCE, || {
             let shown = self.shown.lock().expect("no panic");
@@ -76,12 +76,12 @@ impl Terminal {
         });
     }
 
-    /// Waits until the prompt takes keys: it asks for the cursor first.
+    /// Waits until the prompt accepts input, which it signals by querying the cursor position.
     pub(crate) fn wait_for_prompt(&mut self) {
-        self.wait_for(WHERE_IS_THE_CURSOR);
+        self.wait_for(CURSOR_QUERY);
     }
 
-    /// All that was shown.
+    /// All output so far.
     pub(crate) fn shown(&self) -> String {
         self.shown.lock().expect("no panic").clone()
     }
@@ -90,7 +90,7 @@ impl Terminal {
         kill_process(Pid::from_child(&self.child), signal).expect("the process is ours");
     }
 
-    /// Waits for the program's end; its exit code.
+    /// Waits until the program exits, and returns its exit code.
     pub(crate) fn wait(mut self) -> Option<i32> {
         let ended = within(PATIENCE, || self.child.try_wait().expect("is a child").ok_or(()));
         ended.unwrap_or_else(|()| panic!("it has not ended: {}", self.shown())).code()
@@ -99,16 +99,16 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The program may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A first port for three nodes, of which nobody uses any at the moment. No other test gets it, even while these nodes are down.
+/// A base port for three nodes, whose range is currently free. No other test gets it, even while these nodes are down.
 pub(crate) fn free_port_base() -> u16 {
     static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let mut given = GIVEN.lock().expect("no test fails while it looks");
+    let mut given = GIVEN.lock().expect("no holder of this lock panics");
     let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
     let mut bases = (0..400).map(|_| rand::random_range(crate::harness::LOCAL_PORTS) / 100 * 100);
     let is_new = |base: &u16| !given.contains(base) && (*base..base + 30).all(|port| is_free(&port));

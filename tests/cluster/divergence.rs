@@ -1,7 +1,7 @@
-//! A byte changes in the memory of one of three nodes while clients go on: it is found, named, and repaired, wherever the
-//! leader is, and whether the replica's own digest gives it away or the others' digests do. No client notices.
+//! Corrupts a byte in the memory of one of three nodes under load. The corruption must be detected, reported and repaired, on a leader or a
+//! follower, and whether the replica's own digest or the comparison with the others reveals it. No client may notice.
 //!
-//! Nobody reads the key that is damaged until it is repaired: a leader serves what it has until it is found wrong.
+//! The damaged key is not read until it is repaired, because a leader serves its data until the corruption is detected.
 
 use crate::harness::{Cluster, Node, StopOnDrop, eventually};
 use std::collections::BTreeSet;
@@ -12,11 +12,11 @@ use trandb_client::blocking::Client;
 use trandb_cluster::wire::PartitionView;
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId};
 
-/// Keys of which some are damaged; each partition has some.
+/// The number of candidate keys for corruption, enough to cover every partition.
 const KEYS: usize = 40;
 
-/// Writes, reads back, and reads what others wrote, until stopped; what was not as it should be.
-fn go_on(name: usize, client: &Client, stop: &AtomicBool, rounds: &AtomicUsize) -> Vec<String> {
+/// Writes keys and reads them back until stopped. Returns a description of each failure.
+fn run_client(name: usize, client: &Client, stop: &AtomicBool, rounds: &AtomicUsize) -> Vec<String> {
     let mut wrong = Vec::new();
     for round in 0_usize.. {
         if stop.load(Ordering::Relaxed) {
@@ -43,9 +43,9 @@ fn partition_of(view: &[PartitionView], key: &str) -> PartitionView {
     before.or_else(|| data().max_by_key(|one| start(one))).expect("there are partitions").clone()
 }
 
-/// A key of the damaged family and its partition, which that node leads or does not, and whose replica there was not
-/// `used` before: one that was just rebuilt is not rebuilt again at once.
-fn key_where(
+/// Chooses a key to damage, and its partition. `leads` says whether `node` must lead that partition. Replicas in `used` are skipped,
+/// because a replica that was just rebuilt is not rebuilt again immediately.
+fn choose_key(
     view: &[PartitionView],
     node: NodeId,
     leads: bool,
@@ -68,7 +68,7 @@ fn rebuilds(node: &Node, partition: &PartitionView) -> u64 {
     node.metric("trandb_replica_rebuilds_total", &[&label]) as u64
 }
 
-/// How often that node has said in its log that its replica of the partition is wrong, which it does when it raises the alarm.
+/// How often the node has logged that its replica of the partition has diverged, which it does when it raises the alarm.
 fn alarms_raised(node: &Node, partition: &PartitionView) -> usize {
     let named = format!("partition={}", partition.id);
     let is_alarm = |line: &&str| {
@@ -86,7 +86,7 @@ fn alarms(node: &Node) -> Vec<String> {
     alarms.map(|alarm| alarm.as_str().expect("text").to_owned()).collect()
 }
 
-/// Changes a value at that node and sees the alarm and its end; the key, and how long that took.
+/// Corrupts a value on a node, and waits until the alarm is raised and cleared. Returns the key and the elapsed time.
 fn damage(
     cluster: &Cluster,
     at: usize,
@@ -96,12 +96,12 @@ fn damage(
 ) -> (String, Duration) {
     let node = &cluster.nodes[at];
     let view = node.view();
-    let (key, partition) = key_where(&view.partitions, view.answered_by, leads, used);
+    let (key, partition) = choose_key(&view.partitions, view.answered_by, leads, used);
     let (before, alarmed) = (rebuilds(node, &partition), alarms_raised(node, &partition));
     let flipped = node.http("POST", &format!("/admin/debug/flip?key={key}&digest={with_digest}"), &[], b"");
     assert_eq!(flipped.status, 204, "{}", flipped.text());
     let since = Instant::now();
-    // `/readyz` shows the alarm only until the repair ends, which may be sooner than anybody looks.
+    // `/readyz` shows the alarm only until the repair ends, which may be before the next poll.
     eventually("an alarm in the log", || match alarms_raised(node, &partition) > alarmed {
         true => Ok(()),
         false => Err(format!("{} is not alarmed", partition.id)),
@@ -115,7 +115,7 @@ fn damage(
 
 #[test]
 #[ignore = "ci"]
-fn a_byte_that_changes_in_memory_is_found_and_repaired_while_clients_go_on() {
+fn memory_corruption_is_detected_and_repaired_under_load() {
     let mut cluster = Cluster::start_with_hooks(3, &["--partitions", "8"]);
     cluster.wait_spread();
     let client = cluster.client();
@@ -129,31 +129,31 @@ fn a_byte_that_changes_in_memory_is_found_and_repaired_while_clients_go_on() {
         for (name, client) in clients.iter().enumerate() {
             let (stop, rounds, wrong) = (&stop, &rounds, &wrong);
             scope.spawn(move || {
-                wrong.lock().expect("no panic").extend(go_on(name, client, stop, rounds));
+                wrong.lock().expect("no panic").extend(run_client(name, client, stop, rounds));
             });
         }
         let mut used = BTreeSet::new();
         let damages =
             [(0, false, false), (1, true, false), (2, true, false), (1, false, true), (0, true, true)];
         for (at, leads, with_digest) in damages {
-            // What was repaired last may lead again, and is found right.
+            // The replica that was repaired last may lead again, and must then be found correct.
             cluster.wait_spread();
             let before = rounds.load(Ordering::Relaxed);
             let (key, took) = damage(&cluster, at, leads, with_digest, &mut used);
             println!("n{}, leads: {leads}, digest: {with_digest}: repaired after {took:?}", at + 1);
             let found = client.get(&key).expect("is read").expect("is there");
             assert_eq!(found.value, "as it was written");
-            // A follower answers for the past from its own memory.
+            // A follower serves historical reads from its own memory.
             for node in &cluster.nodes {
                 let past = node.client().get_at(&key, found.version).expect("is read").expect("is there");
                 assert_eq!(past.value, "as it was written", "{key} at {}", node.ports.http);
             }
-            assert!(rounds.load(Ordering::Relaxed) > before, "clients went on");
+            assert!(rounds.load(Ordering::Relaxed) > before, "clients continued");
         }
     });
     assert_eq!(*wrong.lock().expect("no panic"), Vec::<String>::new(), "what clients saw");
     cluster.wait_identical(3);
-    // What was rebuilt is what a restart finds.
+    // The rebuilt replicas survive a restart.
     for at in 0..3 {
         cluster.nodes[at].kill9();
         cluster.nodes[at].restart();
@@ -167,7 +167,7 @@ fn a_byte_that_changes_in_memory_is_found_and_repaired_while_clients_go_on() {
 
 #[test]
 #[ignore = "ci"]
-fn a_single_replica_is_alarmed_serves_on_and_is_right_after_a_restart() {
+fn a_corrupt_single_replica_raises_an_alarm_and_serves_until_a_restart_repairs_it() {
     let mut cluster = Cluster::start_with_hooks(1, &["--partitions", "2"]);
     let node = &mut cluster.nodes[0];
     let client = node.client();
@@ -177,15 +177,15 @@ fn a_single_replica_is_alarmed_serves_on_and_is_right_after_a_restart() {
         alarms if alarms.iter().any(|alarm| alarm.contains("its data is not what was written")) => Ok(()),
         alarms => Err(format!("{alarms:?}")),
     });
-    assert_ne!(client.get("k").expect("is read").expect("is there").value, "value", "nobody knows better");
+    assert_ne!(client.get("k").expect("is read").expect("is there").value, "value", "no replica has it");
     client.put("other", "value").expect("is written");
-    assert_eq!(node.http_once("GET", "/readyz", &[], b"").status, 200, "there is nobody else to serve");
+    assert_eq!(node.http_once("GET", "/readyz", &[], b"").status, 200, "no other node could serve");
     let report = client.verify().expect("is answered");
     assert!(!report.identical, "{report:?}");
     for (query, status) in [("", 400), ("?key=absent", 404), ("?partition=1", 400)] {
         assert_eq!(node.http_once("POST", &format!("/admin/debug/flip{query}"), &[], b"").status, status);
     }
-    // What is wrong was not made durable.
+    // The corruption was not made durable.
     node.sigterm();
     assert_eq!(node.wait_exit(), Some(0), "{}", node.log());
     node.restart();

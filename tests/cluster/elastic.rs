@@ -58,7 +58,7 @@ fn transfer(addr: &str, stop: &AtomicBool) {
         let statements = format!(
             "UPDATE accounts SET n = n - 1 WHERE id = {low}; UPDATE accounts SET n = n + 1 WHERE id = {high}"
         );
-        // The sum at the end is the judge.
+        // Failures are ignored, because only the final sum is checked.
         let _ = try_connect(addr).and_then(|mut sql| sql.batch_execute(&statements));
         std::thread::sleep(Duration::from_millis(10));
     }

@@ -1,4 +1,4 @@
-//! One node of three is killed, frozen, or asked to go, while clients go on.
+//! One of three nodes is killed, frozen or shut down while clients keep running.
 
 use crate::harness::{Cluster, Node, PATIENCE, StopOnDrop, eventually, trandb};
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use trandb_client::ErrorCode;
 use trandb_client::blocking::Client;
 
-/// Writers that go on until they are stopped, each to keys of its own.
+/// Writers that run until they are stopped, each on its own keys.
 struct Writers {
     stop: AtomicBool,
     acknowledged: Mutex<BTreeMap<String, String>>,
@@ -20,14 +20,14 @@ impl Writers {
         Self { stop: AtomicBool::new(false), acknowledged: Mutex::default(), errors: Mutex::default() }
     }
 
-    /// Writes and reads back until stopped.
+    /// Writes until stopped, and records the acknowledged values.
     fn run(&self, name: usize, client: &Client) {
         for at in 0_u64.. {
             if self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            // Few keys, written again and again: what was overwritten must not come back either. A key whose
-            // last write ended in an error is left alone: either value would be right.
+            // Each key is written three times, because overwritten values must not reappear either. A key whose last write has an unknown
+            // outcome is not checked: either value would be correct.
             let (key, value) = (format!("{name}/{}", at / 3), at.to_string());
             let known = self.acknowledged.lock().expect("no panic").remove(&key);
             match client.put(&key, value.clone()) {
@@ -35,7 +35,7 @@ impl Writers {
                     self.acknowledged.lock().expect("no panic").insert(key, value);
                 }
                 Err(error) => {
-                    // Surely not done: what was there before still is.
+                    // The write certainly had no effect, so the previous value remains.
                     if error.code != ErrorCode::Unknown
                         && let Some(known) = known
                     {
@@ -47,13 +47,13 @@ impl Writers {
         }
     }
 
-    /// One for each client, while nodes `fall` and come back one after the other.
-    fn go_on_while(
+    /// Runs `clients` writers while each of `nodes` in turn is stopped by `stop_node` and restarted.
+    fn run_during_failures(
         &self,
         cluster: &mut Cluster,
         clients: usize,
         nodes: impl IntoIterator<Item = usize>,
-        fall: impl Fn(&mut Node),
+        stop_node: impl Fn(&mut Node),
     ) {
         let clients: Vec<_> = (0..clients).map(|_| cluster.client()).collect();
         std::thread::scope(|scope| {
@@ -64,7 +64,7 @@ impl Writers {
             self.wait_more(20);
             for at in nodes {
                 let node = &mut cluster.nodes[at];
-                fall(node);
+                stop_node(node);
                 self.wait_more(20);
                 node.restart();
                 self.wait_more(10);
@@ -76,11 +76,11 @@ impl Writers {
         self.acknowledged.lock().expect("no panic").len()
     }
 
-    /// Waits until so many more keys have been written.
+    /// Waits until `keys` more keys have been written.
     fn wait_more(&self, keys: usize) {
         let from = self.acknowledged();
         eventually("acknowledged writes", || {
-            // A key does not count while it is written again, so there may be fewer than before.
+            // A key does not count while it is being overwritten, so the count may decrease.
             let more = self.acknowledged().saturating_sub(from);
             if more >= keys {
                 Ok(())
@@ -90,7 +90,7 @@ impl Writers {
         });
     }
 
-    /// Everything acknowledged is there; the keys are shared out among the nodes.
+    /// Checks every acknowledged write. The reads are distributed over the nodes.
     fn check(&self, cluster: &Cluster) {
         let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
         let acknowledged = self.acknowledged.lock().expect("no panic");
@@ -106,7 +106,7 @@ impl Writers {
 fn killing_one_of_three_loses_nothing() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let writers = Writers::new();
-    writers.go_on_while(&mut cluster, 2, [0, 2], Node::kill9);
+    writers.run_during_failures(&mut cluster, 2, [0, 2], Node::kill9);
     let keys = cluster.wait_identical(3);
     assert!(keys >= writers.acknowledged() as u64);
     writers.check(&cluster);
@@ -166,7 +166,7 @@ fn kill_with_ractor_and_sled(kills: usize) {
     }
 
     let writers = Writers::new();
-    writers.go_on_while(&mut cluster, 2, (0..3).cycle().take(kills), Node::kill9);
+    writers.run_during_failures(&mut cluster, 2, (0..3).cycle().take(kills), Node::kill9);
     cluster.wait_identical(3);
     writers.check(&cluster);
     assert_eq!(cluster.client().get("large").expect("is read").expect("exists").value, large);
@@ -174,12 +174,12 @@ fn kill_with_ractor_and_sled(kills: usize) {
 
 #[test]
 #[ignore = "ci"]
-fn a_frozen_node_never_answers_with_the_past() {
-    /// Registers; some are led by the frozen node.
+fn a_frozen_node_never_serves_stale_reads() {
+    /// The number of registers. The frozen node leads some of them.
     const REGISTERS: usize = 8;
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let frozen = &cluster.nodes[0];
-    // By HTTP, since the library would ask the frozen node, too.
+    // Uses HTTP, because the client library would also send requests to the frozen node.
     let other = &cluster.nodes[1];
     let write = |register: usize, round: u64| {
         let answer = other.http("PUT", &format!("/keys/r{register}"), &[], round.to_string().as_bytes());
@@ -199,14 +199,14 @@ fn a_frozen_node_never_answers_with_the_past() {
                     if stop.load(Ordering::Relaxed) {
                         return;
                     }
-                    // An unknown outcome may show later, which is no harm: the register only grows.
+                    // A write with an unknown outcome may appear later, which is harmless because the register only grows.
                     if write(register, round) {
                         last.store(round, Ordering::SeqCst);
                     }
                 }
             }
         });
-        // Several at a time, so that requests wait in the frozen node's sockets when it wakes.
+        // Several concurrent readers, so that requests are queued in the frozen node's sockets when it resumes.
         for reader in 0..3 {
             let (stop, reads, acknowledged) = (&stop, &reads, &acknowledged);
             scope.spawn(move || {
@@ -245,7 +245,7 @@ fn a_frozen_node_never_answers_with_the_past() {
             frozen.sigstop();
             let since = Instant::now();
             all_grow("writes by the others, of partitions of the frozen node, too");
-            // It is not the waiting that proves anything, but longer than every lease.
+            // The wait itself proves nothing, but the freeze must outlast every lease.
             std::thread::sleep(Duration::from_secs(3).saturating_sub(since.elapsed()));
             frozen.sigcont();
             reads_grow("reads through the node that was frozen");
@@ -256,10 +256,10 @@ fn a_frozen_node_never_answers_with_the_past() {
 
 #[test]
 #[ignore = "ci"]
-fn a_node_that_is_asked_to_go_disturbs_no_caller() {
+fn graceful_shutdown_causes_no_client_errors() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let writers = Writers::new();
-    writers.go_on_while(&mut cluster, 3, [1, 0], |node| {
+    writers.run_during_failures(&mut cluster, 3, [1, 0], |node| {
         node.sigterm();
         assert_eq!(node.wait_exit(), Some(0), "{}", node.log());
     });
@@ -270,15 +270,15 @@ fn a_node_that_is_asked_to_go_disturbs_no_caller() {
 
 #[test]
 fn without_a_majority_writes_are_refused_in_time_and_work_again_with_one() {
-    /// Keys, so many that each partition has some.
+    /// Enough keys that each partition has some.
     const KEYS: usize = 24;
-    /// Well below `limits.leader_wait_ms`, for which a node waits that may yet hear of a leader.
+    /// Well below `limits.leader_wait_ms`, the time for which a node waits if a leader may still appear.
     const AT_ONCE: Duration = Duration::from_millis(400);
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
-    // Whoever led all groups would miss nobody.
+    // A node that led all groups would not notice a missing leader.
     cluster.wait_spread();
     cluster.client().put("k", "before").expect("is written");
-    // The one that is left alone leads some of the partitions.
+    // The surviving node leads some of the partitions.
     let leads = |at: usize| {
         let view = cluster.nodes[at].view();
         view.partitions.iter().any(|group| !group.id.is_system() && group.leader == Some(view.answered_by))

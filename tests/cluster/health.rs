@@ -1,10 +1,10 @@
-//! What nodes say of their health, beside what they really do.
+//! Compares the health that nodes report with their actual behavior.
 
 use crate::harness::{Cluster, Node, Ports, eventually, request, trandb};
 use std::time::{Duration, Instant};
 use trandb_cluster::health::Health;
 
-/// Waits until the node says that it is not ready, and for this reason.
+/// Waits until the node reports that it is not ready, for this reason.
 fn wait_unready(node: &Node, why: &str) -> Health {
     eventually("a node that says that it cannot serve", || {
         let answer = node.http_once("GET", "/readyz", &[], b"");
@@ -29,7 +29,7 @@ fn stop(node: &mut Node) {
     assert_eq!(node.wait_exit(), Some(0), "{}", node.log());
 }
 
-/// Each handed over what it led, so the last one leads everything and can commit nothing.
+/// Each stopped node has transferred its leaderships, so the last one leads all groups but cannot commit.
 #[test]
 #[ignore = "ci"]
 fn the_last_node_of_three_that_were_stopped_in_order_is_not_ready() {
@@ -43,7 +43,7 @@ fn the_last_node_of_three_that_were_stopped_in_order_is_not_ready() {
     let health = wait_unready(last, "no majority of the replicas can be reached for p0, p1, p2, p3, p4");
     assert_eq!((health.partitions.total, health.partitions.nothing), (4, 4));
     for method in ["PUT", "GET"] {
-        assert_eq!(last.http_once(method, "/keys/k", &[], b"v").status, 503, "it says the truth");
+        assert_eq!(last.http_once(method, "/keys/k", &[], b"v").status, 503, "the report is true");
     }
     let (code, out, error) = trandb(&last.ports.native, &["health"]);
     let out = String::from_utf8_lossy(&out);
@@ -67,7 +67,7 @@ fn the_last_node_of_three_that_were_stopped_in_order_is_not_ready() {
 #[test]
 #[ignore = "ci"]
 fn partitions_that_keep_their_majority_answer_reads_without_the_system_group() {
-    /// So many that each partition has some.
+    /// Enough keys that each partition has some.
     const KEYS: usize = 24;
     let mut cluster = Cluster::start(3, &["--partitions", "4", "--replication", "1"]);
     let path = |key: usize| format!("/keys/k{key}");
@@ -89,7 +89,7 @@ fn partitions_that_keep_their_majority_answer_reads_without_the_system_group() {
 
 #[test]
 #[ignore = "ci"]
-fn a_missing_node_is_reported_and_is_ready_again_only_with_all_that_it_missed() {
+fn a_missing_node_is_reported_and_is_ready_only_after_catching_up() {
     let mut cluster = Cluster::start(3, &["--partitions", "2"]);
     let id = cluster.nodes[2].view().answered_by;
     stop(&mut cluster.nodes[2]);
@@ -104,7 +104,7 @@ fn a_missing_node_is_reported_and_is_ready_again_only_with_all_that_it_missed() 
         assert_eq!(first.http("PUT", &format!("/keys/k{key}"), &[], &value).status, 200);
     }
     cluster.nodes[2].restart();
-    // The other replicas cannot help any more, so whatever the node holds from now on, it held when it was ready.
+    // With the other replicas gone, the node has only the data that it had when it became ready.
     cluster.nodes[0].kill9();
     cluster.nodes[1].kill9();
     wait_metric(&cluster.nodes[2], "trandb_partition_keys", 24.0);

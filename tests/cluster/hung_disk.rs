@@ -1,4 +1,4 @@
-//! A node whose syncs do not return, by the library that the endurance run preloads.
+//! A node whose syncs hang. The fault is injected by the library that the endurance run preloads.
 
 use crate::harness::{Cluster, Node, eventually, request_within};
 use crate::sql::row_locks::{ask, run};
@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use trandb_cluster::health::Health;
 
-/// So many that each partition has some.
+/// Enough keys that each partition has some.
 const KEYS: usize = 16;
 
 /// A request that reaches the hung leader is abandoned after this time, and repeated.

@@ -1,10 +1,10 @@
-//! A cluster of which nobody asks anything.
+//! An idle cluster.
 
 use crate::harness::{Cluster, Node, eventually};
 use crate::kv::feeds::events;
 use std::time::{Duration, Instant};
 
-/// Between two heartbeats of a leader, by default.
+/// The default heartbeat interval of a leader.
 const HEARTBEAT: Duration = Duration::from_millis(250);
 
 /// How long frames are counted.
@@ -30,7 +30,7 @@ fn the_groups_of_a_node_share_their_heartbeats() {
     // A second thread would flush a link while the first still adds heartbeats, so the number of frames would depend on the scheduler.
     let environment = vec![(SLEEP_AFTER, "0".to_owned()), ("TRANDB_NODE__THREADS", "1".to_owned())];
     let cluster = Cluster::start_with(3, &["--partitions", &PARTITIONS.to_string()], environment);
-    // Leaders first find their places.
+    // The leaders may still be rebalancing at first.
     eventually("few frames, and the same leaders before and after", || {
         let (leaders, since, before) = (leads(&cluster.nodes[0]), Instant::now(), traffic(&cluster));
         std::thread::sleep(COUNTED);

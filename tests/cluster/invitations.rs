@@ -1,16 +1,16 @@
-//! Invitations, as somebody types them.
+//! Invitations, through the command line.
 
 use crate::harness::{Cluster, Node, Ports, trandb};
 use serde_json::Value;
 
-/// Runs `trandb cluster …` at the first node: the exit code and both outputs.
+/// Runs `trandb cluster …` against the first node. Returns the exit code and both outputs.
 fn run(cluster: &Cluster, arguments: &[&str]) -> (i32, String, String) {
     let arguments: Vec<&str> = ["cluster"].iter().chain(arguments).copied().collect();
     let (code, out, error) = trandb(&cluster.nodes[0].ports.native, &arguments);
     (code, String::from_utf8(out).expect("text"), error)
 }
 
-/// The arguments of the command line that an invitation prints, but for where the new node is. Its seed is whoever answered.
+/// Creates an invitation, and returns the printed node arguments without the ports and directory. The seed is the responding node.
 fn invited(cluster: &Cluster, arguments: &[&str]) -> Vec<String> {
     let (code, line, error) = run(cluster, &[&["invite"], arguments].concat());
     assert_eq!(code, 0, "{error}");
@@ -25,7 +25,7 @@ fn start(folder: &tempfile::TempDir, name: &str, arguments: &[String]) -> Node {
 }
 
 #[test]
-fn whoever_is_invited_comes_in_and_others_are_told_what_to_do() {
+fn invited_nodes_join_and_others_log_how_to_admit_them() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     let folder = tempfile::tempdir().expect("a folder");
     let once = invited(&cluster, &[]);
@@ -33,14 +33,14 @@ fn whoever_is_invited_comes_in_and_others_are_told_what_to_do() {
     second.wait_ready();
     assert_eq!(second.view().answered_by.0, 2);
 
-    // One use is one use, and a short one ends.
+    // A single-use invitation cannot be used twice, and a short-lived one expires.
     let short = invited(&cluster, &["--expires", "1ms"]);
     let mut third = start(&folder, "third", &once);
     let fourth = start(&folder, "fourth", &short);
     third.wait_logged("is used up. To admit it: trandb --addr ");
     fourth.wait_logged("is expired. To admit it: trandb --addr ");
 
-    // What the log says to type lets the node in that waits.
+    // The command that the log suggests admits the waiting node.
     let log = third.log();
     let (_, command) = log.split_once("To admit it: trandb --addr ").expect("was waited for");
     let words: Vec<&str> = command.split_whitespace().take(4).collect();
@@ -52,7 +52,7 @@ fn whoever_is_invited_comes_in_and_others_are_told_what_to_do() {
 
 #[test]
 #[ignore = "ci"]
-fn invitations_are_listed_and_taken_back() {
+fn invitations_are_listed_and_revoked() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     let list = || -> Vec<Value> {
         let (code, out, error) = run(&cluster, &["invitations", "--output", "json"]);

@@ -1,4 +1,4 @@
-//! Nodes that come in: to a cluster of one, in place of one that lost its disk, and from another address.
+//! Nodes that join a single-node cluster, replace a node that has lost its disk, or return at another address.
 
 use crate::harness::{Cluster, Node, Ports, eventually};
 use trandb_client::blocking::Client;
@@ -63,10 +63,10 @@ fn partitions_of_one_replica_move_to_a_node_that_joins() {
     }
 }
 
-/// Five vote in the system group; the others only hear what it decides, and must hear all of it.
+/// The system group has five voters. The other nodes only follow its decisions, and must receive all of them.
 #[test]
 #[ignore = "ci"]
-fn a_sixth_node_and_a_seventh_are_told_what_five_decide() {
+fn nodes_beyond_the_five_system_voters_receive_all_decisions() {
     let mut cluster = Cluster::start(5, &["--partitions", "4"]);
     fill(&cluster.client());
     cluster.join();
@@ -90,14 +90,14 @@ fn a_sixth_node_and_a_seventh_are_told_what_five_decide() {
 
 #[test]
 #[ignore = "ci"]
-fn a_node_that_lost_its_disk_comes_back_as_another_and_gets_its_replicas() {
+fn a_wiped_node_rejoins_under_a_new_id_and_gets_its_replicas() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client());
     assert_eq!(cluster.wait_identical(3), KEYS as u64);
     let old = cluster.nodes[2].view().answered_by;
     cluster.nodes[2].kill9();
     cluster.nodes[2].wipe();
-    // It knows nothing that a stranger at its address would not.
+    // After the wipe, the node is indistinguishable from an unknown node at the same address.
     cluster.nodes[2].restart_with(&[]);
     cluster.nodes[2].wait_logged("has another data directory. To admit it: trandb --addr");
     cluster.nodes[2].kill9();
@@ -118,17 +118,17 @@ fn a_node_that_lost_its_disk_comes_back_as_another_and_gets_its_replicas() {
     check(&cluster.nodes[2].client());
 }
 
-/// The smaller id dials, so that nobody could reach the last one, nor it anybody; and two of three are no majority without each
-/// other. All were started with the addresses that everybody had in the beginning.
+/// The node with the lower ID connects, so after a move the last node could neither be reached nor reach the others. Two nodes of three
+/// also need each other for a majority. All nodes are restarted with the original addresses as their seeds.
 #[test]
 #[ignore = "ci"]
-fn members_that_move_are_found_where_they_are() {
+fn members_are_found_after_an_address_change() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client());
     for moving in [&[2][..], &[0], &[1, 2]] {
         for &node in moving {
-            // Who follows may act on an entry before it is in its own file: killed then, it would not know where the first one is,
-            // and everybody else moves with it. Stopped in order, it has what it has shown.
+            // A follower may act on an entry before writing it to its own log. Killed at that point, it would not know the first node's new
+            // address, and the only other node moves with it. After a graceful shutdown, it has stored everything that it has reported.
             cluster.nodes[node].sigterm();
             cluster.nodes[node].wait_exit();
             cluster.nodes[node].ports = Ports::free(1).remove(0);

@@ -1,4 +1,4 @@
-//! Keyspaces whose prefixes lie on groups of nodes, that compress values, and that keep the past for a time of their own.
+//! Keyspaces that place prefixes on node groups, compress their values, or have their own history retention.
 
 use crate::harness::{Cluster, Ports, eventually, trandb};
 use trandb_client::blocking::Client;
@@ -7,7 +7,7 @@ use trandb_client::{Batch, NodeId, PartitionView, ScanRequest};
 /// One node in the east, two in the west.
 fn cluster() -> Cluster {
     let host = |(ports, group): (Ports, &str)| {
-        // `env` runs the program in its own place.
+        // `env` execs the program, as a wrapper must.
         (ports, vec!["env".to_owned(), format!("TRANDB_NODE__GROUP={group}")])
     };
     let hosts = Ports::free(3).into_iter().zip(["east", "west", "west"]).map(host).collect();
@@ -20,7 +20,7 @@ fn create(cluster: &Cluster, arguments: &str) {
     assert_eq!((code, error.as_str()), (0, ""), "{arguments:?}");
 }
 
-/// Waits until the partition that begins with a key has its voters on these nodes alone.
+/// Waits until the partition that starts at a key has its voters and replicas only on these nodes.
 fn wait_on(cluster: &Cluster, first_key: &str, nodes: &[NodeId]) {
     eventually("a partition where it belongs", || {
         let view = cluster.nodes[0].view();
@@ -42,9 +42,9 @@ fn user(cluster: &Cluster, node: usize, keyspace: &str) -> Client {
 
 #[test]
 #[ignore = "ci"]
-fn prefixes_lie_on_their_group_of_nodes_and_move_when_it_is_another() {
+fn prefixes_are_placed_on_their_node_group_and_move_when_it_changes() {
     let cluster = cluster();
-    // Nodes say where they belong a moment after they serve.
+    // Nodes report their group shortly after they become ready.
     let [east, west] = eventually("groups", || {
         let nodes = cluster.nodes[0].view().nodes;
         let groups = ["east", "west"].map(|group| {
@@ -71,7 +71,7 @@ fn prefixes_lie_on_their_group_of_nodes_and_move_when_it_is_another() {
     };
     (0..3).for_each(check);
 
-    // Away and back: who comes back with nothing must not begin anew.
+    // Moves the prefix away and back: a node that gets the replica again has no data, and must not initialize an empty partition.
     for (group, nodes) in [("west", &west), ("east", &east)] {
         create(&cluster, &format!("alter users --place e/={group} --place w/=west"));
         wait_on(&cluster, "e/", nodes);
@@ -81,7 +81,7 @@ fn prefixes_lie_on_their_group_of_nodes_and_move_when_it_is_another() {
 
 #[test]
 #[ignore = "ci"]
-fn compressed_values_take_less_and_can_be_changed_in_place() {
+fn compressed_values_use_less_space_and_support_atomic_updates() {
     let cluster = Cluster::single(&[]);
     create(&cluster, "create small --compression lz4");
     create(&cluster, "create large");
@@ -111,7 +111,7 @@ fn compressed_values_take_less_and_can_be_changed_in_place() {
 
 #[test]
 #[ignore = "ci"]
-fn a_keyspace_forgets_its_past_in_its_own_time() {
+fn a_keyspace_has_its_own_history_retention() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     create(&cluster, "create short --history 1s");
     let first = ["short", "default"].map(|name| {

@@ -1,14 +1,14 @@
-//! A cluster that has lost its majority for good goes on from one survivor, once that is confirmed.
+//! A cluster that has permanently lost its majority is recovered from one survivor, after confirmation.
 
 use crate::harness::{Cluster, Node, eventually, program};
 use std::net::TcpStream;
 
 const KEYS: usize = 40;
 
-/// Exit code of a node whose settings cannot be right.
+/// The exit code for an invalid configuration.
 const EX_CONFIG: Option<i32> = Some(78);
 
-/// What the program says and how it ends, asked to recover from this node's data.
+/// Runs `--recover-from-minority` on a node's data directory. Returns the exit code and both outputs.
 pub(super) fn recover(node: &Node, confirmation: &str) -> (i32, String, String) {
     let output = program(env!("CARGO_BIN_EXE_trandb-node"))
         .arg("--data-dir")
@@ -28,7 +28,7 @@ fn check(node: &Node, value: &[u8]) {
 
 #[test]
 #[ignore = "ci"]
-fn a_survivor_goes_on_with_all_that_it_had_and_others_come_in_again() {
+fn a_survivor_keeps_its_data_and_other_nodes_rejoin() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     for key in 0..KEYS {
         assert_eq!(cluster.nodes[0].http("PUT", &format!("/keys/k{key}"), &[], b"before").status, 200);
@@ -47,7 +47,7 @@ fn a_survivor_goes_on_with_all_that_it_had_and_others_come_in_again() {
     let (code, _, error) = recover(&cluster.nodes[0], "=yes");
     assert!(code == 2 && error.contains("is not the id of this cluster"), "{code}: {error}");
 
-    // A member that can be reached is no reason to recover.
+    // Recovery is refused while another member is reachable.
     cluster.nodes[1].restart_with(&[]);
     let confirmed = format!("={old}");
     eventually("a member that listens", || TcpStream::connect(&cluster.nodes[1].ports.peer));
@@ -65,7 +65,7 @@ fn a_survivor_goes_on_with_all_that_it_had_and_others_come_in_again() {
     check(&cluster.nodes[0], b"before");
     assert_eq!(cluster.nodes[0].http("PUT", "/keys/k0", &[], b"before").status, 200);
 
-    // What comes back of the old cluster is refused, and taken in as a new node.
+    // A node of the old cluster is refused, and can join only as a new node.
     cluster.nodes[1].restart_with(&[]);
     assert_eq!(cluster.nodes[1].wait_exit(), EX_CONFIG, "{}", cluster.nodes[1].log());
     cluster.nodes[1].wipe();
@@ -79,10 +79,10 @@ fn a_survivor_goes_on_with_all_that_it_had_and_others_come_in_again() {
     check(&cluster.nodes[2], b"before");
 }
 
-/// The recovery is cut off after its one batch of the log, before the directory's identity says so, too.
+/// Also simulates a crash of the recovery after its single log batch, before it updates the directory's identity.
 #[test]
 #[ignore = "ci"]
-fn partitions_without_a_replica_on_the_survivor_begin_anew() {
+fn partitions_without_a_replica_on_the_survivor_start_empty() {
     let mut cluster = Cluster::start(3, &["--partitions", "4", "--replication", "1"]);
     let path = |key: usize| format!("/keys/k{key}");
     for key in 0..KEYS {

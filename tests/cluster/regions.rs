@@ -204,7 +204,7 @@ fn a_plain_owner_sets_policies_and_reads_stale_snapshots() {
     );
     assert_eq!(ask(&mut bob, "SELECT m FROM marks WHERE m = 7"), "7");
 
-    // Unlike for reads of the past, a view lends its owner's privileges.
+    // Unlike in historical reads, a view is read with its owner's privileges.
     run(&mut bob, "CREATE VIEW shown AS SELECT sum(n) FROM marks; GRANT SELECT ON shown TO PUBLIC");
     run(&mut sign_in(&cluster.nodes[0], "ada", "trandb"), &format!("CREATE USER eve PASSWORD '{PASSWORD}'"));
     let mut eve = sign_in(&cluster.nodes[1], "eve", "shop");

@@ -1,14 +1,14 @@
-//! A member that is gone for good is removed, and is not let in again.
+//! A permanently lost member is removed, and cannot rejoin.
 
 use crate::harness::{Cluster, eventually, trandb};
 
 #[test]
 fn a_member_that_is_down_is_removed_and_refused_when_it_comes_back() {
-    /// Refused, as not allowed.
+    /// The exit code for a denied permission.
     const EX_NOPERM: i32 = 77;
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     cluster.client().put("k", "v").expect("is written");
-    // The node with the smallest id is the one that dials the others.
+    // The node with the lowest ID is the one that connects to the others.
     let gone = cluster.nodes.iter().position(|node| node.view().answered_by.0 == 1).expect("there is one");
     let stays = (gone + 1) % 3;
     let addr = cluster.nodes[stays].ports.native.clone();

@@ -1,4 +1,4 @@
-//! A node whose disk rotted, or went back to what was on it before: refused, and rebuilt from the others where that is asked for.
+//! A node whose data is corrupt or was rolled back refuses to start, and with `--repair` is rebuilt from the other nodes.
 
 use crate::harness::{Cluster, Node, eventually};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ const KEYS: usize = 60;
 /// Large enough that the middle of the log is the middle of a value.
 const VALUE_BYTES: usize = 2000;
 
-/// Exit code of a node whose data is not what was written.
+/// The exit code for damaged data.
 const EX_DATAERR: Option<i32> = Some(65);
 
 fn value(at: usize, round: u8) -> Vec<u8> {
@@ -39,7 +39,7 @@ fn flip_in_value(file: &Path, key: usize) {
     std::fs::write(file, bytes).expect("is ours");
 }
 
-/// The first segment of its log.
+/// The first segment of a node's log.
 fn segment(node: &Node) -> PathBuf {
     let files = std::fs::read_dir(node.data_dir().join("wal")).expect("a log");
     let files = files.map(|entry| entry.expect("is read").path());
@@ -54,7 +54,7 @@ fn is_refused(node: &mut Node, arguments: &[&str], why: &str) {
 
 #[test]
 #[ignore = "ci"]
-fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for() {
+fn a_damaged_log_is_refused_and_rebuilt_on_request() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client(), 0);
     assert_eq!(cluster.wait_identical(3), KEYS as u64);
@@ -79,7 +79,7 @@ fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
     assert_eq!(cluster.wait_identical(3), KEYS as u64);
     check(&cluster.nodes[2].client(), 1);
 
-    // Asked for once more, it finds nothing to do.
+    // A second `--repair` finds nothing to do.
     cluster.nodes[2].kill9();
     cluster.nodes[2].restart_with(&["--repair"]);
     cluster.nodes[2].wait_ready();
@@ -89,7 +89,7 @@ fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
 
 #[test]
 #[ignore = "ci"]
-fn a_damaged_checkpoint_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for() {
+fn a_damaged_checkpoint_is_refused_and_rebuilt_on_request() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
 
@@ -119,14 +119,14 @@ fn a_damaged_checkpoint_is_refused_and_rebuilt_from_the_others_where_that_is_ask
     check(&cluster.nodes[2].client(), 1);
 }
 
-/// As when a snapshot of a machine is put back: it has forgotten what its node acknowledged since.
+/// As after restoring a machine snapshot, the directory lacks the writes that its node has acknowledged since.
 #[test]
 #[ignore = "ci"]
-fn an_older_copy_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for() {
+fn an_older_copy_is_refused_and_rebuilt_on_request() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client(), 0);
     assert_eq!(cluster.wait_identical(3), KEYS as u64);
-    // Those with a smaller number dial the others: who has to tell, and who hears of it first, differs.
+    // The node with the lower ID connects, so the two cases differ in which side reports the rollback and which learns of it first.
     for at in [0, 2] {
         let node = &mut cluster.nodes[at];
         node.kill9();
@@ -137,7 +137,7 @@ fn an_older_copy_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
         assert_eq!(cluster.wait_identical(3), KEYS as u64);
         let node = &mut cluster.nodes[at];
         node.kill9();
-        // All of it, but no older than it was.
+        // A plain restart with the current directory is accepted.
         node.restart();
         let old = node.view().answered_by;
         node.kill9();
@@ -163,7 +163,7 @@ fn a_node_whose_data_was_put_aside_founds_no_cluster() {
     for node in &mut cluster.nodes {
         node.kill9();
     }
-    // Two of three at once: what they had is with the third, which leads nothing without them.
+    // Two of three nodes are damaged at once. Only the third has their data, and it cannot lead without them.
     for at in [0, 1] {
         flip_in_value(&segment(&cluster.nodes[at]), 40);
         cluster.nodes[at].restart_with(&["--repair"]);
@@ -171,7 +171,7 @@ fn a_node_whose_data_was_put_aside_founds_no_cluster() {
     for at in [0, 1] {
         let why = "no seed is in cluster";
         cluster.nodes[at].wait_logged(why);
-        // Nor the next time, when nothing is damaged any more.
+        // The node founds no cluster at its next start either, when no damaged data is left.
         cluster.nodes[at].kill9();
         cluster.nodes[at].restart_with(&[]);
         cluster.nodes[at].wait_logged_times(why, 2);
@@ -181,7 +181,7 @@ fn a_node_whose_data_was_put_aside_founds_no_cluster() {
 
 #[test]
 #[ignore = "ci"]
-fn a_node_that_is_alone_is_not_rebuilt() {
+fn a_single_node_is_not_rebuilt() {
     let mut cluster = Cluster::single(&["--partitions", "4"]);
     fill(&cluster.client(), 0);
     let node = &mut cluster.nodes[0];

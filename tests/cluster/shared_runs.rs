@@ -10,7 +10,7 @@ use trandb_client::Client;
 use trandb_cluster::PartitionId;
 use trandb_cluster::layout::LayoutRequest;
 
-/// Of a value that [`fill`] writes.
+/// The size of a value that [`fill`] writes.
 const VALUE_BYTES: u64 = 16 << 10;
 
 const SLOW: Duration = Duration::from_secs(600);

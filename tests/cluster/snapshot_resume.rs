@@ -1,51 +1,50 @@
-//! A replica that gets a snapshot while its link breaks.
+//! A snapshot transfer resumes after its link breaks.
 
 use crate::harness::{Cluster, Node, PATIENCE, eventually, within};
 use std::time::Duration;
 
 const PARTITIONS: usize = 4;
 
-/// So many of them that each partition's snapshot has several parts.
+/// Enough keys that each partition's snapshot has several parts.
 const KEYS: usize = 60;
 const VALUE_BYTES: usize = 70_000;
 
-/// From so many log entries on, a new member is no voter before it has caught up: a change of the voters would begin its
-/// snapshot anew.
+/// From this log length on, a new member becomes a voter only after catching up. A change of voters would restart its snapshot.
 const ENTRIES: u64 = 256;
 
-/// The label of what concerns the system group.
+/// The metric label of the system group.
 const SYSTEM: &str = "{partition=\"0\"}";
 
-/// Of every log.
+/// The name of the first segment of every log.
 const FIRST_SEGMENT: &str = "0000000000000001.wal";
 
-/// How long senders stand still between two parts, and, in all, how long the receiver does: the link is lost meanwhile, and
-/// is not there when they go on.
+/// How long senders pause between two parts, and how long the receiver is frozen in total. The link breaks meanwhile, and is still down
+/// when the senders continue.
 const HELD_MS: u64 = 3000;
 const FROZEN: Duration = Duration::from_secs(5);
 
-/// A metric of each partition, but not of the system group, whose snapshot has one part only.
+/// A metric's value for each partition except the system group, whose snapshot has only one part.
 fn values(node: &Node, name: &str) -> Vec<u64> {
     let samples = node.samples(name).into_iter();
     samples.filter(|(labels, _)| !labels.contains(SYSTEM)).map(|(_, value)| value as u64).collect()
 }
 
-/// Its sum over both nodes that live.
+/// A metric's sum over the two surviving nodes.
 fn both(cluster: &Cluster, name: &str) -> u64 {
     cluster.nodes[..2].iter().flat_map(|node| values(node, name)).sum()
 }
 
-/// Whether its log still has the segment that it began with, and with it the first entries of a group.
+/// Whether the node's log still has its first segment, and thus the first entries of a group.
 fn has_first_segment(node: &Node) -> bool {
     node.data_dir().join("wal").join(FIRST_SEGMENT).exists()
 }
 
 #[test]
 #[ignore = "ci"]
-fn a_snapshot_whose_link_breaks_goes_on_where_it_was() {
+fn a_snapshot_transfer_resumes_after_its_link_breaks() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
-    // A log that no follower needs goes with the second checkpoint after it, and its file once it has a successor.
+    // Entries that no follower needs are purged at the second checkpoint after them, and their segment once it has a successor.
     let settings = "[raft]\nkept_entries = 0\n[storage]\nwal_segment_bytes = 16777216\ncheckpoint_log_bytes = 16777216\n";
     std::fs::write(&config, settings).expect("is written");
     let config = config.to_str().expect("is text");
@@ -53,11 +52,11 @@ fn a_snapshot_whose_link_breaks_goes_on_where_it_was() {
         Cluster::start_with_hooks(3, &["--partitions", &PARTITIONS.to_string(), "--config", config]);
     let client = cluster.client();
     assert!(cluster.nodes.iter().all(has_first_segment), "logs begin with {FIRST_SEGMENT}");
-    // While all live and keep up, so that nobody's entries are under way and put this off.
+    // The logs are purged while all nodes are up to date, so that no lagging follower delays the purge.
     let mut round = 0_u8;
     let begin_is_gone = within(3 * PATIENCE, || {
         for at in 0..KEYS {
-            // Most entries are small, so that there are enough of them soon on a slow machine, too.
+            // Most entries are small, so that even a slow machine soon has enough of them.
             for bytes in [1, 2, 3, VALUE_BYTES] {
                 let value = vec![at as u8 ^ round; bytes];
                 client.put(format!("large/{at}"), value).map_err(|error| error.to_string())?;
@@ -74,7 +73,7 @@ fn a_snapshot_whose_link_breaks_goes_on_where_it_was() {
         }
     });
     begin_is_gone.unwrap_or_else(|why| panic!("logs keep their beginning: {why}"));
-    // Who begins anew needs what is in no log any more.
+    // A wiped node needs entries that no log has any more.
     cluster.nodes[2].kill9();
     cluster.nodes[2].wipe();
     for node in &cluster.nodes[..2] {

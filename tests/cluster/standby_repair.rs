@@ -1,4 +1,4 @@
-//! A standby that cannot advance says so, and `standby update` or `standby resync` makes it follow again.
+//! A standby that cannot advance reports it, and `standby update` or `standby resync` makes it follow again.
 
 use super::recovery::recover;
 use super::standby::{catch_up, status};
@@ -10,12 +10,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-/// Waits until the standby has stopped with a message that contains `way_out`.
-fn wait_stopped(standby: &Cluster, credentials: &str, way_out: &str) {
+/// Waits until the standby has stopped with a message that contains `remedy`.
+fn wait_stopped(standby: &Cluster, credentials: &str, remedy: &str) {
     eventually("the standby to stop", || {
         let status = try_cli(&standby.addrs(), &format!("{credentials} standby status -o json"))?;
         let fields: Value = serde_json::from_str(&status).expect("is JSON");
-        let names_way_out = fields["message"].as_str().is_some_and(|message| message.contains(way_out));
+        let names_way_out = fields["message"].as_str().is_some_and(|message| message.contains(remedy));
         if fields["state"] == "stopped" && names_way_out { Ok(()) } else { Err(status) }
     });
 }

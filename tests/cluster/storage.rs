@@ -24,7 +24,8 @@ fn value(number: usize, round: u64, bytes: usize) -> Vec<u8> {
 }
 
 fn fill(client: &Client, keys: usize, round: u64, bytes: usize) -> trandb_client::Timestamp {
-    let put = |number| client.put(key(number), value(number, round, bytes)).expect("waits for room").version;
+    let put =
+        |number| client.put(key(number), value(number, round, bytes)).expect("waits for memory").version;
     (0..keys).map(put).max().expect("there are keys")
 }
 

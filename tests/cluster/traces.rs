@@ -1,4 +1,4 @@
-//! One request, one trace: spans of the node that took it and of the node that did it, as a collector gets them.
+//! Each request produces one trace, with spans from the receiving node and the executing node. A mock collector receives them.
 
 use crate::harness::{Cluster, eventually, trandb, within};
 use crate::sql::row_locks::{ask_blocked, run};
@@ -20,10 +20,10 @@ use tokio::runtime::Runtime;
 /// The longest that the export of a trace may take before another request is tried.
 const EXPORT: Duration = Duration::from_secs(10);
 
-/// The span of whoever asks.
+/// The span ID of the caller.
 const CALLER: &str = "00f067aa0ba902b7";
 
-/// A span as it was exported, its ids in hexadecimal.
+/// An exported span, with hexadecimal IDs.
 #[derive(Debug, Clone)]
 struct Span {
     name: String,
@@ -57,7 +57,7 @@ impl From<v1::Span> for Span {
     }
 }
 
-/// Takes spans over HTTP, until it is dropped.
+/// Receives spans over HTTP until it is dropped.
 struct Collector {
     runtime: Runtime,
     addr: SocketAddr,
@@ -85,7 +85,7 @@ impl Collector {
         self.spans.lock().expect("no panic").iter().filter(|span| span.trace == id).cloned().collect()
     }
 
-    /// An address at which it takes spans over TLS, with the certificates of a directory.
+    /// Starts a TLS proxy for the collector, with the certificates in a directory, and returns its address.
     fn behind_tls(&self, certificates: &std::path::Path) -> SocketAddr {
         let listener =
             self.runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).expect("a free port");
@@ -97,16 +97,16 @@ impl Collector {
                     continue;
                 };
                 let mut plain = tokio::net::TcpStream::connect(inner).await.expect("it listens");
-                // The exporter closes without a farewell.
+                // The exporter closes the connection without a TLS shutdown.
                 let _ = tokio::io::copy_bidirectional(&mut stream, &mut plain).await;
             }
         });
         outer
     }
 
-    /// Three nodes that send it their spans.
+    /// Starts three nodes that export their spans to this collector.
     fn cluster(&self) -> Cluster {
-        // So many that each node leads some that are no anchor.
+        // Enough partitions that each node leads some besides the anchor.
         self.cluster_of("16")
     }
 
@@ -119,12 +119,12 @@ impl Collector {
     }
 }
 
-/// What says of which trace a request is.
+/// The `traceparent` header for a trace ID.
 fn traceparent(id: &str) -> String {
     format!("00-{id}-{CALLER}-01")
 }
 
-/// Whether a span of that name is part of one of the other name.
+/// Whether a span named `name` is a child of one named `parent`.
 fn has(spans: &[Span], name: &str, parent: &str) -> bool {
     spans.iter().any(|span| {
         span.name == name && spans.iter().any(|above| above.id == span.parent && above.name == parent)
@@ -136,13 +136,13 @@ fn a_request_is_one_trace_over_the_nodes_that_serve_it() {
     let collector = Collector::start();
     let cluster = collector.cluster();
 
-    // Whoever leads the key's partition, two of the three nodes have to ask another one.
+    // Whichever node leads the key's partition, the other two have to forward the request.
     for (number, node) in cluster.nodes.iter().enumerate() {
         let requests =
             [(1, "PUT", "/keys/traced"), (2, "GET", "/keys/traced"), (3, "GET", "/keys?prefix=traced")];
         for (kind, method, path) in requests {
             let parent = traceparent(&format!("{kind}{number:031x}"));
-            // Again while a leader is being elected: a trace may then hold more than one request.
+            // The request is retried during an election, so a trace may contain more than one request.
             let answer = node.http(method, path, &[("traceparent", &parent)], b"v");
             assert_eq!(answer.status, 200, "{method} {path}: {}", answer.text());
         }
@@ -188,7 +188,7 @@ fn a_request_is_one_trace_over_the_nodes_that_serve_it() {
     }
 }
 
-/// The phases of a transaction, each with the span that it is a part of.
+/// The phases of a transaction, each with its parent span.
 const PHASES: &[(&str, &str)] = &[
     ("txn begin", "POST /batch"),
     ("txn prepare", "POST /batch"),
@@ -210,8 +210,8 @@ fn each_phase_of_a_batch_is_a_span_of_its_request() {
         (0..32).map(|key| format!(r#"{{"op":"put","key":"phases/{key}","value":"v"}}"#)).collect();
     let batch = format!("{{\"ops\":[{}]}}", ops.join(","));
 
-    // One trace of one batch over all partitions, so over all nodes, each of which exports by itself. Again should leadership have
-    // moved, so that a node had no part in it.
+    // Traces one batch that spans all partitions, and thus all nodes, each of which exports separately. This is repeated if a leadership
+    // change has left a node out.
     let mut number = 0;
     let spans = eventually("the export of all phases by all nodes", || {
         number += 1;
@@ -221,7 +221,7 @@ fn each_phase_of_a_batch_is_a_span_of_its_request() {
         assert_eq!(answer.status, 200, "{}", answer.text());
         within(EXPORT, || {
             let spans = collector.trace(&id);
-            // The anchor prepares nothing, and may be all that its node leads.
+            // The anchor has no prepare phase, and may be the only partition that its node leads.
             let partitions = spans.iter().filter(|span| span.name.starts_with("partition "));
             let leading = partitions.map(|span| &span.node).collect::<BTreeSet<_>>().len();
             let all = leading == 3 && PHASES.iter().all(|(name, parent)| has(&spans, name, parent));
@@ -249,7 +249,7 @@ fn each_step_of_a_transaction_is_a_span_of_its_own_request() {
         answer
     };
 
-    // A lock that is waited for, and a commit in one partition, each asked for through another node.
+    // A lock wait and a single-partition commit, both requested through another node than the coordinator.
     let (begun, lock, commit) = (format!("5{:031x}", 1), format!("6{:031x}", 1), format!("7{:031x}", 1));
     let answer = ask(1, "POST", "/txn", &begun, 201).json();
     let txn = answer["id"].as_str().expect("an id");

@@ -1,4 +1,4 @@
-//! Chromium without a window, spoken to over the two pipes of its DevTools protocol: messages in JSON, each ended by a zero byte.
+//! Drives headless Chromium over the two pipes of its DevTools protocol, which carry zero-terminated JSON messages.
 
 use crate::harness::{PATIENCE, within};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long Chromium may take to answer anything.
+/// The timeout for any response from Chromium.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
 /// Reads commands from file descriptor 3 and answers on 4.
@@ -22,9 +22,9 @@ pub(crate) struct Browser {
     messages: Receiver<Value>,
     session: String,
     sent: u64,
-    /// What went wrong in the page: exceptions, and what its policy has kept from it.
+    /// The page's errors: exceptions, and violations of its security policy.
     faults: Vec<String>,
-    // Last, since the program writes into it until it ends.
+    // Dropped last, because Chromium writes to it until it exits.
     _profile: TempDir,
 }
 
@@ -32,7 +32,7 @@ impl Browser {
     /// Opens a page.
     ///
     /// # Panics
-    /// When Chromium is not there: a test that passes without it would say nothing.
+    /// If Chromium is not installed: a test that passed without it would prove nothing.
     pub(crate) fn open(url: &str) -> Self {
         if let Err(error) = Command::new("chromium").arg("--version").stdout(Stdio::null()).status() {
             assert_ne!(
@@ -61,7 +61,7 @@ impl Browser {
         ]);
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         if rustix::process::geteuid().is_root() {
-            // Its sandbox refuses to work for root.
+            // Chromium's sandbox does not run as root.
             command.arg("--no-sandbox");
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -92,9 +92,9 @@ impl Browser {
         browser
     }
 
-    /// Goes to another page.
+    /// Navigates to another page.
     pub(crate) fn go(&mut self, url: &str) {
-        // The page that is left may still answer for a moment after it has been told to go, and then an empty one.
+        // After the navigation starts, the old page may still respond briefly, and then an empty one.
         self.run("document.isLeft = true");
         let gone = self.call("Page.navigate", json!({ "url": url }));
         assert_eq!(gone.get("errorText"), None, "{url}: {gone}");
@@ -103,7 +103,7 @@ impl Browser {
         );
     }
 
-    /// What an expression comes to in the page; promises are waited for. Nothing if the page goes meanwhile.
+    /// Evaluates an expression in the page, and awaits it if it is a promise. Returns null if the page is unloaded meanwhile.
     pub(crate) fn run(&mut self, expression: &str) -> Value {
         self.try_run(expression).unwrap_or_else(|why| panic!("{expression}: {why}"))
     }
@@ -151,9 +151,9 @@ impl Browser {
         std::fs::write(format!("{folder}/{name}.png"), png).expect("is written");
     }
 
-    /// What went wrong in the page so far.
+    /// The page's errors so far.
     pub(crate) fn faults(&mut self) -> &[String] {
-        // Whatever was said before this answer has come before it.
+        // A round trip ensures that all earlier events have been received.
         self.run("0");
         &self.faults
     }
@@ -178,7 +178,7 @@ impl Browser {
                     None => Ok(message["result"].take()),
                 };
             }
-            // A request that was answered by an error is none of the page's faults.
+            // A network request with an error response does not count as an error of the page.
             let entry = &message["params"]["entry"];
             let is_entry = message["method"] == "Log.entryAdded";
             if message["method"] == "Runtime.exceptionThrown"
@@ -192,7 +192,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Its children end when it does.
+        // Its child processes exit with it.
         let _ = self.program.kill();
         let _ = self.program.wait();
     }

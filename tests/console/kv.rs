@@ -1,4 +1,4 @@
-//! The page at `/` as a browser shows it, and what a browser can do from other pages.
+//! The page at `/` in a browser, and requests from pages of other origins.
 
 use crate::console::browser::Browser;
 use crate::harness::{Cluster, eventually, trandb};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 
-/// Markup and a line break: what would do harm if it were taken for more than text.
+/// Markup and a line break, which would be harmful unless they are treated as plain text.
 const KEY: &str = "<img src=x onerror=alert(1)>\n'\"&../..";
 
 #[test]
@@ -22,7 +22,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     browser.wait("document.querySelectorAll('#map .headless').length === 0");
     browser.wait("document.querySelector('#health').textContent === 'Ready'");
 
-    // A key that is written elsewhere comes into the list, and is text.
+    // A key that another client has written appears in the list, as plain text.
     browser.wait("document.querySelectorAll('#entries li').length === 1");
     assert_eq!(browser.run("document.querySelector('#entries li').key"), KEY);
     browser.run("document.querySelector('#entries button').click()");
@@ -33,7 +33,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     let value = client.get(KEY).expect("is read").expect("is there").value;
     assert_eq!(value, &b"changed <i>there</i>"[..]);
 
-    // Somebody else was faster: nothing is written over.
+    // Another client has changed the key first, so its value is not overwritten.
     client.put(KEY, "theirs").expect("is written");
     browser.fill("#value", "ours");
     browser.run("document.querySelector('#save').click()");
@@ -48,7 +48,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     browser.wait("document.querySelectorAll('#entries li').length === 2");
     assert_eq!(client.get("by/page").expect("is read").expect("is there").value, &b"new"[..]);
 
-    // Each of the nodes leads some partitions, and tells the others what these hold.
+    // Each node leads some partitions, and reports their key counts to the others.
     let held =
         "[...document.querySelectorAll('#figures div')].some((figure) => figure.innerText === 'Keys\\n2')";
     browser.wait(held);
@@ -109,7 +109,7 @@ fn the_page_has_keyspaces_and_keeps_expiry_times() {
 
 #[test]
 #[ignore = "ci/console: needs Chromium"]
-fn the_page_asks_who_is_there() {
+fn the_page_requires_sign_in() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
     let user = json!({ "password": "correct horse", "roles": ["admin"] }).to_string();
@@ -143,7 +143,7 @@ fn a_page_of_another_site_can_do_nothing() {
     let mut browser = Browser::open(&format!("http://{}/", foreign_page()));
     let http = &node.ports.http;
     let write = json!({ "ops": [{ "op": "put", "key": "planted", "value": "1" }] }).to_string();
-    // Plain text is sent without a question before it: only the node can refuse it.
+    // A plain-text request has no CORS preflight, so only the node can reject it.
     let sent = browser.run(&format!(
         "fetch('http://{http}/batch', {{ method: 'POST', mode: 'no-cors', body: {write:?} }}).then(() => 'sent', () => 'kept from it')"
     ));
@@ -154,7 +154,7 @@ fn a_page_of_another_site_can_do_nothing() {
     ));
     assert_eq!(read, "kept from it");
 
-    // A link leads here all the same.
+    // Navigation from another origin still works.
     browser.run(&format!("location.href = 'http://{http}/'; 0"));
     let title = eventually("the page that the link leads to", || match browser.run("document.title") {
         Value::String(title) if !title.is_empty() => Ok(title),
@@ -163,7 +163,7 @@ fn a_page_of_another_site_can_do_nothing() {
     assert_eq!(title, "TranDB");
 }
 
-/// An empty page at a port of its own, for as long as the test runs.
+/// Serves an empty page on a separate port until the test ends.
 fn foreign_page() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has free ports");
     let addr = listener.local_addr().expect("is bound").to_string();

@@ -1,4 +1,4 @@
-//! Programs in other languages, with the drivers that people have there. `.ci/run drivers` fetches these and runs the tests.
+//! Programs in other languages that use their common drivers. `.ci/run drivers` installs the drivers and runs the tests.
 
 use crate::harness::{Cluster, clean};
 use postgres::{Client, NoTls};
@@ -66,7 +66,7 @@ fn spark() {
     runs_on(3, Some("spark.py"), "DRIVERS_SPARK");
 }
 
-/// Lines of a dump but for comments, and for what differs from one release of `pg_dump` to the next.
+/// The lines of a dump, without comments and without those that differ between releases of `pg_dump`.
 fn statements(dump: &str) -> Vec<&str> {
     let is_kept = |line: &&str| {
         !line.is_empty()
@@ -75,7 +75,7 @@ fn statements(dump: &str) -> Vec<&str> {
     dump.lines().filter(is_kept).collect()
 }
 
-/// Makes sure that two dumps say the same. The first line that differs is easier to read than both of them.
+/// Asserts that two dumps are equivalent. It reports the first differing line, which is easier to read than both dumps.
 fn compare(dump: &str, expected: &str) {
     let (found, wanted) = (statements(dump), statements(expected));
     let differs = found.iter().zip(&wanted).find(|(found, wanted)| found != wanted);
@@ -113,7 +113,7 @@ fn dumps_and_restores(schema: &str, expected: &str) {
     run("pg_dump", &["-Fd", "-j", "3", "-f", &folder.to_string_lossy(), "trandb"]);
     compare(&run("pg_restore", &["--no-owner", "-f", "-", &folder.to_string_lossy()]), &dump);
 
-    // It goes back in, and comes out again as it was.
+    // Restoring the dump and dumping again gives the same result.
     client.batch_execute("CREATE DATABASE restored").expect("is made");
     let file = cluster.nodes[0].data_dir().join("dump.sql");
     std::fs::write(&file, &dump).expect("is written");

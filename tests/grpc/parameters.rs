@@ -47,7 +47,7 @@ fn list<const N: usize>(values: [Value; N]) -> Value {
     value(ArrayValue(Row { values: values.into() }))
 }
 
-/// So many hours into [`DAY`], at an offset from UTC.
+/// A time on [`DAY`], at an offset from UTC.
 fn zoned(hour: i64, offset_hours: i32) -> Value {
     let instant = value(TimestampValue(MIDNIGHT + (hour - i64::from(offset_hours)) * HOUR));
     Value { utc_offset: Some(offset_hours * 3600), ..instant }

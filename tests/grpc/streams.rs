@@ -18,7 +18,7 @@ fn limited_node() -> Cluster {
 
 #[test]
 #[ignore = "ci"]
-fn open_streams_leave_room_for_other_calls() {
+fn open_streams_do_not_starve_other_calls() {
     let cluster = limited_node();
     run(async {
         let channel = Channel::to(&cluster.nodes[0]).await;
@@ -46,13 +46,13 @@ fn open_streams_leave_room_for_other_calls() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(30), reopened).await.expect("a closed feed makes room");
+        tokio::time::timeout(Duration::from_secs(30), reopened).await.expect("a closed feed frees a slot");
     });
 }
 
 #[test]
 #[ignore = "ci"]
-fn idle_feeds_of_the_rust_client_leave_room_for_other_calls() {
+fn idle_feeds_of_the_rust_client_do_not_starve_other_calls() {
     let cluster = limited_node();
     run(async {
         let address = cluster.nodes[0].ports.native.clone();

@@ -1,4 +1,4 @@
-//! Values that are changed where they are: numbers that many count up at once are exact, through every node and over a crash.
+//! Atomic read-modify-write operations: concurrent increments are exact, through every node and across a crash.
 
 use crate::harness::{Cluster, trandb};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -10,7 +10,7 @@ const COUNTERS: usize = 3;
 
 #[test]
 #[ignore = "ci"]
-fn numbers_are_exact_though_a_node_is_killed_meanwhile() {
+fn counters_are_exact_across_a_node_crash() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = (0..CLIENTS).map(|at| cluster.nodes[at % 3].client()).collect();
     let (stop, done, perhaps) = (AtomicBool::new(false), AtomicI64::new(0), AtomicI64::new(0));
@@ -52,7 +52,7 @@ fn numbers_are_exact_though_a_node_is_killed_meanwhile() {
 
 #[test]
 #[ignore = "ci"]
-fn they_are_changed_at_the_command_line_and_in_transactions() {
+fn atomic_updates_work_on_the_command_line_and_in_transactions() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let addr = &cluster.nodes[0].ports.native;
     let out = |line: &[&str]| {

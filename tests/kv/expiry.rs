@@ -1,11 +1,11 @@
-//! Values that end by themselves, as people meet them.
+//! Key expiry (TTL), through the client library and the command line.
 
 use crate::harness::{Cluster, trandb};
 use std::time::Duration;
 use trandb_client::{Change, Condition, ErrorCode, Increment, ScanRequest};
 
 #[test]
-fn a_value_ends_for_all_at_once_and_stays_in_the_past() {
+fn a_value_expires_on_all_nodes_at_once_and_stays_in_the_history() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let [one, two, three] = [0, 1, 2].map(|node| cluster.nodes[node].client());
     let ttl = Duration::from_secs(2);
@@ -16,7 +16,7 @@ fn a_value_ends_for_all_at_once_and_stays_in_the_past() {
         assert_eq!((found.version, found.ends), (written.version, Some(end)));
         assert_eq!(client.exists("session/1").expect("is read"), Some(written.version));
     }
-    // A number that goes up keeps its end.
+    // An increment keeps the key's expiry time.
     let change = Change::Increment(Increment { by: 1 });
     for _ in 0..2 {
         one.change_as("hits", change.clone(), Condition::Any, Some(ttl.into())).expect("is counted");
@@ -40,7 +40,7 @@ fn a_value_ends_for_all_at_once_and_stays_in_the_past() {
 
 #[test]
 #[ignore = "ci"]
-fn a_keyspace_says_how_long_its_values_stay() {
+fn a_keyspace_sets_the_default_ttl() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let addr = &cluster.nodes[0].ports.native;
     let out = |line: &[&str]| {
@@ -65,7 +65,7 @@ fn a_keyspace_says_how_long_its_values_stay() {
     let left = out(&["scan", "--keys-only", "--keyspace", "cache", "--output", "csv"]);
     let keys: Vec<&str> = left.lines().skip(1).filter_map(|line| line.split(',').next()).collect();
     assert_eq!(keys, ["kept", "long"]);
-    // Those that are written from now on stay.
+    // Values that are written from now on do not expire.
     out(&["keyspace", "alter", "cache"]);
     out(&["put", "short", "5", "--keyspace", "cache"]);
     std::thread::sleep(Duration::from_millis(1_100));

@@ -1,22 +1,22 @@
-//! Reads of the past through nodes that do not lead what is read.
+//! Historical reads through nodes that do not lead the partition.
 
 use crate::harness::{Cluster, Node, eventually};
 use trandb_client::{Timestamp, TxnOptions};
 
-/// Keys; spread over all partitions by their hashes.
+/// The number of keys. Hashing spreads them over all partitions.
 const KEYS: usize = 40;
 
 fn key(at: usize) -> String {
     format!("past/{at:02}")
 }
 
-/// Reads that a node has answered from its own replica without leading.
-fn answered_here(node: &Node) -> u64 {
+/// The number of reads that a node has served as a follower.
+fn follower_reads(node: &Node) -> u64 {
     node.metric("trandb_follower_reads_total", &[]) as u64
 }
 
 #[test]
-fn the_past_is_read_at_any_node_and_is_the_same_everywhere() {
+fn every_node_serves_the_same_historical_reads() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     cluster.wait_spread();
     let client = cluster.client();
@@ -32,23 +32,23 @@ fn the_past_is_read_at_any_node_and_is_the_same_everywhere() {
     for node in &cluster.nodes {
         let one = node.client();
         eventually("a replica that answers", || {
-            let before = answered_here(node);
+            let before = follower_reads(node);
             for at in 0..KEYS {
-                // Over HTTP, since a native client asks leaders by itself.
+                // Uses HTTP, because a native client sends its requests directly to the leaders.
                 let found = node.http("GET", &format!("/keys/past%2F{at:02}?at={then}"), &[], b"");
                 assert_eq!((found.status, &found.body[..]), (200, &b"then"[..]), "{at}");
             }
-            let (keys, before) = (answered_here(node) - before, answered_here(node));
+            let (keys, before) = (follower_reads(node) - before, follower_reads(node));
             let page = node.http("GET", &scan, &[], b"").json();
             let entries = page["entries"].as_array().expect("a page");
             assert_eq!(entries.len(), KEYS);
             assert!(entries.iter().all(|entry| entry["value"] == "then"), "{page}");
-            let ranges = answered_here(node) - before;
-            // It leads two of four partitions at most.
+            let ranges = follower_reads(node) - before;
+            // A node leads at most two of the four partitions.
             let enough = keys >= KEYS as u64 / 5 && ranges >= 2;
             if enough { Ok(()) } else { Err(format!("{keys} gets and {ranges} ranges")) }
         });
-        // What was written a moment ago is the leader's to say, whoever is asked.
+        // A very recent write must be read from the leader, whichever node gets the request.
         for round in 0..50 {
             let value = round.to_string();
             client.put(key(round % KEYS), value.clone()).expect("is written");

@@ -1,4 +1,4 @@
-//! Keyspaces: made, used through every node at once, and dropped with all their keys.
+//! Keyspaces: creation, immediate use through every node, and dropping them with all their keys.
 
 use crate::harness::{Cluster, eventually, trandb};
 use std::time::Duration;
@@ -33,7 +33,7 @@ fn client(cluster: &Cluster, node: usize, keyspace: &str) -> Client {
     client
 }
 
-/// The partitions that all nodes have asked for pages of scans.
+/// The number of partitions that scan pages have read, summed over all nodes.
 fn scanned(cluster: &Cluster) -> f64 {
     cluster.nodes.iter().map(|node| node.metric("trandb_scan_partitions_sum", &[])).sum()
 }
@@ -45,13 +45,13 @@ fn commits(cluster: &Cluster, kind: &str) -> f64 {
 
 #[test]
 #[ignore = "ci"]
-fn keys_lie_where_their_keyspace_says_and_are_found_through_every_node() {
+fn keys_follow_their_placement_and_are_found_through_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.native;
     let mut expected: Vec<String> = (0..KEYS).map(key).collect();
     expected.sort();
     let group: Vec<String> = expected.iter().filter(|key| key.starts_with("{g2}/")).cloned().collect();
-    // Whether a scan of a group asks one partition, and a transaction within it is one entry.
+    // `together` says whether a scan of one group reads a single partition, and a transaction within it takes a single log entry.
     for (name, options, together) in [
         ("tagged", "--placement hash", true),
         ("sorted-groups", "--placement prefix", true),
@@ -105,7 +105,7 @@ fn a_dropped_keyspace_leaves_nothing_behind() {
             client(&cluster, at % 3, name).put(key(at), "old").expect("is written");
         }
         let (code, _, error) = trandb(&addr, &["keyspace", "drop", name]);
-        assert_eq!(code, 2, "nobody can be asked: {error}");
+        assert_eq!(code, 2, "confirmation is impossible: {error}");
         assert_eq!(trandb(&addr, &["keyspace", "drop", name, "--yes"]).0, 0);
         for node in 0..3 {
             let gone = client(&cluster, node, name).get(key(1)).expect_err("the keyspace is gone");
@@ -129,7 +129,7 @@ fn a_dropped_keyspace_leaves_nothing_behind() {
         node.kill9();
     }
     std::thread::scope(|scope| {
-        // None of them serves by itself.
+        // The nodes restart concurrently, because none becomes ready alone.
         for node in &mut cluster.nodes {
             scope.spawn(|| node.restart());
         }
@@ -161,7 +161,7 @@ fn a_request_that_waits_in_a_dropped_partition_fails_long_before_its_deadline() 
 
 #[test]
 #[ignore = "ci"]
-fn keys_can_be_any_bytes_where_a_keyspace_asks_for_it() {
+fn a_binary_keyspace_accepts_any_bytes_as_keys() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];
     let made = node.http("PUT", "/admin/keyspaces/bytes", &[], br#"{"placement": "range", "keys": "bytes"}"#);
@@ -199,7 +199,7 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
     let batch = (0..101).fold(Batch::new(), |batch, number| batch.put(format!("b{number}"), "v"));
     let error = small.batch(batch).expect_err("one batch cannot exceed the limit");
     assert!(error.out_of_memory && all(&small, "").is_empty(), "{error}");
-    // It takes what comes until the nodes have told each other.
+    // Puts are accepted until the nodes have exchanged their usage.
     let fill = |client: &Client, value: &str| {
         let put = |number| client.put(format!("k{number}"), value.to_owned()).err();
         (0..30_000).find_map(put).expect("there is a limit")
@@ -215,7 +215,7 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
     );
     let error = fill(&light, &"v".repeat(1000));
     assert!(error.message.contains("the limit is 65536"), "{error}");
-    free.put("k", "v").expect("has room");
+    free.put("k", "v").expect("has no quota");
     assert!(small.get("k1").expect("is read").is_some());
     small.put("k1", "an overwrite adds no key").expect("is within the limit");
     light.put("k1", "shorter").expect("frees bytes");
@@ -225,7 +225,7 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
         small.begin().expect("begins").put("one more", "v").err().ok_or("the put is buffered")
     });
     assert!(refused.out_of_memory, "{refused}");
-    // Values go, and there is room again.
+    // Deleting values frees quota.
     for key in all(&small, "") {
         small.delete(key).expect("is deleted");
     }

@@ -1,4 +1,4 @@
-//! The largest key and value, and what is beyond them, through every node and door.
+//! Keys and values at and beyond the size limits, through every node and protocol.
 
 use crate::harness::{Cluster, program};
 use std::io::Write;
@@ -8,7 +8,7 @@ use trandb_cluster::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 #[test]
 #[ignore = "ci"]
-fn the_largest_key_and_value_go_through_every_door() {
+fn the_largest_key_and_value_work_with_every_protocol() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     for (at, node) in cluster.nodes.iter().enumerate() {
         let next = &cluster.nodes[(at + 1) % 3];
@@ -37,7 +37,7 @@ fn the_largest_key_and_value_go_through_every_door() {
 }
 
 #[test]
-fn what_is_beyond_the_limits_is_refused_by_name() {
+fn requests_beyond_the_limits_fail_with_specific_errors() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let long = "k".repeat(KEY_BYTES_MAX + 1);
     let huge = vec![7; VALUE_BYTES_MAX + 1];

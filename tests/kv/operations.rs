@@ -1,14 +1,14 @@
-//! Every operation through every node: by HTTP, by the client library, by the command.
+//! Every operation through every node, with HTTP, the client library and the command line.
 
 use crate::harness::{Cluster, eventually, trandb};
 use trandb_client::{Condition, ErrorCode};
 
 #[test]
-fn any_node_does_any_operation_and_sees_what_others_did() {
+fn every_node_serves_every_operation_and_sees_the_writes_of_others() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     for (writer, node) in cluster.nodes.iter().enumerate() {
-        // Several keys, so that every node is asked about partitions that it leads and that it does not.
+        // Several keys, so that every node gets requests both for partitions that it leads and for others.
         for at in 0..3 {
             let key = format!("key/{writer}/{at}");
             let path = format!("/keys/{}", key.replace('/', "%2F"));
@@ -26,7 +26,7 @@ fn any_node_does_any_operation_and_sees_what_others_did() {
 
             let first = clients[writer].get(&key).expect("is read").expect("is there").version;
             let next = &clients[(writer + 1) % 3];
-            let second = next.compare_and_set(&key, first, "by version").expect("nobody was faster").version;
+            let second = next.compare_and_set(&key, first, "by version").expect("is still current").version;
             assert!(second > first);
             for client in &clients {
                 let error = client.compare_and_set(&key, first, "too late").expect_err("the version is old");
@@ -84,7 +84,7 @@ fn the_command_does_the_same_through_every_node() {
         for command in [["cluster", "status"], ["cluster", "verify"]] {
             assert_eq!(trandb(here, &command).0, 0, "{command:?}");
         }
-        // It is of a moment, and leaders find their places.
+        // Health reflects a single moment, and leaders may still be rebalancing.
         eventually("health", || {
             let (code, _, error) = trandb(here, &["health"]);
             if code == 0 { Ok(()) } else { Err(error) }
@@ -94,8 +94,8 @@ fn the_command_does_the_same_through_every_node() {
 
 #[test]
 #[ignore = "ci"]
-fn a_checkpoint_is_written_by_every_replica_when_it_is_asked_for() {
-    // None comes by itself in the time of this test.
+fn every_replica_writes_a_checkpoint_on_request() {
+    // No automatic checkpoint occurs during this test.
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let client = cluster.client();
     for number in 0..100 {
@@ -107,7 +107,7 @@ fn a_checkpoint_is_written_by_every_replica_when_it_is_asked_for() {
     let report: serde_json::Value = serde_json::from_slice(&out).expect("a report");
     assert_eq!(report["complete"], true);
     assert_eq!(report["replicas"].as_array().map(Vec::len), Some(4 * 3), "{report}");
-    // What has nothing new to say has said it.
+    // A replica without new data reports its existing checkpoint.
     let answer = node.http("POST", "/admin/checkpoint", &[], b"");
     assert_eq!(answer.status, 200);
     let again = answer.json();

@@ -1,17 +1,17 @@
-//! Scans: ranges and pages across partitions, and pages that are one snapshot while others write.
+//! Scans: ranges and pages across partitions, and pages that read one snapshot during concurrent writes.
 
 use crate::harness::{Cluster, Node, StopOnDrop, eventually};
 use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_client::ScanRequest;
 
-/// Keys of a range; spread over all partitions by their hashes.
+/// The number of keys in a range. Hashing spreads them over all partitions.
 const KEYS: usize = 120;
 
 fn key(at: usize) -> String {
     format!("scan/{at:03}")
 }
 
-/// All pages of a scan by HTTP: keys and values.
+/// The keys and values of all pages of a scan over HTTP.
 fn pages(node: &Node, query: &str, limit: usize) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut cursor = String::new();
@@ -53,7 +53,7 @@ fn ranges_are_ordered_and_complete_through_every_node() {
         let page = native.scan(scan.clone()).expect("is read");
         let keys: Vec<_> = page.entries.iter().map(|entry| entry.key.clone()).collect();
         assert_eq!(keys, (0..5).map(key).collect::<Vec<_>>());
-        // The cursor goes on at another node, too.
+        // The cursor also works on another node.
         let other = cluster.nodes[0].client();
         let page = other.scan(ScanRequest { cursor: page.cursor, ..scan }).expect("is read");
         assert_eq!(page.entries[0].key, key(5));
@@ -66,7 +66,7 @@ fn ranges_are_ordered_and_complete_through_every_node() {
 #[test]
 #[ignore = "ci"]
 fn pages_are_one_snapshot_while_others_write() {
-    /// Fewer, since a round of writes should take no longer than a few scans.
+    /// Fewer keys, because a round of writes should take no longer than a few scans.
     const WRITTEN: usize = 24;
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let client = cluster.client();
@@ -76,7 +76,7 @@ fn pages_are_one_snapshot_while_others_write() {
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _stop = StopOnDrop(&stop);
-        // Round n sets every key to n, in order: a snapshot holds some n in front and n - 1 behind.
+        // Round n sets every key to n, in order, so a snapshot has n in a prefix of the keys and n - 1 in the rest.
         scope.spawn(|| {
             let mut round = 0_u32;
             while !stop.load(Ordering::Relaxed) {
@@ -99,7 +99,7 @@ fn pages_are_one_snapshot_while_others_write() {
             first
         };
         eventually("scans between writes", || match scan() {
-            // Enough rounds that pages without a common snapshot would have shown.
+            // Enough rounds to expose pages that do not share a snapshot.
             round if round >= 3 => Ok(()),
             round => Err(format!("round {round}")),
         });

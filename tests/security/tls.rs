@@ -1,4 +1,4 @@
-//! Three nodes all of whose connections are encrypted.
+//! Three nodes with TLS on all connections.
 
 use crate::harness::{Cluster, Node, Ports, StopOnDrop, eventually, refused, trandb};
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ impl Encrypted {
 
 #[test]
 #[ignore = "ci"]
-fn metrics_tell_when_the_certificate_expires() {
+fn metrics_report_certificate_expiry() {
     let folder = tempfile::tempdir().expect("a folder");
     let certificates = folder.path().join("certificates");
     make_certificates(&certificates);
@@ -79,7 +79,7 @@ fn metrics_tell_when_the_certificate_expires() {
 
 #[test]
 #[ignore = "ci"]
-fn only_who_has_a_certificate_comes_in() {
+fn connections_require_a_valid_certificate() {
     let cluster = start();
     let [one, _, last] = &cluster.nodes[..] else { panic!("three") };
     assert_eq!(cluster.ask(one, &["put", "key", "secret"]).0, 0);
@@ -114,7 +114,7 @@ fn only_who_has_a_certificate_comes_in() {
     assert_ne!(code, 0);
     assert!(error.contains("certificate is required"), "{error}");
 
-    // A node without certificates that fit.
+    // A node whose key does not match its certificate.
     std::fs::copy(cluster.certificates.join("client.key"), others.join("node.key")).expect("is copied");
     let data = cluster.folder.path().join("data");
     let (code, log) = refused(&["--port-base", "0", "--data-dir", text(&data), "--tls-dir", text(&others)]);
@@ -134,7 +134,7 @@ fn certificates_are_renewed_under_load_without_a_failed_request() {
                 tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
             runtime.block_on(async {
                 while !stop.load(Ordering::Relaxed) {
-                    // Connects anew each time, with the certificates of the moment.
+                    // Reconnects each time, with the current certificates.
                     let dialer = TlsDialer::from_directory(&cluster.certificates).expect("certificates");
                     let builder = Client::builder().dialer(dialer).timeout(crate::harness::PATIENCE);
                     let client = builder.connect(addrs.as_slice()).await.expect("a node answers");
@@ -161,7 +161,7 @@ fn a_certificate_may_be_enough_to_sign_in() {
     let node = &cluster.nodes[0];
     let password = cluster.folder.path().join("password");
     std::fs::write(&password, "correct horse").expect("is written");
-    // The certificate is that of a client called admin.
+    // The certificate belongs to a client named admin.
     let create = ["user", "create", "admin", "--roles", "admin", "--new-password-file", text(&password)];
     assert_eq!(cluster.ask(node, &create).0, 0);
     assert_eq!(cluster.ask(node, &["get", "key"]).0, 77);
@@ -184,7 +184,7 @@ fn a_certificate_may_be_enough_to_sign_in() {
 
 #[test]
 #[ignore = "ci"]
-fn the_secret_of_the_disk_and_rights_change_under_load_without_a_failed_request() {
+fn the_storage_key_and_rights_change_under_load_without_a_failed_request() {
     let folder = tempfile::tempdir().expect("a folder");
     let [new, old] = ["new", "old"].map(|name| folder.path().join(name));
     let [first, second] = ["1", "2"].map(|digit| digit.repeat(64));

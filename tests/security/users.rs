@@ -1,4 +1,4 @@
-//! Who may do what, through both doors.
+//! Authentication, authorization and limits of users, over HTTP and the native protocol.
 
 use crate::harness::{Cluster, Node, eventually};
 use base64::Engine;
@@ -10,32 +10,32 @@ use trandb_client::{
     Placement, ScanRequest,
 };
 
-/// Everybody has the same one, but for who shows a wrong one.
+/// The password of all users.
 const PASSWORD: &str = "correct horse";
 
 fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
 }
 
-/// Asks as somebody, who says so in a header; the status.
-fn status(node: &Node, who: &str, method: &str, path: &str, body: &str) -> u16 {
-    let header = [("authorization", who)];
-    let headers = if who.is_empty() { &[][..] } else { &header[..] };
+/// Sends a request with `auth` as its `Authorization` header, unless that is empty. Returns the status.
+fn status(node: &Node, auth: &str, method: &str, path: &str, body: &str) -> u16 {
+    let header = [("authorization", auth)];
+    let headers = if auth.is_empty() { &[][..] } else { &header[..] };
     node.http(method, path, headers, body.as_bytes()).status
 }
 
-fn put_user(node: &Node, who: &str, name: &str, roles: &[&str]) {
+fn put_user(node: &Node, auth: &str, name: &str, roles: &[&str]) {
     let body = json!({ "password": PASSWORD, "roles": roles }).to_string();
-    assert_eq!(status(node, who, "PUT", &format!("/admin/users/{name}"), &body), 204, "{name}");
+    assert_eq!(status(node, auth, "PUT", &format!("/admin/users/{name}"), &body), 204, "{name}");
 }
 
-/// Makes users of all kinds, and `default` and `other` with a key each.
+/// Starts a cluster with the keyspace `other` and users of all roles. Also returns the administrator's `Authorization` header.
 fn start() -> (Cluster, String) {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let node = &cluster.nodes[0];
     let settle =
-        |who: &str, path: &str, body: &str| assert_eq!(status(node, who, "PUT", path, body), 204, "{path}");
-    assert_eq!(status(node, "", "PUT", "/admin/keyspaces/other", ""), 200, "everybody may do everything");
+        |auth: &str, path: &str, body: &str| assert_eq!(status(node, auth, "PUT", path, body), 204, "{path}");
+    assert_eq!(status(node, "", "PUT", "/admin/keyspaces/other", ""), 200, "open access without users");
     assert_eq!(
         status(node, "", "PUT", "/admin/users/rita", r#"{"password": "x", "roles": ["reader"]}"#),
         400
@@ -54,7 +54,7 @@ fn start() -> (Cluster, String) {
 }
 
 #[test]
-fn each_user_may_do_what_the_table_says_through_http() {
+fn permissions_are_enforced_over_http() {
     let (cluster, ada) = start();
     let expired = {
         let body = r#"{"user": "ada", "expires_ms": 1}"#;
@@ -67,7 +67,7 @@ fn each_user_may_do_what_the_table_says_through_http() {
     let [reader, writer, in_other, operator, revoked] = &users;
     let wrong = basic("ada", "wrong horse");
     let nobody = basic("nobody", PASSWORD);
-    let who = [reader, writer, in_other, operator, revoked, &ada, &wrong, &nobody, &expired, ""];
+    let auth = [reader, writer, in_other, operator, revoked, &ada, &wrong, &nobody, &expired, ""];
     let txn = r#"{"ops": [{"op": "put", "key": "b", "value": "v"}]}"#;
     // 1: allowed. 3: not allowed. 0: not signed in.
     for (method, path, body, expected) in [
@@ -93,8 +93,8 @@ fn each_user_may_do_what_the_table_says_through_http() {
         ("GET", "/metrics", "", "1111110000"),
         ("GET", "/healthz", "", "1111111111"),
     ] {
-        for (at, (who, expected)) in who.iter().zip(expected.chars()).enumerate() {
-            let found = match status(&cluster.nodes[at % 3], who, method, path, body) {
+        for (at, (auth, expected)) in auth.iter().zip(expected.chars()).enumerate() {
+            let found = match status(&cluster.nodes[at % 3], auth, method, path, body) {
                 401 => '0',
                 403 => '3',
                 _ => '1',
@@ -111,11 +111,11 @@ fn sign_in(cluster: &Cluster, user: &str, keyspace: &str) -> Client {
     client
 }
 
-/// What a client is told that asks for something.
+/// A request whose permission is tested.
 type Ask = fn(&Client) -> Result<(), Error>;
 
 #[test]
-fn each_user_may_do_what_the_table_says_through_the_native_door() {
+fn permissions_are_enforced_over_the_native_protocol() {
     let (cluster, _) = start();
     let asks: [(&str, Ask, &str); 9] = [
         ("get", |client| client.get("a").map(drop), "11113"),
@@ -150,7 +150,7 @@ fn each_user_may_do_what_the_table_says_through_the_native_door() {
         }
     }
 
-    // What is taken back counts at once, on an open connection and in an open transaction.
+    // A revocation applies immediately, even to an open connection and an open transaction.
     let [_, writer, admin, ..] = &clients;
     let txn = writer.begin().expect("begins");
     txn.put("a", "v").expect("is buffered");
@@ -175,15 +175,14 @@ fn each_user_may_do_what_the_table_says_through_the_native_door() {
     });
 
     let builder = trandb_client::Client::builder().timeout(crate::harness::PATIENCE);
-    let stranger =
-        Client::connect_with(builder.clone(), cluster.addrs()).expect("it is told who it is first");
-    assert_eq!(stranger.get("a").expect_err("nobody").code, ErrorCode::Unauthenticated);
+    let anonymous = Client::connect_with(builder.clone(), cluster.addrs()).expect("connects anonymously");
+    assert_eq!(anonymous.get("a").expect_err("no user").code, ErrorCode::Unauthenticated);
     let wrong = Client::connect_with(builder.user("ada", "wrong horse"), cluster.addrs());
     assert_eq!(wrong.expect_err("refused").code, ErrorCode::Unauthenticated);
 }
 
 #[test]
-fn the_audit_log_says_who_did_what_and_no_secrets() {
+fn the_audit_log_records_users_and_actions_but_no_secrets() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("audit.log");
     let setting = vec![("TRANDB_AUDIT__FILE", file.to_str().expect("text").to_owned())];
@@ -220,7 +219,7 @@ fn the_audit_log_says_who_did_what_and_no_secrets() {
 
 #[test]
 #[ignore = "ci"]
-fn an_open_connection_ends_with_what_it_was_opened_with() {
+fn revoking_a_credential_invalidates_its_open_connections() {
     let (cluster, ada) = start();
     let node = &cluster.nodes[0];
     let answer = node.http("POST", "/admin/tokens", &[("authorization", &ada)], br#"{"user": "will"}"#);
@@ -256,14 +255,15 @@ fn an_open_connection_ends_with_what_it_was_opened_with() {
 
 #[test]
 #[ignore = "ci"]
-fn a_transaction_is_its_own_users() {
+fn only_its_own_user_can_access_a_transaction() {
     let (cluster, ada) = start();
     let rita = basic("rita", PASSWORD);
     let begun = cluster.nodes[0].http("POST", "/txn", &[("authorization", &ada)], b"");
     let txn = begun.json()["id"].as_str().expect("an id").to_owned();
     for node in &cluster.nodes {
-        let ask =
-            |who: &str, method: &str, path: &str| status(node, who, method, &format!("/txn/{txn}{path}"), "");
+        let ask = |auth: &str, method: &str, path: &str| {
+            status(node, auth, method, &format!("/txn/{txn}{path}"), "")
+        };
         assert_eq!(ask(&rita, "GET", "/keys/a"), 403);
         assert_eq!(ask(&rita, "POST", "/abort"), 403);
         assert_eq!(ask(&rita, "POST", "/commit"), 403);
@@ -274,7 +274,7 @@ fn a_transaction_is_its_own_users() {
 
 #[test]
 #[ignore = "ci"]
-fn who_asks_for_too_much_is_told_when_to_come_back() {
+fn rate_limit_returns_retry_delay() {
     let (cluster, ada) = start();
     let node = &cluster.nodes[0];
     let limits = json!({ "limits": { "requests_per_second": 5, "connections": 1 } }).to_string();
@@ -331,19 +331,19 @@ fn who_asks_for_too_much_is_told_when_to_come_back() {
 
 #[test]
 #[ignore = "ci"]
-fn the_open_transactions_of_a_user_hold_so_much_together() {
+fn the_open_transactions_of_a_user_share_a_memory_limit() {
     let (cluster, ada) = start();
     let node = &cluster.nodes[0];
     let limits = json!({ "limits": { "memory_bytes": 1000 } }).to_string();
     assert_eq!(status(node, &ada, "PUT", "/admin/users/will", &limits), 204);
     let will = basic("will", PASSWORD);
-    let begin = |who: &str| {
-        let begun = node.http("POST", "/txn", &[("authorization", who)], b"");
+    let begin = |auth: &str| {
+        let begun = node.http("POST", "/txn", &[("authorization", auth)], b"");
         begun.json()["id"].as_str().expect("an id").to_owned()
     };
     let (first, second, other) = (begin(&will), begin(&will), begin(&ada));
-    let put = |who: &str, txn: &str, key: &str| {
-        let header = [("authorization", who)];
+    let put = |auth: &str, txn: &str, key: &str| {
+        let header = [("authorization", auth)];
         node.http("PUT", &format!("/txn/{txn}/keys/{key}"), &header, "v".repeat(600).as_bytes())
     };
     assert_eq!(put(&will, &first, "a").status, 200);
@@ -357,7 +357,7 @@ fn the_open_transactions_of_a_user_hold_so_much_together() {
 
 #[test]
 #[ignore = "ci"]
-fn a_keyspace_may_have_every_operation_told() {
+fn an_audited_keyspace_logs_every_operation() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("audit.log");
     let setting = vec![("TRANDB_AUDIT__FILE", file.to_str().expect("text").to_owned())];
@@ -379,8 +379,8 @@ fn a_keyspace_may_have_every_operation_told() {
 
 #[test]
 #[ignore = "ci"]
-fn somebody_else_may_say_who_it_is() {
-    /// An RSA key, and a token that `openssl` has signed with it, for the next seventy years.
+fn external_users_sign_in_with_a_jwt() {
+    /// An RSA key, and a token that `openssl` has signed with it and that is valid until 2100.
     const MODULUS: &str = "\
     xkmNGohfPPRZcr_r1_c9c-L_pf8ZPpu_DSTZ5SmepTQMM6c6-sLB-Y_xrM7xrrrVFI-XCczfHBJC8UzAnmicSpz9TC5qFJgGfH0SwspFbIeQF_\
     7cZtoPPbpwU0frAwoPrxkjAkk38MowC62qMK5fySy-hQft4ZO0drhR-pR_B8VnmfjMiNOubd9si1igdTV7C7kbzgOBxgYaS84k3WBMVRH-J2TJ\
@@ -414,7 +414,7 @@ fn somebody_else_may_say_who_it_is() {
     assert_eq!(status(node, &bearer, "GET", "/keys/a", ""), 404);
     assert_eq!(status(node, &format!("{bearer}x"), "GET", "/keys/a", ""), 401);
 
-    // Where only passwords are known, the token is his, and nobody else's.
+    // Where only passwords are supported, the token serves as the password of its own user, and of no other.
     put_user(node, &ada, "bob", &["admin"]);
     assert_eq!(status(node, &basic("ada", TOKEN), "GET", "/keys/a", ""), 404);
     assert_eq!(status(node, &basic("bob", TOKEN), "GET", "/keys/a", ""), 401);
@@ -435,7 +435,7 @@ fn a_restarted_node_does_not_use_old_rights() {
     for path in &paths {
         assert_eq!(status(&cluster.nodes[0], "", "PUT", path, "secret"), 200);
     }
-    // A node without a checkpoint of the system group would not open its doors at all. It writes one twice a second.
+    // A node without a checkpoint of the system group would not open its listeners at all. It writes one twice a second.
     std::thread::sleep(std::time::Duration::from_secs(2));
     let [first, second, third] = &mut cluster.nodes[..] else { unreachable!("three were started") };
     let [ada, rita, will] = ["ada", "rita", "will"].map(|name| basic(name, PASSWORD));
@@ -452,7 +452,7 @@ fn a_restarted_node_does_not_use_old_rights() {
     let metrics = || crate::harness::request(&first.ports.http, "GET", "/metrics", &[], b"");
     assert_ne!(eventually("an open port", metrics).status, 200, "also while the node starts");
     first.wait_logged_times("the node is serving requests", 2);
-    let once = |who: &str, path: &str| first.http_once("GET", path, &[("authorization", who)], b"").status;
+    let once = |auth: &str, path: &str| first.http_once("GET", path, &[("authorization", auth)], b"").status;
     for path in &paths {
         assert_eq!(once(&rita, path), 503, "her right was revoked while the node was down");
     }
@@ -462,7 +462,7 @@ fn a_restarted_node_does_not_use_old_rights() {
     assert_eq!(status(first, "", "GET", "/admin/cluster", ""), 401);
     assert!(first.http_once("GET", "/readyz", &[], b"").text().contains("has not caught up"));
 
-    // Each has partitions of its own, so neither gets ready without the other.
+    // Each node has partitions of its own, so neither becomes ready without the other.
     std::thread::scope(|scope| {
         scope.spawn(|| second.restart());
         third.restart();

@@ -1,4 +1,4 @@
-//! A log with compressed commands in it.
+//! A log with compressed commands.
 
 use crate::harness::{Cluster, Node};
 use std::path::Path;
@@ -32,7 +32,7 @@ fn check(node: &Node) {
 
 #[test]
 #[ignore = "ci"]
-fn a_compressed_log_is_smaller_and_read_whatever_is_set_later() {
+fn a_compressed_log_is_smaller_and_readable_under_any_later_setting() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
     configure(&config, 4096);
@@ -42,7 +42,7 @@ fn a_compressed_log_is_smaller_and_read_whatever_is_set_later() {
     for at in 0..VALUES {
         client.put(format!("v/{at}"), value(at)).expect("is written");
     }
-    // 40 MiB of values in segments of 16 MiB: one of them in use, and perhaps the next one, made ahead.
+    // Uncompressed, the values take 40 MiB. Expect one 16 MiB segment in use, and possibly a preallocated one.
     assert!(segments(node) <= 2, "{} segments", segments(node));
     for lz4_bytes in [0, 4096] {
         node.kill9();

@@ -1,4 +1,4 @@
-//! More idle connections than the process has file descriptors: the log still gets its own.
+//! With more idle connections than the process has file descriptors, the log can still open its files.
 
 use crate::harness::{Node, Ports, eventually};
 use std::net::TcpStream;
@@ -19,13 +19,13 @@ fn idle_connections_leave_descriptors_for_the_log() {
     let client = node.client();
     client.put("before", "v").expect("is written");
 
-    // Each port is sent fewer at a time than its backlog holds.
+    // Each port gets fewer connections than its backlog holds.
     let mut idle = Vec::new();
     for port in [&node.ports.postgres, &node.ports.native, &node.ports.http] {
         idle.extend((0..OPEN_FILES_MAX / 2 - 8).map(|_| TcpStream::connect(port).expect("the port is open")));
     }
     node.wait_logged("connection over the limit refused");
-    // More than one segment holds.
+    // Writes more data than one segment holds.
     let mut noise = vec![0_u8; 4_000_000];
     rand::fill(&mut noise[..]);
     for key in 0..5 {

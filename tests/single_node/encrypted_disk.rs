@@ -3,7 +3,7 @@
 use crate::harness::{Node, Ports, refused};
 use std::path::Path;
 
-/// Stands in keys and values of all kinds, and nowhere else.
+/// A marker that occurs in all kinds of keys and values, and nowhere else.
 const MARK: &str = "Mississippi";
 
 fn files(directory: &Path, found: &mut Vec<(String, Vec<u8>)>) {
@@ -16,7 +16,7 @@ fn files(directory: &Path, found: &mut Vec<(String, Vec<u8>)>) {
     }
 }
 
-/// The files in which the mark stands.
+/// The files that contain the marker.
 fn marked(directory: &Path) -> Vec<String> {
     let mut all = Vec::new();
     files(directory, &mut all);
@@ -25,7 +25,7 @@ fn marked(directory: &Path) -> Vec<String> {
     all.into_iter().filter(|(_, bytes)| has_mark(bytes)).map(|(path, _)| path).collect()
 }
 
-/// Starts a node whose key, and the one before it, lie in files of these names.
+/// Starts a node with key files. Each entry of `keys` is a setting, for the current or the previous key, and a file name.
 fn start(folder: &Path, keys: &[(&str, &str)]) -> Node {
     let config = folder.join("node.toml");
     let mut text = "[storage]\ncheckpoint_interval_ms = 200\n".to_owned();
@@ -77,7 +77,7 @@ fn no_key_or_value_can_be_found_on_the_disk() {
     assert_eq!(marked(&data), Vec::<String>::new(), "after a crash");
     drop(node);
 
-    // Another key, as of now.
+    // Rotates the key.
     let mut node = start(folder.path(), &[("key_file", second), ("old_key_file", first)]);
     check(&node, 2);
     write(&node, 2);

@@ -1,4 +1,4 @@
-//! A node's storage engine is changed.
+//! Changing the storage engine of a node.
 
 use crate::harness::{Node, Ports, refused, trandb};
 use std::path::Path;
@@ -13,7 +13,7 @@ fn start(home: &Path, engine: &str) -> Node {
 }
 
 #[test]
-fn from_one_to_the_other_and_back_with_all_that_was_written() {
+fn switching_engines_and_back_keeps_all_data() {
     let folder = tempfile::tempdir().expect("a folder");
     let home = folder.path().join("node");
     let engines = ["sled", "fjall", "sled"];
@@ -29,7 +29,7 @@ fn from_one_to_the_other_and_back_with_all_that_was_written() {
         for key in 0..20 {
             client.put(format!("{round}/{key}"), format!("by {engine}")).expect("is written");
         }
-        // Twice, so that the log begins after what the first has written.
+        // Two checkpoints, so that the log is purged up to the first.
         for _ in 0..2 {
             let (code, _, error) = trandb(&node.ports.native, &["checkpoint"]);
             assert_eq!(code, 0, "{error}");

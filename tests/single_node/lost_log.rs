@@ -7,7 +7,7 @@ use std::fs;
 fn a_missing_or_shortened_last_segment_is_reported_as_damage() {
     let mut cluster = Cluster::single(&["--partitions", "1"]);
     let client = cluster.client();
-    // More than one segment holds.
+    // Writes more data than one segment holds.
     let mut noise = vec![0_u8; 4_000_000];
     rand::fill(&mut noise[..]);
     for key in 0..5 {

@@ -1,11 +1,11 @@
-//! Bytes that no client of ours sends, on every port of a node that goes on serving.
+//! Sends malformed input to every port of a node, which must keep serving.
 
 use crate::harness::{Cluster, Node, eventually, trandb};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-/// Longer than any patience of the node with a silent stranger.
+/// Longer than any of the node's timeouts for a silent, unknown client.
 const STALL_MAX: Duration = Duration::from_secs(40);
 
 fn connect(addr: &str) -> TcpStream {
@@ -14,19 +14,19 @@ fn connect(addr: &str) -> TcpStream {
     stream
 }
 
-/// Sends bytes and no more, and waits until the node has closed the connection; what it said.
-fn told(addr: &str, bytes: &[u8]) -> Vec<u8> {
+/// Sends bytes, closes the sending side, and waits until the node closes the connection. Returns its response.
+fn send(addr: &str, bytes: &[u8]) -> Vec<u8> {
     let mut stream = connect(addr);
-    // The node may close before all is sent.
+    // The node may close the connection before all bytes are sent.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(Shutdown::Write);
-    let mut said = Vec::new();
-    // A reset is a way of closing.
-    let _ = stream.read_to_end(&mut said);
-    said
+    let mut reply = Vec::new();
+    // A reset also counts as closing.
+    let _ = stream.read_to_end(&mut reply);
+    reply
 }
 
-/// Sends a byte now and then, until the node has had enough.
+/// Sends one byte at a time, slowly, until the node closes the connection.
 fn dribble(addr: &str, bytes: &[u8]) {
     let mut stream = connect(addr);
     stream.set_read_timeout(Some(Duration::from_millis(500))).expect("is supported");
@@ -53,48 +53,48 @@ fn still_serves(node: &Node) {
 
 #[test]
 #[ignore = "ci"]
-fn strangers_are_refused_with_a_logged_reason_and_others_go_on() {
+fn malformed_input_is_rejected_and_logged_without_affecting_other_clients() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
-    // Open before, and still there after all of it.
+    // This connection is opened first, and must survive the whole test.
     let client = node.client();
     client.put("before", "v").expect("is written");
 
     let native = &node.ports.native;
     let claim = u32::MAX.to_be_bytes();
-    let said = told(native, b"GET / HTTP/1.1\r\n\r\n");
+    let reply = send(native, b"GET / HTTP/1.1\r\n\r\n");
     assert!(
-        said.ends_with(format!("HTTP is at http://{}/\n", node.ports.http).as_bytes()),
+        reply.ends_with(format!("HTTP is at http://{}/\n", node.ports.http).as_bytes()),
         "{}",
-        said.escape_ascii()
+        reply.escape_ascii()
     );
     node.wait_logged("the client speaks HTTP");
-    let said = told(native, b"*1\r\n$4\r\nPING\r\n");
-    assert!(said.starts_with(b"-ERR ") && said.ends_with(b"\r\n"), "{}", said.escape_ascii());
-    told(native, &claim);
+    let reply = send(native, b"*1\r\n$4\r\nPING\r\n");
+    assert!(reply.starts_with(b"-ERR ") && reply.ends_with(b"\r\n"), "{}", reply.escape_ascii());
+    send(native, &claim);
     node.wait_logged("too_large: a frame of 4294967295 bytes");
-    told(native, &[0, 0, 0, 9, 1, 2, 3]);
+    send(native, &[0, 0, 0, 9, 1, 2, 3]);
     node.wait_logged("the stream ended within a frame");
-    told(native, &[0, 0, 0, 4, 0xc1, 0xc1, 0xc1, 0xc1]);
+    send(native, &[0, 0, 0, 4, 0xc1, 0xc1, 0xc1, 0xc1]);
     node.wait_logged("not a hello");
 
     let peer = &node.ports.peer;
-    let said = told(peer, b"GET / HTTP/1.1\r\n\r\n");
-    assert!(said.starts_with(b"HTTP/1.1 400 ") && said.ends_with(b"/\n"), "{}", said.escape_ascii());
+    let reply = send(peer, b"GET / HTTP/1.1\r\n\r\n");
+    assert!(reply.starts_with(b"HTTP/1.1 400 ") && reply.ends_with(b"/\n"), "{}", reply.escape_ascii());
     node.wait_logged("not a trandb peer: wrong first bytes");
-    told(peer, b"");
+    send(peer, b"");
     node.wait_logged("closed during the handshake");
 
     let http = &node.ports.http;
-    let said = told(http, &[0, 1, 2, 3, 4, 5, 6, 7, b'\r', b'\n', b'\r', b'\n']);
-    assert!(said.starts_with(b"HTTP/1.1 400 "), "{}", String::from_utf8_lossy(&said));
+    let reply = send(http, &[0, 1, 2, 3, 4, 5, 6, 7, b'\r', b'\n', b'\r', b'\n']);
+    assert!(reply.starts_with(b"HTTP/1.1 400 "), "{}", String::from_utf8_lossy(&reply));
     node.wait_logged("not HTTP");
-    // The program at the port of HTTP.
+    // The command-line client connects to the HTTP port.
     let refused = trandb(http, &["get", "k"]);
     assert!(refused.2.contains(&format!("the native protocol is at {native}")), "{refused:?}");
-    told(http, b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nabc");
-    let said = told(http, b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 4294967296\r\n\r\n");
-    assert!(said.starts_with(b"HTTP/1.1 413 "), "{}", String::from_utf8_lossy(&said));
+    send(http, b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nabc");
+    let reply = send(http, b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 4294967296\r\n\r\n");
+    assert!(reply.starts_with(b"HTTP/1.1 413 "), "{}", String::from_utf8_lossy(&reply));
     assert_eq!(node.http("GET", "/keys/k", &[], b"").status, 404, "half a value is none");
 
     still_serves(node);
@@ -120,14 +120,14 @@ fn slow_senders_are_cut_off() {
 
 #[test]
 #[ignore = "ci"]
-fn connections_over_the_limit_are_told_so() {
+fn connections_over_the_limit_get_an_error() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
     std::fs::write(&config, "[limits]\nconnections = 2\n").expect("is written");
     let cluster = Cluster::single(&["--partitions", "4", "--config", config.to_str().expect("is text")]);
     let node = &cluster.nodes[0];
     for (addr, wanted) in [(&node.ports.native, ""), (&node.ports.http, "HTTP/1.1 429 ")] {
-        // Those of the harness that are still closing count, so it may take a moment until the two are in.
+        // The harness's connections count until they are closed, so these two may not be accepted at once.
         let held = eventually("two connections", || {
             let held = [connect(addr), connect(addr)];
             let refused = held.iter().any(|stream| {
@@ -138,8 +138,11 @@ fn connections_over_the_limit_are_told_so() {
             });
             if refused { Err("refused") } else { Ok(held) }
         });
-        let said = String::from_utf8_lossy(&told(addr, b"")).into_owned();
-        assert!(said.starts_with(wanted) && said.contains("connection limit of 2 reached"), "{addr}: {said}");
+        let reply = String::from_utf8_lossy(&send(addr, b"")).into_owned();
+        assert!(
+            reply.starts_with(wanted) && reply.contains("connection limit of 2 reached"),
+            "{addr}: {reply}"
+        );
         drop(held);
     }
     node.wait_logged_times("connection over the limit refused", 2);

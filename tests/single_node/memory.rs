@@ -1,5 +1,5 @@
-//! A node with little memory and a pinned keyspace: it refuses values, not reads and deletes, stays within its limit, and takes values again
-//! once there is room.
+//! A node with little memory and a pinned keyspace. It rejects puts but not reads and deletes, stays within its limit, and accepts puts
+//! again once memory is free.
 
 use crate::harness::{HttpAnswer, Node, PATIENCE, Ports, eventually};
 use std::time::Instant;
@@ -9,7 +9,7 @@ const LIMIT: u64 = 256 << 20;
 
 const VALUE_BYTES: usize = 64 << 10;
 
-/// One with so much memory that forgets fast, so that what is deleted makes room within seconds.
+/// Starts a node with this memory limit and a short history, so that deletes free memory within seconds.
 fn start(limit: u64) -> (Node, TempDir) {
     let folder = tempfile::tempdir().expect("a folder");
     let settings = [
@@ -31,10 +31,10 @@ fn put(node: &Node, key: usize, value: &[u8]) -> HttpAnswer {
     node.http("PUT", &format!("/keys/k{key}"), &[], value)
 }
 
-/// Fills the node until it refuses even the smallest value; `keys` counts those that were tried.
+/// Fills the node until it rejects even the smallest value. `keys` counts the keys that were tried.
 fn refusal(node: &Node, keys: &mut usize, value: &[u8]) -> HttpAnswer {
     eventually("a node that is full", || {
-        // Near the limit some are refused before all are. Only what is new fills it: what is overwritten goes.
+        // Near the limit, only some puts are rejected. Only new keys fill the node, because overwritten values are collected.
         put(node, *keys, value);
         *keys += 1;
         let answer = put(node, *keys, b"");
@@ -54,15 +54,15 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
     });
     let mut keys = full.expect("no node keeps ten thousand of these in so little");
     assert!(keys > 200, "full after {keys}");
-    // A node is full until a checkpoint gives something back: what is asked of a full one is asked right after a
-    // refusal, and once more when it was not full any longer.
+    // A node is full only until a checkpoint frees memory. So each check of a full node directly follows a rejection, and is repeated if
+    // the node was no longer full.
     let refused = refusal(&node, &mut keys, &value);
     let problem = refused.json();
     assert_eq!((&problem["code"], &problem["retryable"]), (&"overloaded".into(), &true.into()));
     assert!(problem["detail"].as_str().is_some_and(|text| text.contains("of 256 MiB")), "{problem}");
     assert_eq!(refused.header("retry-after"), "1");
 
-    // Nothing else is refused.
+    // Other requests are not rejected.
     assert_eq!(node.http("GET", "/keys/k0", &[], b"").body, value);
     assert_eq!(node.http("GET", "/keys?limit=3", &[], b"").status, 200);
     assert_eq!(node.http("DELETE", "/keys/k0", &[], b"").status, 204);
@@ -91,16 +91,16 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
     eventually("what a full node says of itself", || {
         refusal(&node, &mut keys, &value);
         let ready = node.http("GET", "/readyz", &[], b"");
-        assert_eq!(ready.status, 200, "reads go on: {}", ready.text());
+        assert_eq!(ready.status, 200, "reads continue: {}", ready.text());
         let said = ready.json()["details"][0].as_str().is_some_and(|text| text.contains("rejects puts"));
         if said && node.metric("trandb_memory_full", &[]) == 1.0 { Ok(()) } else { Err(ready.text()) }
     });
     assert!(node.metric("trandb_memory_refused_writes_total", &[]) >= 2.0);
     let allocated = node.metric("trandb_memory_allocated_bytes", &[]);
-    // What was resident a moment ago counts as well; a checkpoint since then has given some back.
+    // Recently resident memory also counts towards the limit, and a checkpoint may have freed some since.
     assert!(allocated > LIMIT as f64 / 4.0 && allocated < LIMIT as f64, "{allocated}");
 
-    // Once the history of what was deleted is over, there is room: nobody writes meanwhile.
+    // Memory is freed once the deleted values leave the history, even without further writes.
     for key in 4..=keys {
         assert_eq!(node.http("DELETE", &format!("/keys/k{key}"), &[], b"").status, 204);
     }
@@ -110,7 +110,7 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
     for key in 0..100 {
-        // Close below the bound they are taken more slowly than they come.
+        // Just below the limit, the node accepts puts more slowly than they arrive.
         eventually("a value that is taken", || match put(&node, key, &value) {
             answer if answer.status == 200 => Ok(()),
             answer => Err(answer.text()),
@@ -118,7 +118,7 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
     }
     assert_eq!(node.http("GET", "/keys/k3", &[], b"").body, value);
     let peak = node.peak_bytes();
-    // It is filled again and again, and looks at its memory ten times a second: on a busy machine later than that.
+    // The node is filled repeatedly, and checks its memory only ten times a second, or less often on a busy machine.
     assert!(peak < LIMIT + LIMIT / 16, "{} MiB", peak >> 20);
 }
 
@@ -126,11 +126,11 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
 #[ignore = "long/chaos: writes 480 MB, one put at a time"]
 fn overwriting_the_same_keys_never_fills_memory() {
     const KEYS: usize = 64;
-    // Seconds of history, and what was given back and is still resident, stay away from the bound.
+    // Leaves a margin for a few seconds of history, and for freed memory that is still resident.
     let limit = LIMIT + LIMIT / 2;
     let (node, _folder) = start(limit);
     let value = vec![b'v'; VALUE_BYTES / 2];
-    // More than there is memory.
+    // Writes more data than the memory limit.
     let writes = (limit + limit / 4) as usize / value.len();
     for write in 0..writes {
         let answer = put(&node, write % KEYS, &value);

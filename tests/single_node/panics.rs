@@ -1,8 +1,8 @@
-//! Actors that panic: their supervisor rebuilds them from disk, until that is plainly no use.
+//! The supervisor rebuilds a panicked actor from disk, and stops the node if the actor keeps panicking.
 
 use crate::harness::Cluster;
 
-/// What the supervisor logs.
+/// The supervisor's log message.
 const RESTARTED: &str = "an actor failed and is being restarted";
 
 #[test]
@@ -14,7 +14,7 @@ fn a_partition_that_panics_is_rebuilt_and_one_that_keeps_panicking_ends_the_node
         let key = format!("k{deaths}");
         client.put(&key, key.clone()).expect("is written");
         assert_eq!(node.http("POST", "/admin/debug/panic", &[], b"").status, 204);
-        // At the most a retry that nobody sees, by the node itself or the client.
+        // The panic causes at most a transparent retry, by the node or by the client.
         for at in 1..=deaths {
             let key = format!("k{at}");
             let found = client.get(&key).expect("is read").expect("was written");

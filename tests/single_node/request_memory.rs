@@ -1,4 +1,4 @@
-//! Many large requests and responses at once: a node stays within its memory limit, and each client is served or told `overloaded`.
+//! Many concurrent large requests and responses: a node stays within its memory limit, and each client is served or gets `overloaded`.
 
 use crate::harness::{Cluster, Node, eventually};
 use crate::sql::row_locks::{ask, run};
@@ -13,7 +13,7 @@ fn start() -> Cluster {
     Cluster::single(&["--partitions", "4", "--memory-limit", &LIMIT.to_string()])
 }
 
-/// Runs a request on many threads. It returns whether it was served, as some must be.
+/// Runs a request on many threads. `request` returns whether it was served, and at least one must be.
 fn flood(node: &Node, what: &str, clients: usize, request: impl Fn(usize) -> bool + Sync) {
     let request = &request;
     let served = std::thread::scope(|scope| {
@@ -52,7 +52,7 @@ fn large_keys_and_values_wait_for_memory() {
     let scan = |nth| ScanRequest { start: Some(format!("k{nth}").into()), ..ScanRequest::default() };
     flood(node, "native scans", CLIENTS / 2, |nth| is_served(node.client().scan(scan(nth))));
 
-    // These clients read only the status of their responses, and stay.
+    // These clients read only the status of their responses, and keep their connections open.
     let stalled = std::sync::Mutex::new(Vec::new());
     flood(node, "unread scans", CLIENTS, |nth| {
         let (mut stream, mut status) = (TcpStream::connect(&node.ports.http).expect("connects"), [0; 12]);
@@ -94,7 +94,7 @@ fn large_statements_and_copy_messages_wait_for_memory() {
 
 #[test]
 #[ignore = "ci"]
-fn a_message_without_room_fails_its_statement_and_copy_data_needs_none() {
+fn a_message_beyond_the_memory_limit_fails_its_statement_but_copy_data_streams() {
     let cluster = Cluster::single(&["--partitions", "1", "--memory-limit", "200MiB"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     let text = "x".repeat(60 << 20);

@@ -1,4 +1,4 @@
-//! Nodes that do not start, each with its reason and exit code.
+//! Startup failures, each with its message and exit code.
 
 use crate::harness::{Cluster, Node, Ports, refused};
 use std::net::TcpListener;
@@ -16,10 +16,10 @@ fn a_port_in_use() {
     let folder = tempfile::tempdir().expect("a folder");
     let taken = TcpListener::bind("127.0.0.1:0").expect("loopback has free ports");
     let addr = taken.local_addr().expect("is bound").to_string();
-    for (flag, door) in [("--native", "native"), ("--peer", "peer"), ("--http", "http")] {
+    for (flag, listener) in [("--native", "native"), ("--peer", "peer"), ("--http", "http")] {
         let (code, log) = refused_with(&folder.path().join("data"), &[flag, &addr]);
         assert_eq!(code, 69, "{log}");
-        assert!(log.contains(&format!("cannot listen on {addr} for {door} connections")), "{log}");
+        assert!(log.contains(&format!("cannot listen on {addr} for {listener} connections")), "{log}");
     }
 }
 
@@ -55,7 +55,7 @@ fn a_directory_whose_log_is_gone_or_damaged() {
 
     let mut bytes = std::fs::read(&segment).expect("is readable");
     let end = bytes.iter().rposition(|&byte| byte != 0).expect("is not empty");
-    // A byte that is not zero is none of the padding between batches, which says nothing.
+    // Chooses a nonzero byte, because the padding between batches is zero and carries no data.
     let middle = bytes[..=end / 2].iter().rposition(|&byte| byte != 0).expect("the header is not empty");
     bytes[middle] ^= 1;
     std::fs::write(&segment, bytes).expect("is written");
@@ -64,7 +64,7 @@ fn a_directory_whose_log_is_gone_or_damaged() {
     assert!(log.contains("0000000000000001.wal at byte "), "{log}");
 
     std::fs::remove_file(&segment).expect("is removed");
-    // Twice: the refusal must not leave an empty log behind that is taken the next time.
+    // Twice, because the failed start must not leave an empty log that the next start would accept.
     for _ in 0..2 {
         let (code, log) = refused_with(&node.data_dir(), &[]);
         assert_eq!(code, 65, "{log}");
@@ -74,7 +74,7 @@ fn a_directory_whose_log_is_gone_or_damaged() {
 
 #[test]
 #[ignore = "ci"]
-fn a_directory_that_is_none_or_holds_something_else() {
+fn a_path_that_is_not_a_data_directory() {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("letter.txt"), "dear").expect("is written");
     let (code, log) = refused_with(folder.path(), &[]);
@@ -100,7 +100,7 @@ fn a_directory_of_another_cluster() {
 }
 
 #[test]
-fn settings_that_cannot_be() {
+fn invalid_settings() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("node.toml");
     std::fs::write(&file, "[http]\nadr = \"127.0.0.1:0\"\n").expect("is written");
@@ -118,7 +118,7 @@ fn settings_that_cannot_be() {
     assert!(!data_dir.exists(), "nothing was touched");
 }
 
-/// The opposite, so that the refusals above are about what they say.
+/// The positive case, which shows that the failures above have the causes that they report.
 #[test]
 #[ignore = "ci"]
 fn a_node_beyond_loopback_starts_with_insecure() {

@@ -4,7 +4,7 @@ use crate::harness::{Cluster, eventually, trandb};
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 
 #[test]
-fn the_readme_holds() {
+fn the_readme_tour_works() {
     let cluster = Cluster::single(&[]);
     let node = &cluster.nodes[0];
     let ready = node.out();
@@ -49,7 +49,7 @@ fn the_readme_holds() {
 }
 
 #[test]
-fn what_was_acknowledged_survives_kill_9() {
+fn acknowledged_writes_survive_kill_9() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
     std::fs::write(&config, "[storage]\ncheckpoint_interval_ms = 1000\n").expect("is written");
@@ -123,7 +123,7 @@ fn ephemeral_nodes_keep_nothing() {
 }
 
 #[test]
-fn metrics_tell_what_happened() {
+fn metrics_reflect_the_traffic() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
     let client = node.client();
@@ -160,7 +160,7 @@ fn metrics_tell_what_happened() {
     });
 }
 
-/// What a node of one shows after some traffic. Families of peers and of faults appear with their events.
+/// The metric families of a single node after some traffic. Those for peers and faults appear only with their first event.
 const FAMILIES: [&str; 25] = [
     "trandb_build_info",
     "trandb_requests_total",

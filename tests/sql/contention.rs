@@ -1,4 +1,4 @@
-//! Transactions of several statements at `READ COMMITTED` fight over a few rows, while nodes are killed and indexes are built.
+//! Multi-statement transactions at `READ COMMITTED` contend for a few rows, while nodes are killed and indexes are built.
 
 use crate::harness::{Cluster, StopOnDrop, eventually};
 use crate::sql::row_locks::{ask, run};

@@ -1,4 +1,4 @@
-//! Clients of SQL that go while their statement runs.
+//! SQL clients that disconnect while their statement runs.
 
 use crate::harness::{Cluster, eventually};
 use std::io::Write;
@@ -12,7 +12,7 @@ fn message(kind: &[u8], body: &[u8]) -> Vec<u8> {
 
 #[test]
 #[ignore = "ci"]
-fn a_statement_ends_when_its_client_has_gone() {
+fn a_statement_is_canceled_when_its_client_disconnects() {
     let cluster = Cluster::single(&["--partitions", "1"]);
     let node = &cluster.nodes[0];
     let mut client = TcpStream::connect(&node.ports.postgres).expect("the node listens");

@@ -140,7 +140,7 @@ fn continuous_aggregates_take_retention() {
 
 #[test]
 #[ignore = "ci"]
-fn what_older_nodes_would_misread_waits_for_cluster_version_11() {
+fn features_that_older_nodes_would_misread_wait_for_cluster_version_11() {
     let folder = tempfile::tempdir().expect("a folder");
     let (mut archive, mut unpacked) =
         (&include_bytes!("../upgrades/archives/1595379-three.tar.xz")[..], Vec::new());

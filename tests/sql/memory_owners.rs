@@ -1,4 +1,4 @@
-//! What sessions hold is charged to them, and streams or spills where it can.
+//! The memory of a session is charged to it, and its data is streamed or spilled where possible.
 
 use crate::harness::{Cluster, eventually};
 use crate::sql::row_locks::{ask, run};

@@ -44,7 +44,7 @@ fn a_migration_waits_for_open_writers_and_converts_their_rows() {
     assert_eq!(ask(&mut migration, "BEGIN; SET LOCAL lock_timeout = '50ms'; ALTER TABLE t DROP n"), "55P03");
     run(&mut migration, "ROLLBACK");
 
-    // The earlier writer goes on, although the lock is requested.
+    // The earlier writer continues, although the lock is requested.
     let change = "BEGIN; ALTER TABLE t ALTER code SET DEFAULT 0; UPDATE t SET n = n * 100";
     let more = "INSERT INTO t (id, n) VALUES (5, 50); COMMIT";
     assert_eq!(ask_blocked(&mut migration, change, &mut early, more), ["", ""]);

@@ -131,7 +131,7 @@ fn a_snapshot_does_not_silently_lose_a_partition() {
 
 #[test]
 #[ignore = "ci"]
-fn functions_work_through_every_node_and_see_what_their_locks_waited_for() {
+fn functions_work_through_every_node_and_see_the_commits_that_they_waited_for() {
     let (cluster, mut a, mut b) = start();
     let body = "SELECT pg_advisory_xact_lock(1); SELECT sum(n) FROM t";
     run(

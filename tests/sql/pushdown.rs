@@ -1,4 +1,4 @@
-//! Queries whose rows are read, left out and counted by the nodes that lead them.
+//! Query pushdown: the partition leaders scan, filter and aggregate rows.
 
 use crate::harness::Cluster;
 use postgres::{Client, NoTls};
@@ -11,7 +11,7 @@ fn connect(addr: &str) -> Client {
         .expect("the node answers")
 }
 
-/// Counts and sums of all rows by groups, and the numbers of some rows.
+/// Returns grouped counts and sums of all rows, and the IDs of the rows that match a filter.
 fn ask(client: &mut Client) -> (Vec<(i32, i64, i64)>, Vec<i32>) {
     let groups = "SELECT a, count(*), sum(id) FROM items WHERE name LIKE 'item %' GROUP BY a ORDER BY a";
     let groups = client.query(groups, &[]).expect("answers");
@@ -23,7 +23,7 @@ fn ask(client: &mut Client) -> (Vec<(i32, i64, i64)>, Vec<i32>) {
 
 #[test]
 #[ignore = "ci"]
-fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
+fn leaders_run_query_fragments_and_survive_a_node_crash() {
     let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     client
@@ -41,7 +41,7 @@ fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
     for node in &cluster.nodes {
         assert_eq!(ask(&mut connect(&node.ports.postgres)), expected);
     }
-    // A partition has more rows than fit into one answer, and more groups than are gathered at once.
+    // A partition has more rows than fit into one response, and more groups than are aggregated at once.
     let rows = client.query("SELECT id, body FROM items", &[]).expect("answers");
     let mut ids: Vec<i32> = rows.iter().map(|row| row.get(0)).collect();
     ids.sort_unstable();
@@ -50,7 +50,7 @@ fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
         "SELECT count(*), sum(n)::bigint FROM (SELECT id, count(*) AS n FROM items GROUP BY id) AS s";
     let row = client.query_one(groups, &[]).expect("answers");
     assert_eq!((row.get(0), row.get(1)), (i64::from(ROWS), i64::from(ROWS)));
-    // A join's keys go along as a runtime filter, unless rows without a partner stay.
+    // A join's keys are pushed down as a runtime filter, unless the join preserves unmatched rows.
     for (join, count) in [("JOIN", 30), ("RIGHT JOIN", 31), ("LEFT JOIN", ROWS)] {
         let joined = format!(
             "SELECT count(*)::int FROM (SELECT id FROM items) i {join} generate_series(0, {ROWS}, 2000) n ON id = n"

@@ -25,7 +25,7 @@ fn start_with_memory(limit: &str) -> (Cluster, Client) {
     (cluster, client)
 }
 
-/// `part` so many times, with its number for `#`.
+/// Repeats `part` `count` times, and replaces `#` with the number of each repetition.
 fn list(part: &str, between: &str, count: usize) -> String {
     (0..count).map(|number| part.replace('#', &number.to_string())).collect::<Vec<_>>().join(between)
 }
@@ -34,7 +34,7 @@ fn nested(before: &str, inner: &str, behind: &str, depth: usize) -> String {
     [before.repeat(depth), inner.to_owned(), behind.repeat(depth)].concat()
 }
 
-/// Makes a value `v` from the one before, so many times.
+/// Computes a value `v` from its previous value, `times` times.
 fn repeated(first: &str, next: &str, times: usize) -> String {
     format!(
         "WITH RECURSIVE r (n, v) AS (SELECT 0, {first} UNION ALL SELECT n + 1, {next} FROM r WHERE n < {times}) SELECT max(n) FROM r"

@@ -1,4 +1,4 @@
-//! SQL sessions on different nodes that want the same rows. The expected answers are those of PostgreSQL 15.
+//! SQL sessions on different nodes that contend for the same rows. The expected answers are those of PostgreSQL 15.
 
 use crate::harness::{Cluster, Placement, eventually};
 use crate::sql::statements::connect;
@@ -33,7 +33,7 @@ pub(crate) fn ask(client: &mut Client, statements: &str) -> String {
     }
 }
 
-/// Asks the second session something that waits for a lock, and does `meanwhile` once it waits.
+/// Runs a statement that waits for a lock in the second session, and calls `meanwhile` once it waits.
 pub(crate) fn ask_waiting(
     cluster: &Cluster,
     b: &mut Client,
@@ -89,7 +89,7 @@ fn let_transactions_age() {
 
 #[test]
 #[ignore = "ci"]
-fn a_limit_locks_only_the_rows_that_it_answers() {
+fn a_limit_locks_only_the_rows_that_it_returns() {
     let (cluster, mut a, mut b) = start();
     assert_eq!(ask(&mut a, "BEGIN; SELECT id FROM t ORDER BY n DESC LIMIT 1 FOR UPDATE"), "3");
     let next = "SELECT id FROM t ORDER BY n DESC LIMIT 1 FOR UPDATE SKIP LOCKED";

@@ -1,4 +1,4 @@
-//! SQL through a driver that people have, also while nodes die.
+//! SQL through a standard driver, also while nodes crash.
 
 use crate::harness::{Cluster, StopOnDrop, eventually, trandb};
 use postgres::error::SqlState;
@@ -35,7 +35,7 @@ fn state(error: &postgres::Error) -> Option<&SqlState> {
 }
 
 #[test]
-fn a_driver_gets_what_it_asks_for() {
+fn a_driver_uses_parameters_portals_savepoints_copy_and_cancellation() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     client
@@ -59,10 +59,10 @@ fn a_driver_gets_what_it_asks_for() {
         (7, "item 7", Some(1.75), vec![7_u8; 3], true)
     );
 
-    // A few rows at a time, within a transaction.
+    // Fetches a few rows at a time, within a transaction.
     let mut txn = client.transaction().expect("begins");
     let portal = txn.bind("SELECT id FROM items WHERE size IS NULL ORDER BY id", &[]).expect("is known");
-    let pages: Vec<usize> = (0..3).map(|_| txn.query_portal(&portal, 4).expect("goes on").len()).collect();
+    let pages: Vec<usize> = (0..3).map(|_| txn.query_portal(&portal, 4).expect("runs").len()).collect();
     assert_eq!(pages, [4, 4, 2]);
 
     // A statement that fails blocks the transaction, until it is rolled back to a savepoint.
@@ -74,10 +74,10 @@ fn a_driver_gets_what_it_asks_for() {
     let error = nested.query("SELECT 1", &[]).expect_err("is blocked");
     assert_eq!(state(&error), Some(&SqlState::IN_FAILED_SQL_TRANSACTION));
     nested.rollback().expect("goes back");
-    txn.execute("DELETE FROM items WHERE size IS NULL", &[]).expect("goes on");
+    txn.execute("DELETE FROM items WHERE size IS NULL", &[]).expect("runs");
     txn.commit().expect("is committed");
 
-    // Copies, in and out.
+    // `COPY` in both directions.
     let mut copy = client.copy_in("COPY items (id, name) FROM STDIN").expect("begins");
     (1000..3000).for_each(|id| writeln!(copy, "{id}\tcopied {id}").expect("is sent"));
     assert_eq!(copy.finish().expect("is copied"), 2000);
@@ -97,13 +97,13 @@ fn a_driver_gets_what_it_asks_for() {
         let error = client.query(endless, &[]).expect_err("is stopped");
         assert_eq!(state(&error), Some(&SqlState::QUERY_CANCELED));
     });
-    let mut rows = client.query_raw("SELECT count(*) FROM items", &[] as &[i32]).expect("goes on");
+    let mut rows = client.query_raw("SELECT count(*) FROM items", &[] as &[i32]).expect("runs");
     assert_eq!(rows.next().expect("answers").expect("has a row").get::<_, i64>(0), 2090);
 }
 
 #[test]
 #[ignore = "ci"]
-fn users_may_do_what_was_granted_to_them() {
+fn users_have_only_their_granted_privileges() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.postgres;
     let does = |client: &mut Client, text: &str| {
@@ -167,12 +167,12 @@ fn users_may_do_what_was_granted_to_them() {
 
 #[test]
 #[ignore = "ci"]
-fn one_new_row_takes_no_transaction() {
+fn a_single_row_insert_needs_no_transaction() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
     let mut client = connect(&node.ports.postgres);
     client.batch_execute("CREATE TABLE t (id int PRIMARY KEY, n int DEFAULT 7)").expect("is made");
-    // A new leader must learn first which keys are locked.
+    // A new leader must first learn which keys are locked.
     client.batch_execute("DELETE FROM t WHERE id = 1").expect("asks for a lock");
     let commits = || node.metric("trandb_txn_commits_total", &[]);
     let before = commits();
@@ -181,7 +181,7 @@ fn one_new_row_takes_no_transaction() {
     assert_eq!(state(&error), Some(&SqlState::UNIQUE_VIOLATION));
     assert_eq!(commits(), before);
     assert_eq!(client.query_one("SELECT n FROM t", &[]).expect("is one row").get::<_, i32>(0), 7);
-    // Of many, written a thousand at a time, the first one is named that is there.
+    // Rows are written a thousand at a time, and the error names the first duplicate.
     client.batch_execute("INSERT INTO t VALUES (2000)").expect("is new");
     let error = client.batch_execute("INSERT INTO t SELECT generate_series(1, 3000)").expect_err("is there");
     let detail = error.as_db_error().and_then(|error| error.detail());
@@ -204,7 +204,7 @@ fn the_command_line_runs_statements_and_files() {
     let (code, out, _) = asks(&["-c", "SELECT * FROM t ORDER BY id", "--output", "csv"]);
     assert_eq!((code, String::from_utf8_lossy(&out).as_ref()), (0, "id,name\n1,one\n2,\n"));
 
-    // A file is done as a whole or not at all.
+    // A file runs atomically.
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), "INSERT INTO t VALUES (3, 'three');\nINSERT INTO t VALUES (1, 'again');\n")
         .expect("is written");
@@ -220,10 +220,10 @@ fn the_command_line_runs_statements_and_files() {
 
 #[test]
 #[ignore = "ci"]
-fn a_change_of_many_rows_waits_for_one_that_somebody_else_has() {
+fn a_bulk_update_waits_for_a_locked_row() {
     let cluster = Cluster::single(&["--partitions", "1"]);
     let [mut first, mut second] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
-    // More than the locks that are asked for at once.
+    // More rows than one lock request holds.
     let fill = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT g, 0 FROM generate_series(1, 3000) g";
     first.batch_execute(fill).expect("is filled");
     first.batch_execute("BEGIN; UPDATE t SET n = 10 WHERE id = 1500").expect("has the row");
@@ -231,7 +231,7 @@ fn a_change_of_many_rows_waits_for_one_that_somebody_else_has() {
         std::thread::spawn(move || second.execute("UPDATE t SET n = n + 1", &[]).expect("has all rows"));
     std::thread::sleep(Duration::from_millis(500));
     assert!(!waits.is_finished());
-    first.batch_execute("COMMIT").expect("lets go");
+    first.batch_execute("COMMIT").expect("commits");
     assert_eq!(waits.join().expect("ends"), 3000);
     let row = first.query_one("SELECT sum(n), max(n) FROM t", &[]).expect("answers");
     assert_eq!((row.get::<_, i64>(0), row.get::<_, i32>(1)), (3010, 11));
@@ -239,7 +239,7 @@ fn a_change_of_many_rows_waits_for_one_that_somebody_else_has() {
 
 #[test]
 #[ignore = "ci"]
-fn two_changes_of_one_table_at_once_both_last() {
+fn concurrent_schema_changes_of_one_table_both_take_effect() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let [mut first, mut second] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
     first.batch_execute("CREATE TABLE t (id int PRIMARY KEY)").expect("is made");
@@ -247,14 +247,14 @@ fn two_changes_of_one_table_at_once_both_last() {
     let other = std::thread::spawn(move || second.batch_execute("ALTER TABLE t ADD COLUMN b int"));
     std::thread::sleep(Duration::from_millis(300));
     assert!(!other.is_finished());
-    first.batch_execute("COMMIT").expect("lets the other go on");
+    first.batch_execute("COMMIT").expect("releases the lock");
     other.join().expect("ends").expect("is done as well");
     first.batch_execute("INSERT INTO t (id, a, b) VALUES (1, 2, 3)").expect("both columns are there");
 }
 
 #[test]
 #[ignore = "ci"]
-fn what_is_known_of_a_table_follows_its_rows() {
+fn table_statistics_are_updated_automatically() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     let fill = "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 700)";
@@ -287,31 +287,31 @@ fn a_connection_sees_the_tables_of_its_database() {
 }
 
 #[test]
-fn who_listens_hears_what_is_committed_on_any_node() {
+fn listeners_receive_notifications_committed_on_any_node() {
     let cluster = Cluster::start(2, &["--partitions", "4"]);
     let [mut here, mut there] = [0, 1].map(|at| connect(&cluster.nodes[at].ports.postgres));
-    here.batch_execute("NOTIFY news, 'too early'").expect("nobody hears it");
+    here.batch_execute("NOTIFY news, 'too early'").expect("has no listener");
     there.batch_execute("LISTEN news").expect("listens");
     here.batch_execute("BEGIN; NOTIFY news, 'never'; ROLLBACK").expect("nothing happens");
     here.batch_execute("NOTIFY other; BEGIN; NOTIFY news, 'once'; NOTIFY news, 'once'; COMMIT")
-        .expect("is told");
-    here.execute("SELECT pg_notify('news', $1)", &[&"by a function"]).expect("is told");
+        .expect("is sent");
+    here.execute("SELECT pg_notify('news', $1)", &[&"by a function"]).expect("is sent");
     let heard = |client: &mut Client, count| {
         let mut news = client.notifications();
         let news = news.timeout_iter(Duration::from_secs(5)).take(count).collect::<Vec<_>>();
         news.expect("is connected").into_iter().map(|one| one.payload().to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(heard(&mut there, 2), ["once", "by a function"]);
-    there.batch_execute("NOTIFY news, 'own'").expect("is told");
+    there.batch_execute("NOTIFY news, 'own'").expect("is sent");
     assert_eq!(heard(&mut there, 1), ["own"]);
     there.batch_execute("BEGIN").expect("receives nothing meanwhile");
-    here.batch_execute("NOTIFY news, 'queued'").expect("is told");
+    here.batch_execute("NOTIFY news, 'queued'").expect("is sent");
     let usage = there.query_one("SELECT pg_notification_queue_usage()", &[]).expect("is reported");
     assert!(usage.get::<_, f64>(0) > 0.0);
     there.batch_execute("COMMIT").expect("ends");
     assert_eq!(heard(&mut there, 1), ["queued"]);
     there.batch_execute("UNLISTEN *").expect("listens no more");
-    here.batch_execute("NOTIFY news, 'too late'").expect("nobody hears it");
+    here.batch_execute("NOTIFY news, 'too late'").expect("has no listener");
     let mut news = there.notifications();
     let news = news.timeout_iter(Duration::from_millis(300)).collect::<Vec<_>>().expect("is connected");
     assert_eq!(news.iter().map(|one| one.payload()).collect::<Vec<_>>(), [] as [&str; 0]);
@@ -319,7 +319,7 @@ fn who_listens_hears_what_is_committed_on_any_node() {
 
 #[test]
 #[ignore = "ci"]
-fn the_past_can_be_read() {
+fn as_of_reads_an_earlier_snapshot() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     let fill = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 10), (2, 20)";
@@ -336,9 +336,9 @@ fn the_past_can_be_read() {
     };
     assert_eq!(read("SELECT n FROM t ORDER BY id"), [10, 20]);
     assert_eq!(read("SELECT n FROM t WHERE id = 2"), [20]);
-    // The index has no entries of then.
+    // The index has no entries at that timestamp.
     assert_eq!(read("SELECT id FROM t WHERE n = 20"), [2]);
-    let error = client.batch_execute("UPDATE t SET n = 0").expect_err("nobody changes the past");
+    let error = client.batch_execute("UPDATE t SET n = 0").expect_err("the past is read-only");
     assert_eq!(state(&error), Some(&SqlState::READ_ONLY_SQL_TRANSACTION));
     client.batch_execute("RESET trandb.as_of").expect("is now again");
     assert_eq!(client.query("SELECT n FROM t", &[]).expect("answers").len(), 1);
@@ -346,7 +346,7 @@ fn the_past_can_be_read() {
 
 #[test]
 #[ignore = "ci"]
-fn an_answer_may_be_larger_than_a_statements_memory() {
+fn a_result_may_exceed_the_memory_of_a_statement() {
     let limit = vec![("TRANDB_POSTGRES__STATEMENT_BYTES_MAX", (2 << 20).to_string())];
     let cluster = Cluster::start_with(1, &["--partitions", "4"], limit);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
@@ -372,7 +372,7 @@ fn an_answer_may_be_larger_than_a_statements_memory() {
         .read_to_end(&mut bytes)
         .expect("is read");
     assert_eq!(bytes.len(), 19 + 2 + 30_000 * (2 + 4 + 4 + 4 + 300));
-    // To put them in order, all must be there: on disk.
+    // Sorting needs all rows, so they spill to disk.
     let rows = client.query("SELECT id, pad FROM t ORDER BY pad, id DESC", &[]).expect("are sorted");
     assert!(rows.iter().map(|row| row.get::<_, i32>(0)).eq((0..30_000).rev()));
     let groups = client.query("SELECT pad || id, count(*) FROM t GROUP BY 1", &[]).expect("are grouped");
@@ -390,11 +390,11 @@ fn an_answer_may_be_larger_than_a_statements_memory() {
 
 #[test]
 #[ignore = "ci"]
-fn a_transaction_does_not_meet_the_one_before_it() {
+fn a_transaction_does_not_conflict_with_its_predecessor() {
     let cluster = Cluster::single(&["--partitions", "8"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     client.batch_execute("CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE)").expect("is made");
-    // Partitions hear of a commit after the client does.
+    // Partitions learn of a commit after the client does.
     for round in 0..40 {
         let text = format!(
             "BEGIN; CREATE TABLE t{round} (id int); INSERT INTO t VALUES (1, 'one'), (2, 'two'); COMMIT;
@@ -406,7 +406,7 @@ fn a_transaction_does_not_meet_the_one_before_it() {
 
 #[test]
 #[ignore = "ci"]
-fn advisory_locks_let_one_in_after_the_other() {
+fn advisory_locks_are_mutually_exclusive() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let [mut first, mut second] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
     let asks = |client: &mut Client, text: &str| client.query_one(text, &[]).expect(text).get::<_, bool>(0);
@@ -422,7 +422,7 @@ fn advisory_locks_let_one_in_after_the_other() {
     assert!(asks(&mut first, "SELECT pg_advisory_unlock(5)"));
     let second = waits.join().expect("has it");
     assert!(!asks(&mut first, "SELECT pg_try_advisory_lock(5)"));
-    // What a client holds that is gone is free again.
+    // The locks of a disconnected client are released.
     drop(second);
     first.batch_execute("SELECT pg_advisory_lock(5)").expect("is free");
 }
@@ -438,12 +438,12 @@ fn the_rows_of_open_portals_may_exceed_the_memory_of_a_statement() {
     let portals: Vec<_> = (0..8).map(|_| txn.bind(query, &[]).expect("is known")).collect();
     for (portal, limit) in [1, 0].iter().flat_map(|limit| portals.iter().map(move |portal| (portal, *limit)))
     {
-        let rows = txn.query_portal(portal, limit).expect("has room");
+        let rows = txn.query_portal(portal, limit).expect("fits");
         assert_eq!(Vec::from_iter(rows.iter().map(|row| row.get::<_, &str>(0).len())), [200_000]);
     }
 }
 
-/// Adds to one row after the other until stopped. Counts what was surely done, and what may have been.
+/// Increments the rows in turn until stopped. Counts the acknowledged updates, and those with an unknown outcome.
 fn add(addrs: &[String], at: usize, stop: &AtomicBool, sure: &AtomicI64, unknown: &AtomicI64) {
     let mut at = at;
     while !stop.load(Ordering::Relaxed) {
@@ -475,7 +475,7 @@ fn add(addrs: &[String], at: usize, stop: &AtomicBool, sure: &AtomicI64, unknown
 
 #[test]
 #[ignore = "ci"]
-fn clients_that_add_to_the_same_rows_lose_nothing_while_nodes_die() {
+fn concurrent_increments_lose_nothing_while_nodes_die() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.postgres.clone()).collect();
     let mut client = connect(&addrs[0]);
@@ -512,7 +512,7 @@ fn clients_that_add_to_the_same_rows_lose_nothing_while_nodes_die() {
     );
 }
 
-/// Changes and adds rows until stopped, through a node that stays. Only a change that met a death may have no answer.
+/// Modifies rows until stopped, through a node that stays up. Only a statement that a crash has hit may have an unknown outcome.
 fn change_rows(addr: &str, at: i32, rows: i32, stop: &AtomicBool, done: &AtomicI64, unknown: &AtomicI64) {
     let mut client = connect(addr);
     for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
@@ -535,7 +535,7 @@ fn change_rows(addr: &str, at: i32, rows: i32, stop: &AtomicBool, done: &AtomicI
     }
 }
 
-/// Makes an index of so many rows while clients change them and nodes die: it has what the table has.
+/// Builds an index on `rows` rows while clients modify them and nodes crash, and checks that it matches the table.
 fn build_index(rows: i32) {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let addr = cluster.nodes[0].ports.postgres.clone();
@@ -557,7 +557,7 @@ fn build_index(rows: i32) {
             connect(&addr).batch_execute("CREATE INDEX big_g ON big (g)").expect("is built");
             began.elapsed()
         });
-        // From then on the statement only fills it.
+        // Once the build is listed, the statement only fills the index.
         let mut other = connect(&addr);
         eventually("the build has begun", || {
             let found = other.query("SELECT FROM pg_stat_progress_create_index", &[]).expect("answers");
@@ -582,7 +582,7 @@ fn build_index(rows: i32) {
         (row.get::<_, i64>(0), row.get::<_, String>(1).parse::<i128>().expect("a number"))
     };
     let by_table = sums("g + 0 > -1");
-    // In parts, since no plan goes by an index for all rows.
+    // Reads in ranges, because no plan uses an index for all rows.
     let parts = (0..50).map(|part| format!("g >= {} AND g < {}", part * 20, part * 20 + 20));
     let by_index = parts.chain(["g >= 1000".to_owned()]).map(|part| sums(&part));
     let by_index = by_index.fold((0, 0), |all, part| (all.0 + part.0, all.1 + part.1));
@@ -634,7 +634,7 @@ fn an_index_whose_builder_died_does_not_exist_and_can_be_created_again() {
 
 #[test]
 #[ignore = "ci"]
-fn a_prepared_statement_does_not_answer_with_other_columns_than_it_described() {
+fn a_prepared_statement_fails_if_its_result_columns_change() {
     let cluster = Cluster::single(&[]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").expect("is made");

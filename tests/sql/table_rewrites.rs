@@ -1,4 +1,4 @@
-//! Tables whose rows are all written anew while clients go on writing.
+//! Table rewrites while clients keep writing.
 
 use crate::harness::Cluster;
 use postgres::{Client, NoTls};
@@ -22,7 +22,7 @@ fn with_tables(statements: &str) -> (Cluster, Client) {
 
 #[test]
 #[ignore = "ci"]
-fn a_table_gets_another_key_under_writers_that_never_pause() {
+fn adding_a_primary_key_succeeds_under_continuous_writes() {
     let (cluster, mut client) = with_tables(
         "CREATE TABLE t (a int, b int); INSERT INTO t SELECT n, 0 FROM generate_series(1, 20000) n",
     );
@@ -51,7 +51,7 @@ fn a_table_gets_another_key_under_writers_that_never_pause() {
 
 #[test]
 #[ignore = "ci"]
-fn a_table_gets_another_key_though_rows_change_with_those_that_they_refer_to() {
+fn adding_a_primary_key_succeeds_under_cascading_updates() {
     let (cluster, mut client) = with_tables(
         "CREATE TABLE p (id int PRIMARY KEY);
              CREATE TABLE t (a int, p int REFERENCES p ON UPDATE CASCADE); CREATE INDEX ON t (p);
@@ -85,7 +85,7 @@ fn a_table_gets_another_key_though_rows_change_with_those_that_they_refer_to() {
 
 #[test]
 #[ignore = "ci"]
-fn rows_that_come_while_a_column_gets_another_type_are_kept() {
+fn rows_inserted_during_a_column_type_change_are_kept() {
     let (cluster, mut client) = with_tables("CREATE TABLE t (a int PRIMARY KEY, b int)");
     let addr = &cluster.nodes[0].ports.postgres;
     let (stop, written) = (AtomicBool::new(false), AtomicI32::new(0));

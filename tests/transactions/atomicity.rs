@@ -1,4 +1,4 @@
-//! Transactions over three nodes: any node serves any of them, and what is committed is there for everyone.
+//! Transactions on three nodes: any node serves any transaction, and a commit is visible to all clients.
 
 use crate::harness::{Cluster, Node};
 use std::time::Duration;
@@ -30,7 +30,7 @@ fn a_transaction_over_all_partitions_is_all_or_nothing_through_any_node() {
         txn.put(key, "100").expect("is buffered");
     }
     assert_eq!(txn.get(&keys[3]).expect("is read").expect("its own write").value, "100");
-    assert_eq!(clients[1].get(&keys[3]).expect("is read"), None, "nobody sees it before the commit");
+    assert_eq!(clients[1].get(&keys[3]).expect("is read"), None, "invisible before the commit");
     let committed = txn.commit().expect("commits");
     for (at, key) in keys.iter().enumerate() {
         let found = clients[at % 3].get(key).expect("is read").expect("was committed");
@@ -59,7 +59,7 @@ fn a_transaction_over_all_partitions_is_all_or_nothing_through_any_node() {
 
 #[test]
 #[ignore = "ci"]
-fn conflicts_are_refused_as_the_level_says() {
+fn conflicts_depend_on_the_isolation_level() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let (one, two) = (cluster.nodes[0].client(), cluster.nodes[1].client());
     for (isolation, write_skew_passes, lost_update_passes) in [
@@ -97,7 +97,7 @@ fn conflicts_are_refused_as_the_level_says() {
 
 #[test]
 #[ignore = "ci"]
-fn any_node_serves_any_transaction_and_says_what_became_of_it() {
+fn any_node_serves_any_transaction_and_reports_its_outcome() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let node = |at: usize| &cluster.nodes[at % 3];
     for at in 0..3 {
@@ -126,7 +126,7 @@ fn any_node_serves_any_transaction_and_says_what_became_of_it() {
 
 #[test]
 #[ignore = "ci"]
-fn nobody_waits_for_a_coordinator_that_was_killed() {
+fn a_killed_coordinator_blocks_no_client() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let mut client = cluster.nodes[0].client();
     client.set_timeout(Duration::from_secs(20));
@@ -136,7 +136,7 @@ fn nobody_waits_for_a_coordinator_that_was_killed() {
     let path = format!("/txn/{id}/keys/left%2Fbehind");
     assert_eq!(cluster.nodes[2].http("PUT", &path, &[], b"never").status, 200);
     cluster.nodes[2].kill9();
-    // The partitions are asked; what they answer is final.
+    // The node asks the partitions for the outcome, and their answer is final.
     let outcome = client.outcome(id.parse().expect("is an id")).expect("is known");
     assert!(matches!(outcome, TxnOutcome::Aborted(_)), "{outcome:?}");
     client.put("left/behind", "mine").expect("nothing is in the way");

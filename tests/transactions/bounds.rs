@@ -1,11 +1,11 @@
-//! What a transaction may hold, and for how long.
+//! The limits on a transaction's size and idle time.
 
 use crate::harness::{Cluster, eventually};
 use std::time::{Duration, Instant};
 use trandb_client::{Client, ErrorCode, ScanRequest, Timestamp, TxnOptions, TxnOutcome};
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 
-/// Operations of one transaction.
+/// The maximum number of operations in one transaction.
 const OPERATIONS_MAX: usize = 10_000;
 
 #[test]
@@ -35,17 +35,17 @@ fn ten_thousand_writes_commit_and_one_more_is_refused() {
         }
         assert_eq!(client.get("many/over").await, Ok(None));
     });
-    // The other partitions hear a little later that it is committed.
+    // The other partitions learn of the commit slightly later.
     eventually("all that was written", || match cluster.wait_identical(3) as usize {
         OPERATIONS_MAX => Ok(()),
         fewer => Err(format!("{fewer} keys")),
     });
 }
 
-/// Each partition resolves them in many steps, and a new leader goes on with what is left.
+/// Each partition resolves the writes in many steps, and a new leader resolves the remainder.
 #[test]
 #[ignore = "ci"]
-fn more_writes_are_a_setting_and_are_there_together_though_a_node_is_killed() {
+fn a_transaction_under_a_raised_limit_is_atomic_across_a_node_crash() {
     const WRITES: usize = 40_000;
     let setting = vec![("TRANDB_TXN__OPS_MAX", WRITES.to_string())];
     let mut cluster = Cluster::start_with(3, &["--partitions", "2"], setting);
@@ -117,7 +117,7 @@ fn the_largest_value_fits_and_is_read_back_through_every_node() {
 
 #[test]
 #[ignore = "ci"]
-fn an_idle_transaction_is_aborted_and_says_so() {
+fn an_idle_transaction_is_aborted_with_a_reason() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let client = cluster.client();
     let idle_timeout = Duration::from_millis(500);

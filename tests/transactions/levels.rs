@@ -1,4 +1,4 @@
-//! What each isolation level lets happen, with real nodes. The table of all anomalies is proved by the cores' scripts.
+//! The anomalies that each isolation level permits, on real nodes. The scripts of the protocol cores cover the full table of anomalies.
 
 use crate::harness::{Cluster, Placement};
 use trandb_client::blocking::Client;
@@ -8,7 +8,7 @@ fn options(isolation: Isolation) -> TxnOptions {
     TxnOptions { isolation, ..TxnOptions::default() }
 }
 
-/// Two transactions that each read both keys and write one of them; what the second commit came to.
+/// Runs two transactions that each read both keys and write one of them. Returns the result of the second commit.
 fn write_skew(one: &Client, two: &Client, isolation: Isolation) -> Result<Timestamp, Error> {
     let name = isolation.name();
     let (x, y) = (format!("{name}/x"), format!("{name}/y"));
@@ -57,7 +57,7 @@ fn a_phantom_is_refused_on_serializable_and_allowed_on_snapshot() {
         let committed = txn.commit();
         match refused {
             true => assert_eq!(committed.expect_err("the range has changed").code, ErrorCode::Conflict),
-            false => drop(committed.expect("it wrote what nobody else wrote")),
+            false => drop(committed.expect("it has no write conflict")),
         }
     }
 }
@@ -92,7 +92,7 @@ fn a_read_only_transaction_shows_one_point_in_time_and_never_aborts() {
 
 #[test]
 #[ignore = "ci"]
-fn what_was_read_for_an_update_is_checked_at_every_level() {
+fn reads_for_update_are_validated_at_every_level() {
     let cluster = Cluster::start(3, Placement::Spread.flags());
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     for isolation in [Isolation::ReadCommitted, Isolation::Snapshot, Isolation::Serializable] {
@@ -106,7 +106,7 @@ fn what_was_read_for_an_update_is_checked_at_every_level() {
         txn.commit().expect("it has not changed since");
 
         let txn = clients[1].begin_with(options(isolation)).expect("opened");
-        txn.lock(format!("{name}/rule")).expect("is looked at");
+        txn.lock(format!("{name}/rule")).expect("is locked");
         clients[2].put(format!("{name}/rule"), "newer").expect("is written");
         txn.put(format!("{name}/other"), "w").expect("is buffered");
         assert_eq!(txn.commit().expect_err("it has changed").code, ErrorCode::Conflict, "{name}");

@@ -1,11 +1,11 @@
-//! Key locks: first come first served, with a deadline, and deadlocks that end.
+//! Key locks: first-come-first-served queues, deadlines, and deadlock detection.
 
 use crate::harness::{Cluster, Node};
 use std::sync::{Barrier, Mutex};
 use std::time::{Duration, Instant};
 use trandb_client::ErrorCode;
 
-/// Three nodes whose leaders stay where they are: key locks end with their leader.
+/// Three nodes whose leaders no longer move, because key locks are lost when the leader changes.
 fn settled() -> Cluster {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     cluster.wait_spread();
@@ -13,7 +13,7 @@ fn settled() -> Cluster {
 }
 
 #[test]
-fn who_waits_for_a_lock_goes_on_with_what_was_committed() {
+fn a_lock_waiter_sees_the_commit_of_the_previous_holder() {
     let cluster = settled();
     cluster.nodes[0].client().put("seat", "free").expect("is written");
     let first = cluster.nodes[0].client().begin().expect("begins");
@@ -26,17 +26,17 @@ fn who_waits_for_a_lock_goes_on_with_what_was_committed() {
                 std::thread::sleep(Duration::from_millis(300 * at));
                 let txn = cluster.nodes[at as usize % 3].client().begin().expect("begins");
                 let found = txn.get_for_update("seat").expect("its turn comes").expect("is there");
-                order.lock().expect("nobody panics").push(String::from_utf8_lossy(&found.value).into_owned());
+                order.lock().expect("no panic").push(String::from_utf8_lossy(&found.value).into_owned());
                 txn.put("seat", format!("taken by {at}")).expect("is buffered");
-                txn.commit().expect("it has waited, so nobody was in between");
+                txn.commit().expect("it holds the lock, so it has no conflict");
             });
         }
         std::thread::sleep(Duration::from_millis(1500));
-        assert!(order.lock().expect("nobody panics").is_empty(), "all wait");
+        assert!(order.lock().expect("no panic").is_empty(), "all wait");
         first.put("seat", "taken by 0").expect("is buffered");
         first.commit().expect("it holds the lock");
     });
-    assert_eq!(*order.lock().expect("nobody panics"), ["taken by 0", "taken by 1", "taken by 2"]);
+    assert_eq!(*order.lock().expect("no panic"), ["taken by 0", "taken by 1", "taken by 2"]);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_wait_ends_with_its_deadline_and_over_http_after_a_second() {
 
 #[test]
 #[ignore = "ci"]
-fn of_a_cycle_of_two_to_five_one_gives_way_and_the_others_finish() {
+fn a_deadlock_of_two_to_five_transactions_aborts_exactly_one() {
     let cluster = settled();
     for length in 2..=5_usize {
         let barrier = Barrier::new(length);
@@ -143,7 +143,7 @@ fn http_waiters_keep_their_place_between_requests() {
     assert_eq!(lock(c, &second, "k"), 503, "the first waiter has not asked again, but it is its turn");
     assert_eq!(lock(b, &first, "k"), 204);
 
-    // A waiter that goes on without the lock leaves the queue.
+    // A waiter that continues without the lock leaves the queue.
     assert_eq!(c.http("GET", &format!("{second}/keys/other"), &[], b"").status, 404);
     b.http("POST", &format!("{first}/abort"), &[], b"");
     assert_eq!(lock(a, &begin(a), "k"), 204);

@@ -1,4 +1,4 @@
-//! A connection on which some answers get lost, together with the connection.
+//! A dialer whose connections drop some responses, and break when they do.
 
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -12,10 +12,10 @@ use trandb_client::{BoxedStream, Dialer, Request, RequestFrame, ServerFrame, Tcp
 use trandb_cluster::txn::TxnRequest;
 use trandb_cluster::wire;
 
-/// Bytes of a frame's length.
+/// The size of a frame's length prefix.
 const HEADER_BYTES: usize = 4;
 
-/// Loses the answer to every so many-th request of some kind.
+/// Drops the response to every nth request of some kind.
 #[derive(Clone)]
 pub(crate) struct Lossy {
     every: u64,
@@ -25,12 +25,12 @@ pub(crate) struct Lossy {
 }
 
 impl Lossy {
-    /// Counts what `picks` picks.
+    /// Drops the response to one in `every` requests that match `picks`.
     pub(crate) fn new(every: u64, picks: fn(&TxnRequest) -> bool) -> Self {
         Self { every, picks, picked: Arc::default(), lost: Arc::default() }
     }
 
-    /// Answers that were lost.
+    /// The number of dropped responses.
     pub(crate) fn lost(&self) -> u64 {
         self.lost.load(Ordering::Relaxed)
     }
@@ -55,16 +55,16 @@ impl Dialer for Lossy {
 struct LossyStream {
     inner: BoxedStream,
     lossy: Lossy,
-    /// Requests whose answers will be lost.
+    /// The IDs of the requests whose responses will be dropped.
     doomed: BTreeSet<u64>,
-    /// The end of what was sent, from the last frame's beginning on.
+    /// The sent bytes of the last, incomplete frame.
     sent: Vec<u8>,
-    /// The same of what was received, which is passed on frame by frame.
+    /// The same for received bytes, which are passed on frame by frame.
     received: Vec<u8>,
     passed: Vec<u8>,
 }
 
-/// Cuts the first frame off; its payload is what follows the header.
+/// Removes and returns the first frame, including its header, if it is complete.
 fn frame(bytes: &mut Vec<u8>) -> Option<Vec<u8>> {
     let header = bytes.first_chunk::<HEADER_BYTES>()?;
     let end = HEADER_BYTES + u32::from_be_bytes(*header) as usize;
@@ -86,7 +86,7 @@ impl LossyStream {
         }
     }
 
-    /// Passes on what has come; an error instead of a doomed answer.
+    /// Passes on the complete frames that were received. Returns an error in place of a response that is to be dropped.
     fn pass(&mut self) -> io::Result<()> {
         while let Some(frame) = frame(&mut self.received) {
             if let Ok(ServerFrame::Response { id, .. }) = wire::decode(&frame[HEADER_BYTES..])

@@ -1,21 +1,21 @@
-//! Answers are lost on purpose; what became of what they answered is found out.
+//! Responses are dropped deliberately, and the client must determine the outcomes of their requests.
 
 use super::lossy::Lossy;
 use crate::harness::{Cluster, PATIENCE};
 use trandb_client::{Batch, BatchResult, Client, Condition, Txn, Versioned};
 use trandb_cluster::txn::TxnRequest;
 
-/// Tasks that count at the same time.
+/// The number of tasks that increment concurrently.
 const COUNTERS: usize = 4;
 
-/// Increments by each.
+/// The number of increments of each task.
 const INCREMENTS: usize = 50;
 
 fn number(found: Option<Versioned>) -> u64 {
     found.map_or(0, |found| String::from_utf8_lossy(&found.value).parse().expect("a number"))
 }
 
-/// Counts up on two keys, which lie on one partition or two.
+/// Increments two keys, which may be in one partition or in two.
 async fn increment(txn: Txn) -> Result<(), trandb_client::Error> {
     for key in ["counter/a", "counter/b"] {
         let next = number(txn.get(key).await?) + 1;
@@ -24,7 +24,7 @@ async fn increment(txn: Txn) -> Result<(), trandb_client::Error> {
     Ok(())
 }
 
-/// Counts on both keys, every tenth answer to what `picks` picks being lost; answers how many were.
+/// Runs the increments while the response to every tenth request that matches `picks` is dropped. Returns the number dropped.
 fn count(picks: fn(&TxnRequest) -> bool) -> u64 {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -65,12 +65,12 @@ fn a_counter_is_exact_though_every_tenth_answer_to_a_commit_is_lost() {
 #[ignore = "ci"]
 fn a_counter_is_exact_though_every_tenth_answer_about_a_transaction_is_lost() {
     let lost = count(|_| true);
-    // Each increment is five requests at the least.
+    // Each increment takes at least five requests.
     assert!(lost >= (COUNTERS * INCREMENTS / 2 - 1) as u64, "{lost} answers were lost");
 }
 
-/// One batch of a chain: it takes the link before it away and leaves its own, which nobody may have left before. Done
-/// twice it would fail, not done it would make the next one fail.
+/// One batch of a chain. It deletes the previous link and creates its own, which must not exist yet. So a repeated batch would fail, and a
+/// skipped one would make the next one fail.
 fn link(chain: usize, number: usize) -> Batch {
     let key = |number: usize| format!("chain/{chain}/{number}");
     let batch = Batch::new()
@@ -85,7 +85,7 @@ fn link(chain: usize, number: usize) -> Batch {
 
 #[test]
 #[ignore = "ci"]
-fn batches_are_done_once_though_every_tenth_answer_is_lost() {
+fn batches_are_applied_once_though_every_tenth_answer_is_lost() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let lossy = Lossy::new(10, |request| matches!(request, TxnRequest::Batch(_)));

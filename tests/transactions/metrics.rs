@@ -1,4 +1,4 @@
-//! What the metrics say of transactions.
+//! The metrics of transactions.
 
 use crate::harness::{Cluster, eventually};
 use std::time::Duration;
@@ -11,9 +11,9 @@ fn sum(cluster: &Cluster, name: &str, labels: &[&str]) -> f64 {
 
 #[test]
 #[ignore = "ci"]
-fn what_transactions_do_is_counted() {
+fn commits_aborts_and_lock_waits_are_counted() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
-    // A leader that moves takes no locks along.
+    // Locks are lost when a leader moves.
     cluster.wait_spread();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let addrs = cluster.addrs();
@@ -22,12 +22,12 @@ fn what_transactions_do_is_counted() {
     runtime.block_on(async {
         let client =
             Client::builder().timeout(crate::harness::PATIENCE).connect(&addrs).await.expect("connects");
-        // Over all partitions, and in one.
+        // One batch spans all partitions, and the other only one.
         let all = (0..20).fold(Batch::new(), |batch, at| batch.put(format!("all/{at}"), "v"));
         client.batch(all).await.expect("is done");
         client.batch(Batch::new().put("one", "v")).await.expect("is done");
 
-        // It loses its first run, as somebody else changes what it has read.
+        // The first attempt fails, because another client changes a key that it has read.
         let (runs, other) = (std::sync::atomic::AtomicU32::new(0), client.clone());
         let run = async |txn: trandb_client::Txn| {
             txn.get("one").await?;
@@ -39,7 +39,7 @@ fn what_transactions_do_is_counted() {
         client.transact(run).await.expect("the second time");
         assert!(runs.into_inner() >= 2);
 
-        // One waits for the other's lock, and gets it.
+        // One transaction waits for the other's lock, and gets it.
         let (holder, waiter) = (client.begin().await.expect("opened"), client.begin().await.expect("opened"));
         holder.lock("busy").await.expect("is free");
         let (got, ()) = tokio::join!(waiter.lock("busy"), async {
@@ -49,7 +49,7 @@ fn what_transactions_do_is_counted() {
         got.expect("its turn");
         waiter.abort().await.expect("is aborted");
 
-        // They wait for each other.
+        // Two transactions deadlock.
         let (one, two) = (client.begin().await.expect("opened"), client.begin().await.expect("opened"));
         one.lock("left").await.expect("is free");
         two.lock("right").await.expect("is free");
@@ -84,7 +84,7 @@ fn what_transactions_do_is_counted() {
     }
     for node in &cluster.nodes {
         for name in ["trandb_txn_intents", "trandb_txn_held", "trandb_txn_locked_keys"] {
-            // A partition says them once a tick.
+            // A partition reports these once per tick.
             eventually(name, || {
                 let samples = node.samples(name);
                 let mut labels = (1..=4).map(|partition| format!("{{partition=\"{partition}\"}}"));

@@ -1,4 +1,4 @@
-//! Transactions as clients of real nodes see them: through any node, by every door, with answers lost on the way.
+//! Transactions on real nodes, from the client's side: through any node, with every protocol, and with lost responses.
 
 mod atomicity;
 mod bounds;

@@ -1,10 +1,10 @@
-//! Transactions at the prompt, and as a load.
+//! Transactions at the prompt, and in `trandb bench`.
 
 use crate::harness::{Cluster, Node, program, trandb};
 use std::io::Write;
 use std::process::Stdio;
 
-/// Runs lines through the prompt: the exit code, and what it said on both streams.
+/// Pipes lines into the prompt. Returns the exit code and both outputs.
 fn lines(node: &Node, lines: &str) -> (i32, String, String) {
     let mut child = program(env!("CARGO_BIN_EXE_trandb"))
         .args(["repl", "--addr", &node.ports.native, "--timeout", "30s"])
@@ -49,12 +49,12 @@ fn lines_between_begin_and_commit_are_one_transaction() {
 
 #[test]
 #[ignore = "ci"]
-fn what_has_failed_takes_nothing_more() {
+fn a_commit_at_the_prompt_fails_a_conflicting_transaction() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
     let (_, out, _) = lines(node, "begin\n");
     assert!(out.trim().parse::<trandb_client::TxnId>().is_ok(), "{out}");
-    // Someone else changes what it has read, before it commits.
+    // Another client changes a key that the transaction has read, before it commits.
     let client = node.client();
     let txn = client.begin().expect("opened");
     txn.get("k").expect("is read");

@@ -1,4 +1,4 @@
-//! Any node serves any transaction, by HTTP, by the client library, by the command.
+//! Any node serves any transaction, with HTTP, the client library and the command line.
 
 use crate::harness::{Cluster, Node, trandb};
 use serde_json::json;
@@ -81,9 +81,9 @@ fn an_abort_through_another_node_leaves_nothing() {
 
 #[test]
 #[ignore = "ci"]
-fn a_transaction_that_nobody_knows_is_aborted_by_asking() {
+fn querying_an_unknown_transaction_aborts_it() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
-    // One that began, of a node that has forgotten it: its writes were buffered there alone.
+    // Simulates a transaction that its coordinator has forgotten. Its writes were buffered only there.
     let known = cluster.nodes[0].client();
     let begin = known.begin().expect("opened").id();
     let unknown = TxnId { begin: trandb_client::Timestamp(begin.begin.0 - 1), node: begin.node };
@@ -95,7 +95,7 @@ fn a_transaction_that_nobody_knows_is_aborted_by_asking() {
 
 #[test]
 #[ignore = "ci"]
-fn batches_are_done_together_through_every_node() {
+fn batches_are_atomic_through_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     for (at, node) in cluster.nodes.iter().enumerate() {
         let other = &cluster.nodes[(at + 1) % 3];
@@ -115,7 +115,7 @@ fn batches_are_done_together_through_every_node() {
             assert_eq!((found.text().as_str(), &json!(found.version())), ("one", &done["timestamp"]));
         }
 
-        // One condition that does not hold undoes all of it.
+        // One failed condition aborts the whole batch.
         let mut ops: Vec<_> = (0..5).map(|key| put(key, "two")).collect();
         ops[4]["if_absent"] = json!(true);
         let refused = node.http("POST", "/batch", &[], json!({ "ops": ops }).to_string().as_bytes());
@@ -139,7 +139,7 @@ fn batches_are_done_together_through_every_node() {
 
 #[test]
 #[ignore = "ci"]
-fn of_two_that_write_the_same_key_one_is_refused_by_every_door() {
+fn write_conflicts_are_detected_across_protocols() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
     let early = clients[0].begin().expect("opened");
@@ -156,7 +156,7 @@ fn of_two_that_write_the_same_key_one_is_refused_by_every_door() {
     );
     assert_eq!(clients[2].get("k").expect("is read").expect("is there").value, "early");
 
-    // A plain write counts like any other.
+    // A non-transactional write also causes a conflict.
     let txn = clients[1].begin().expect("opened");
     txn.get("k").expect("is read");
     clients[2].put("k", "plain").expect("is written");

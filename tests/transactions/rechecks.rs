@@ -1,4 +1,4 @@
-//! Statements that meet concurrent changes of their rows, on two nodes of three, as a plain owner in a second database.
+//! Statements whose rows are changed concurrently, on two nodes of three, as a plain owner in a second database.
 //!
 //! Blank lines separate the cases of `rechecks.txt`. Each line is `step: statements`, optionally followed by `=>` and the first column
 //! of their rows, or the SQLSTATE.

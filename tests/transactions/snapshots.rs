@@ -1,4 +1,4 @@
-//! What an open transaction reads is kept for it, however short the history is.
+//! The snapshot of an open transaction is retained, however short the history is.
 
 use crate::harness::{Cluster, eventually};
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use trandb_client::{ErrorCode, ScanRequest, TxnOptions};
 
 const KEYS: usize = 12;
 
-/// How long nodes keep history here: the shortest time that can be set.
+/// The history retention of these nodes, which is the configurable minimum.
 const HISTORY: Duration = Duration::from_secs(1);
 
 fn values(txn: &Txn) -> Vec<bytes::Bytes> {
@@ -51,7 +51,7 @@ fn a_snapshot_outlives_the_history_in_partitions_of_all_nodes() {
         txn.commit().expect("it lost nothing");
     }
 
-    // Nobody reads there any more, so that it is forgotten. Who looks too early keeps it.
+    // No transaction uses the snapshot any more, so it can be collected. A read that came too early would retain it.
     std::thread::sleep(2 * HISTORY);
     let past = TxnOptions { at: Some(then), ..read_only };
     eventually("the past is forgotten", || {

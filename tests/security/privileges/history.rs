@@ -57,7 +57,7 @@ fn first_change(node: &Node, user: &str, cursor: Timestamp) -> String {
 
 #[test]
 #[ignore = "ci"]
-fn views_and_functions_lend_no_rights_on_lost_rows() {
+fn views_and_functions_confer_no_rights_on_lost_rows() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let (mut app, mut eve) = owner_and_reader(&cluster);
     run(

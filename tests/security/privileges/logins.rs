@@ -57,7 +57,7 @@ fn nologin_and_valid_until_bind_every_protocol_on_every_node() {
         assert_eq!(refusal(node, "bob", "trandb"), state);
         assert_eq!(native(node, "bob").err().map(|error| error.code), Some(ErrorCode::Unauthenticated));
         assert_eq!(connection.put("key", "value").expect_err("is refused").code, ErrorCode::Unauthenticated);
-        // As in PostgreSQL, a session goes on.
+        // As in PostgreSQL, an open session continues.
         expect(&mut session, &[("CREATE TEMPORARY TABLE t (k int); DROP TABLE t; SELECT 1", "1")]);
         run(&mut ada, &format!("ALTER USER bob {relief}"));
     }

@@ -1,4 +1,4 @@
-//! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover what it cannot judge.
+//! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover the cases that it cannot check.
 
 mod generated;
 mod history;

@@ -35,7 +35,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert_eq!(rows[0], (1, vec![Some(1), None], Some("é".to_owned()), vec![0, 255], 0.25));
     assert_eq!(rows[1].2, None);
 
-    // A constraint that is hurt ends the inner transaction alone.
+    // A constraint violation aborts only the inner transaction.
     let mut transaction = pool.begin().await?;
     let mut inner = transaction.begin().await?;
     let refused = sqlx::query("INSERT INTO rust (t) VALUES ('three')").execute(&mut *inner).await;
