@@ -61,7 +61,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlAnswer::Copied)
         }
         ControlCall::Announce(announcements) => {
-            crate::database::tell_clients(context, &announcements);
+            crate::database::notify_clients(context, &announcements);
             Ok(ControlAnswer::Done)
         }
         ControlCall::Sessions(request) => {

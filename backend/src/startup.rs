@@ -163,7 +163,7 @@ impl Authentication for Startup {
 }
 
 impl Authorization for Startup {
-    fn may_look(&self, _user: Option<SignedIn>) -> Result<(), Error> {
+    fn authorize_monitoring(&self, _user: Option<SignedIn>) -> Result<(), Error> {
         Ok(())
     }
 

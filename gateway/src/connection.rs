@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use trandb_cluster::Error;
 use trandb_runtime::descriptors::Descriptor;
 
-pub(crate) use trandb_runtime::net::farewell;
+pub(crate) use trandb_runtime::net::close_with_message;
 pub(crate) use trandb_sql_service::connection::Closed;
 
 /// The connections above the limit that can reload the configuration. Further ones are refused.

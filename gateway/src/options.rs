@@ -3,7 +3,7 @@
 use std::time::Duration;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_runtime::config::LiveConfig;
-use trandb_runtime::strangers::Places;
+use trandb_runtime::foreign_clients::Places;
 
 /// The limits of one listener. Each field describes what happens at its limit.
 #[derive(Debug, Clone)]

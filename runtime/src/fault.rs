@@ -93,11 +93,11 @@ pub enum Happens {
 pub const ASKED_TO: &str = "asked to, by a test";
 
 /// Returns the delay for the next actor message, if any.
-pub type Stumbles = Box<dyn Fn() -> Option<Duration> + Send>;
+pub type MessageDelays = Box<dyn Fn() -> Option<Duration> + Send>;
 
 #[cfg(debug_assertions)]
 mod chosen {
-    use super::{Happens, Stumbles};
+    use super::{Happens, MessageDelays};
     use std::sync::{Mutex, MutexGuard, PoisonError};
     use trandb_cluster::NodeId;
 
@@ -107,13 +107,13 @@ mod chosen {
     static CHOICES: Mutex<Vec<Choice>> = Mutex::new(Vec::new());
 
     /// Called before each message of every actor, on all nodes.
-    static STUMBLES: Mutex<Option<Stumbles>> = Mutex::new(None);
+    static STUMBLES: Mutex<Option<MessageDelays>> = Mutex::new(None);
 
     pub(super) fn choices() -> MutexGuard<'static, Vec<Choice>> {
         CHOICES.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn stumbles() -> MutexGuard<'static, Option<Stumbles>> {
+    pub(super) fn stumbles() -> MutexGuard<'static, Option<MessageDelays>> {
         STUMBLES.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -133,14 +133,14 @@ pub fn choose(node: Option<NodeId>, point: &'static str, happens: Happens) {
 }
 
 /// Removes an injected fault.
-pub fn take_back(node: Option<NodeId>, point: &'static str, happens: Happens) {
+pub fn remove_fault(node: Option<NodeId>, point: &'static str, happens: Happens) {
     #[cfg(debug_assertions)]
     chosen::take(|choice| *choice == (node, point, happens));
     let _ = (node, point, happens);
 }
 
 /// Installs the callback that determines the delay before each actor message, on all nodes. `None` removes it.
-pub fn let_stumble(asked: Option<Stumbles>) {
+pub fn set_message_delays(asked: Option<MessageDelays>) {
     #[cfg(debug_assertions)]
     let asked = std::mem::replace(&mut *chosen::stumbles(), asked);
     drop(asked);
@@ -227,7 +227,7 @@ fn hold(time: Duration) {
 }
 
 /// Removes all pending [`Happens::Hold`] faults.
-pub fn hold_nobody() {
+pub fn clear_holds() {
     #[cfg(debug_assertions)]
     chosen::choices().retain(|choice| !matches!(choice.2, Happens::Hold(_)));
 }

@@ -105,7 +105,7 @@ impl Listener for TcpListener {
 }
 
 /// Writes a final message, which may be empty, and closes the connection so that the client can still read it.
-pub fn farewell<'a>(stream: &'a mut BoxedStream, message: &'a [u8]) -> BoxFuture<'a, ()> {
+pub fn close_with_message<'a>(stream: &'a mut BoxedStream, message: &'a [u8]) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let close = async {
             stream.write_all(message).await?;

@@ -142,7 +142,8 @@ impl Scratch {
         let mut usage = self.usage();
         let (bytes, files) = usage.values().fold((0, 0), |sum, one| (sum.0 + one.bytes, sum.1 + one.files));
         let files_left = FILES_MAX.checked_sub(files + more.files).ok_or(ScratchError::TooMany)?;
-        let bytes_left = self.bytes_max.checked_sub(bytes + more.bytes).ok_or(ScratchError::Full(bytes))?;
+        let bytes_left =
+            self.bytes_max.checked_sub(bytes + more.bytes).ok_or(ScratchError::Full(self.bytes_max))?;
 
         let own = usage.get(&user).copied().unwrap_or_default();
         let own = Usage { bytes: own.bytes + more.bytes, files: own.files + more.files };

@@ -12,7 +12,7 @@ async fn records_round_trip_through_an_unlinked_file() {
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "it has no name");
 
     let mut other = scratch.file(None);
-    assert!(matches!(other.write(vec![0; 96]).await, Err(ScratchError::Full(905))));
+    assert!(matches!(other.write(vec![0; 96]).await, Err(ScratchError::Full(1000))));
     drop(file);
     other.write(vec![0; 96]).await.unwrap();
     // The dropped file's space was released, and the failed write was not counted.

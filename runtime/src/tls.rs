@@ -3,8 +3,8 @@
 //! A client that does not use TLS gets an error in its own protocol, if that can be detected.
 
 use crate::config::{ClientCertificates, TlsConfig};
+use crate::foreign_clients::reject_with_message;
 use crate::net::{Accepted, BoxedStream, CertifiedUser, Listener, Net};
-use crate::strangers::turn_away_with;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::io;
@@ -200,7 +200,7 @@ async fn open(
             Ok(stream)
         }
         Some(_) => {
-            let protocol = turn_away_with(&mut stream, &first, NO_TLS).await;
+            let protocol = reject_with_message(&mut stream, &first, NO_TLS).await;
             let name = protocol.map_or("something else", |protocol| protocol.name());
             Err(io::Error::new(io::ErrorKind::InvalidData, format!("expected TLS, the client speaks {name}")))
         }

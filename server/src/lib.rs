@@ -4,7 +4,7 @@
 //! open the directory, bind the ports ─▶ answer probes ─▶ join, start the actors ─▶ start SQL ─▶ serve the protocols
 //! ```
 //!
-//! [`start()`] takes [`NodeOptions`] and returns a [`RunningNode`]; read `start.rs` first. [`start_when_there_is_room`] also waits for
+//! [`start()`] takes [`NodeOptions`] and returns a [`RunningNode`]; read `start.rs` first. [`start_when_disk_has_space`] also waits for
 //! a full or read-only disk, and [`listen_for_probes`] serves health probes on a separate port.
 //!
 //! An `async fn` is compiled in the crate that polls it. The layers return boxed futures, so an edit in one recompiles little here.
@@ -24,4 +24,4 @@ pub use trandb_actors::node::{
     StartError, StorageSource,
 };
 pub use trandb_sql_service::STACK_BYTES;
-pub use waiting::start_when_there_is_room;
+pub use waiting::start_when_disk_has_space;

@@ -8,8 +8,8 @@ use trandb_gateway::{
     Admission, GatewayOptions, HttpOptions, serve_grpc, serve_http, serve_native, serve_postgres,
 };
 use trandb_runtime::config::Config;
+use trandb_runtime::foreign_clients::Places;
 use trandb_runtime::scratch::Scratch;
-use trandb_runtime::strangers::Places;
 use trandb_sql_service::{Sessions, SqlEngine, SqlOptions, sql_service};
 
 /// Bytes of a large disk that are kept free for the log. A statement that spills to disk fails before it uses them.

@@ -17,13 +17,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use trandb_actors::node::{ENGINE_ROOM, NodeOptions, NodeStatus, RunningNode, StartError, StorageSource};
+use trandb_actors::node::{
+    ENGINE_FREE_BYTES, NodeOptions, NodeStatus, RunningNode, StartError, StorageSource,
+};
 use trandb_backend::Startup;
 use trandb_gateway::{HttpOptions, serve_waiting};
 use trandb_runtime::datadir::is_read_only;
-use trandb_runtime::disk::{has_room, lacks_room};
+use trandb_runtime::disk::{has_free_space, lacks_free_space};
+use trandb_runtime::foreign_clients::Places;
 use trandb_runtime::net::Net;
-use trandb_runtime::strangers::Places;
 use trandb_runtime::tls::Nets;
 
 /// The released name of this module in logs and `RUST_LOG`.
@@ -41,7 +43,7 @@ const EX_IOERR: u8 = 74;
 /// # Errors
 /// A [`StartError`] that is not caused by a full or read-only disk.
 #[inline(never)]
-pub fn start_when_there_is_room(
+pub fn start_when_disk_has_space(
     options: &(dyn Fn() -> NodeOptions + Sync),
 ) -> BoxFuture<'_, Result<RunningNode, StartError>> {
     Box::pin(async move {
@@ -91,11 +93,11 @@ impl DiskWaiter {
 
     /// Whether the disk is full or read-only. An invalid directory is a different error.
     fn is_disk_unusable(&self) -> bool {
-        is_read_only(&self.directory) || lacks_room(&self.directory, ENGINE_ROOM)
+        is_read_only(&self.directory) || lacks_free_space(&self.directory, ENGINE_FREE_BYTES)
     }
 
     fn is_disk_writable(&self) -> bool {
-        has_room(&self.directory, ENGINE_ROOM) && !is_read_only(&self.directory)
+        has_free_space(&self.directory, ENGINE_FREE_BYTES) && !is_read_only(&self.directory)
     }
 
     async fn wait(self, error: &StartError) -> Result<(), StartError> {
@@ -128,7 +130,7 @@ fn why(error: &StartError, directory: &Path) -> String {
             "the disk is read-only: the node starts when its data directory {shown} can be written to: {error}"
         );
     }
-    let mib = ENGINE_ROOM >> 20;
+    let mib = ENGINE_FREE_BYTES >> 20;
     format!(
         "the node waits for {mib} MiB of free space on the disk of its data directory {shown} before it starts: {error}"
     )

@@ -1,5 +1,6 @@
 //! The hosts of a simulation, and the operations on them that must run outside of simulated hosts.
 
+use crate::background_faults::BackgroundFaults;
 use crate::clock;
 use crate::host::{Host, NATIVE_PORT, PeerPorts};
 use crate::net::Tunnel;
@@ -7,7 +8,6 @@ use crate::park;
 use crate::plan::Plan;
 use crate::trace::Trace;
 use crate::watchdog;
-use crate::weather::Weather;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -56,7 +56,7 @@ pub struct Cluster {
     keyspace: Option<Rc<NewKeyspace>>,
     latency_max: Duration,
     clock_error: Option<Duration>,
-    weather: Weather,
+    background_faults: BackgroundFaults,
     orders: Orders,
 }
 
@@ -76,10 +76,16 @@ impl Cluster {
             .build();
         let names: Vec<String> = (1..=plan.nodes).map(|id| format!("n{id}")).collect();
         let peer_ports = PeerPorts::new(&names);
-        let weather = Weather::new(plan);
+        let background_faults = BackgroundFaults::new(plan);
         let hosts: Vec<Arc<Host>> = (0..plan.nodes)
             .map(|index| {
-                Arc::new(Host::new(plan, index, peer_ports.clone(), &weather, park::of(park, index)))
+                Arc::new(Host::new(
+                    plan,
+                    index,
+                    peer_ports.clone(),
+                    &background_faults,
+                    park::of(park, index),
+                ))
             })
             .collect();
         for host in &hosts {
@@ -94,7 +100,7 @@ impl Cluster {
             keyspace: plan.keyspace.clone().map(Rc::new),
             latency_max: plan.latency_max,
             clock_error: clock::error_max(plan),
-            weather,
+            background_faults,
             orders: Rc::default(),
         };
         let crew = Crew {
@@ -121,8 +127,8 @@ impl Cluster {
     }
 
     /// The background faults.
-    pub fn weather(&self) -> &Weather {
-        &self.weather
+    pub fn background_faults(&self) -> &BackgroundFaults {
+        &self.background_faults
     }
 
     /// See [`clock::error_max`].
@@ -142,7 +148,7 @@ impl Cluster {
     pub fn client(&self, node: usize, seed: u64) -> Result<Client, Error> {
         let to = format!("{}:{NATIVE_PORT}", self.names[node]);
         let client = Client::builder()
-            .dialer(Tunnel { to: to.clone(), weather: self.weather.clone() })
+            .dialer(Tunnel { to: to.clone(), background_faults: self.background_faults.clone() })
             .seed(seed)
             .timeout(CALL_TIMEOUT)
             .build(to)?;
@@ -297,7 +303,7 @@ impl Cluster {
     }
 
     /// Boots a crashed node, which is allowed to fail during startup.
-    pub async fn boots_in_vain(&self, node: usize) {
+    pub async fn boots_or_fails(&self, node: usize) {
         self.hosts[node].may_fail(true);
         self.bounce(node).await;
     }

@@ -1,10 +1,10 @@
 //! Draws a storm's plan from its seed.
 
+use crate::background_faults::FaultRates;
 use crate::fault::{DISK_DELAYS, FAULTS, Fault, Strike, delays_disk};
 use crate::host::GROUP;
 use crate::plan::{DiskFate, Loss, Outage, Plan, Planned, Quiet};
 use crate::settings::{Settings, pick};
-use crate::weather::Climate;
 use crate::workload::{WORKLOADS, default_places};
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -48,7 +48,7 @@ fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
         keyspace: keyspace(random),
         patience: Duration::from_millis(pick(random, &[200, 500, 2_000])),
         keeps_seeds: random.random_bool(0.5),
-        climate: Climate::draw(random),
+        climate: FaultRates::draw(random),
         faults: faults(random, nodes),
         limit: Duration::from_secs(240),
         ..Plan::calm(seed, nodes)

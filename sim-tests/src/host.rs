@@ -1,12 +1,12 @@
 //! A simulated machine: the state that survives a node's crash, and the node's startup.
 
+use crate::background_faults::BackgroundFaults;
 use crate::clock::SimClock;
 use crate::corruption;
 use crate::disk_delay::DiskDelay;
 use crate::net::SimNet;
 use crate::plan::Plan;
 use crate::settings::Settings;
-use crate::weather::Weather;
 use crate::workload::SQL;
 use std::io;
 use std::net::SocketAddr;
@@ -137,7 +137,7 @@ pub struct Host {
     runtime: Mutex<Option<runtime::Id>>,
     work: DiskWork,
     disk_delay: DiskDelay,
-    weather: Weather,
+    background_faults: BackgroundFaults,
     settings: Vec<Settings>,
     clock: SimClock,
     seed: u64,
@@ -174,7 +174,7 @@ impl Host {
         plan: &Plan,
         index: usize,
         peer_ports: PeerPorts,
-        weather: &Weather,
+        background_faults: &BackgroundFaults,
         park: SocketAddr,
     ) -> Self {
         let seed = plan.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(index as u32 * 8)
@@ -182,8 +182,9 @@ impl Host {
         let is_of_second = plan.has_second_cluster && index >= plan.founders();
         let disk_delay = DiskDelay::default();
         let work = if plan.has_timed_disks() {
-            let (weather, delay, most) = (weather.clone(), disk_delay.clone(), plan.sync_max);
-            DiskWork::Slow(Arc::new(move || weather.sync(most) + delay.current()))
+            let (background_faults, delay, most) =
+                (background_faults.clone(), disk_delay.clone(), plan.sync_max);
+            DiskWork::Slow(Arc::new(move || background_faults.sync(most) + delay.current()))
         } else {
             DiskWork::Callers
         };
@@ -199,7 +200,7 @@ impl Host {
             runtime: Mutex::default(),
             work,
             disk_delay,
-            weather: weather.clone(),
+            background_faults: background_faults.clone(),
             settings: plan.settings.clone(),
             clock: SimClock::ahead(plan.clocks_ms[index]),
             seed,
@@ -427,7 +428,7 @@ impl Host {
         let Media { disk, engine, identity, .. } = self.media().clone();
         NodeOptions {
             config: self.config(boot),
-            net: Arc::new(SimNet { weather: self.weather.clone() }),
+            net: Arc::new(SimNet { background_faults: self.background_faults.clone() }),
             clock: Arc::new(self.clock.clone()),
             random: Random::seeded(self.seed.wrapping_add(boot)),
             meter: Arc::new(self.memory.clone()),

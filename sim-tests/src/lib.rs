@@ -15,6 +15,7 @@
 //! per process. The simulated TCP does not retransmit, so a network partition breaks the streams in use; surviving it shows that links are
 //! closed and reconnected. Threads, the kernel's TCP and real disks are not simulated; tests with real processes cover them.
 
+pub mod background_faults;
 pub mod clock;
 pub mod cluster;
 pub mod corruption;
@@ -42,5 +43,4 @@ pub mod steps;
 pub mod sweep;
 pub mod trace;
 pub mod watchdog;
-pub mod weather;
 pub mod workload;

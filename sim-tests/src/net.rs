@@ -1,6 +1,6 @@
 //! The network interfaces of nodes and clients, implemented on the simulated network.
 
-use crate::weather::{Fate, Weather};
+use crate::background_faults::{BackgroundFaults, Fate};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
@@ -22,12 +22,12 @@ type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 #[derive(Debug, Clone)]
 pub struct SimNet {
     /// The background faults of incoming data.
-    pub weather: Weather,
+    pub background_faults: BackgroundFaults,
 }
 
 impl Net for SimNet {
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
-        Box::pin(async move { Ok(Box::new(connect(addr, &self.weather).await?) as BoxedStream) })
+        Box::pin(async move { Ok(Box::new(connect(addr, &self.background_faults).await?) as BoxedStream) })
     }
 
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
@@ -35,8 +35,8 @@ impl Net for SimNet {
             // Simulated hosts listen on all of their addresses, of which they have one.
             let (_, port) = split(addr)?;
             let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?;
-            let weather = self.weather.clone();
-            Ok(Box::new(SimListener { listener, weather }) as Box<dyn Listener>)
+            let background_faults = self.background_faults.clone();
+            Ok(Box::new(SimListener { listener, background_faults }) as Box<dyn Listener>)
         })
     }
 }
@@ -47,27 +47,27 @@ pub struct Tunnel {
     /// The node's `host:port`.
     pub to: String,
     /// The background faults of the node's responses.
-    pub weather: Weather,
+    pub background_faults: BackgroundFaults,
 }
 
 impl Dialer for Tunnel {
     fn dial<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<trandb_client::BoxedStream>> {
         Box::pin(async move {
-            Ok(Box::new(connect(&self.to, &self.weather).await?) as trandb_client::BoxedStream)
+            Ok(Box::new(connect(&self.to, &self.background_faults).await?) as trandb_client::BoxedStream)
         })
     }
 }
 
 struct SimListener {
     listener: TcpListener,
-    weather: Weather,
+    background_faults: BackgroundFaults,
 }
 
 impl Listener for SimListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.listener.accept().await?;
-            Ok((Box::new(FaultyStream::new(stream, self.weather.clone())) as BoxedStream, from))
+            Ok((Box::new(FaultyStream::new(stream, self.background_faults.clone())) as BoxedStream, from))
         })
     }
 
@@ -76,23 +76,23 @@ impl Listener for SimListener {
     }
 }
 
-async fn connect(addr: &str, weather: &Weather) -> io::Result<FaultyStream> {
+async fn connect(addr: &str, background_faults: &BackgroundFaults) -> io::Result<FaultyStream> {
     let (host, port) = split(addr)?;
-    Ok(FaultyStream::new(TcpStream::connect((host, port)).await?, weather.clone()))
+    Ok(FaultyStream::new(TcpStream::connect((host, port)).await?, background_faults.clone()))
 }
 
 /// A stream that is subject to background faults. The bytes read from it are part of the trace.
 struct FaultyStream {
     stream: TcpStream,
-    weather: Weather,
+    background_faults: BackgroundFaults,
     /// Expires when the next segment has been retransmitted.
     late: Option<Pin<Box<Sleep>>>,
     broken: bool,
 }
 
 impl FaultyStream {
-    fn new(stream: TcpStream, weather: Weather) -> Self {
-        Self { stream, weather, late: None, broken: false }
+    fn new(stream: TcpStream, background_faults: BackgroundFaults) -> Self {
+        Self { stream, background_faults, late: None, broken: false }
     }
 
     fn intact(&self) -> io::Result<()> {
@@ -104,7 +104,7 @@ impl FaultyStream {
         if self.late.is_none() {
             let mut one = [0; 1];
             ready!(self.stream.poll_peek(context, &mut ReadBuf::new(&mut one)))?;
-            match self.weather.segment() {
+            match self.background_faults.segment() {
                 Fate::Arrives => {}
                 Fate::Late(by) => self.late = Some(Box::pin(sleep(by))),
                 Fate::Broken => self.broken = true,
@@ -125,7 +125,7 @@ impl AsyncRead for FaultyStream {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         self.intact()?;
-        if self.late.is_some() || self.weather.rages() {
+        if self.late.is_some() || self.background_faults.rages() {
             ready!(self.poll_segment(context))?;
         }
         let before = into.filled().len();
@@ -170,7 +170,7 @@ mod tests {
 
     /// Sends a byte under these background faults, and another once the first has been answered. Returns the bytes received and the time
     /// taken.
-    fn read_in(weather: Weather) -> io::Result<(Vec<u8>, Duration)> {
+    fn read_in(background_faults: BackgroundFaults) -> io::Result<(Vec<u8>, Duration)> {
         let mut sim =
             turmoil::Builder::new().rng_seed(7).max_message_latency(Duration::from_millis(1)).build();
         sim.host("sender", || async {
@@ -188,7 +188,7 @@ mod tests {
         let read = std::rc::Rc::new(std::cell::RefCell::new(None));
         let found = read.clone();
         sim.client("reader", async move {
-            let mut stream = connect("sender:7000", &weather).await?;
+            let mut stream = connect("sender:7000", &background_faults).await?;
             let start = Instant::now();
             let got = take(&mut stream).await;
             if got.is_err() {
@@ -213,8 +213,8 @@ mod tests {
 
     #[test]
     fn lost_segment_arrives_late_and_intact() {
-        let (fair, fast) = read_in(Weather::raging(0, 0)).expect("nothing goes wrong");
-        let (rough, slow) = read_in(Weather::raging(1_000_000, 0)).expect("nothing breaks");
+        let (fair, fast) = read_in(BackgroundFaults::raging(0, 0)).expect("nothing goes wrong");
+        let (rough, slow) = read_in(BackgroundFaults::raging(1_000_000, 0)).expect("nothing breaks");
         assert_eq!((fair, rough), (vec![1, 2], vec![1, 2]));
         assert!(
             slow >= fast + Duration::from_millis(2),
@@ -224,7 +224,8 @@ mod tests {
 
     #[test]
     fn a_broken_connection_is_broken_in_both_directions() {
-        let broken = read_in(Weather::raging(0, 1_000_000)).expect_err("its first segment breaks it");
+        let broken =
+            read_in(BackgroundFaults::raging(0, 1_000_000)).expect_err("its first segment breaks it");
         assert_eq!(broken.kind(), io::ErrorKind::ConnectionReset);
     }
 }

@@ -1,9 +1,9 @@
 //! The parameters of a run, which the seed determines before the simulation starts.
 
+use crate::background_faults::FaultRates;
 use crate::fault::{Fault, Lane, Strike, delays_disk};
 use crate::settings::Settings;
 use crate::steps::Step;
-use crate::weather::Climate;
 use crate::workload::{Kind, WORKLOADS};
 use clap::ValueEnum;
 use rand::rngs::StdRng;
@@ -81,7 +81,7 @@ pub struct Plan {
     /// Whether nodes always start with the original seed addresses, even after those nodes have moved.
     pub keeps_seeds: bool,
     /// The rates of background faults.
-    pub climate: Climate,
+    pub climate: FaultRates,
     /// The faults, in order. Each runs in its lane.
     pub faults: Vec<Planned>,
     /// Simulated time after which the run has failed.
@@ -204,7 +204,7 @@ impl Plan {
             reshapes: false,
             steps: Vec::new(),
             keeps_seeds: false,
-            climate: Climate::default(),
+            climate: FaultRates::default(),
             faults: Vec::new(),
             limit: Duration::from_secs(90),
         }
@@ -364,7 +364,7 @@ impl fmt::Display for Plan {
         if self.reshapes {
             write!(f, "\nreshapes   splits, merges, moves and drains")?;
         }
-        if self.climate != Climate::default() {
+        if self.climate != FaultRates::default() {
             write!(f, "\nweather    {}", self.climate)?;
         }
         for (place, planned) in self.faults.iter().enumerate() {

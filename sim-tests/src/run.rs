@@ -33,7 +33,7 @@ pub struct Outcome {
 }
 
 /// The observers of a run's nodes.
-pub struct Witnesses {
+pub struct Observers {
     /// Observes their logs.
     pub observer: Observer,
     /// Observes the entries that their replicas append and apply.
@@ -51,7 +51,7 @@ pub fn run(
     plan: &Plan,
     park: SocketAddr,
     trace: &Trace,
-    witnesses: &Witnesses,
+    witnesses: &Observers,
 ) -> Outcome {
     invariant::watch_panics();
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(plan.seed));
@@ -74,7 +74,7 @@ pub fn run(
     let history = board.history.borrow();
     let mut violations = history.violations();
     violations.extend(workloads.iter().flat_map(|workload| workload.violations(&history)));
-    let Witnesses { observer, entries, coverage } = witnesses;
+    let Observers { observer, entries, coverage } = witnesses;
     violations.extend(invariant::violations(&Evidence {
         plan,
         history: &history,

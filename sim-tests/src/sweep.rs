@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 
+use crate::background_faults::FaultRates;
 use crate::coverage::FAULT;
 use crate::plan::{Part, Plan};
-use crate::weather::Climate;
 
 /// The interval between polls of the running processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -239,9 +239,9 @@ fn storm_parts(plan: &Plan) -> Vec<String> {
     let faults = (0..plan.faults.len()).rev().map(|place| format!("--without-fault={place}"));
     let joins = (!plan.joins.is_empty()).then(|| "--without-joins".to_owned());
     let loss = plan.loss.is_some().then(|| "--without-disk-loss".to_owned());
-    let weather = (plan.climate != Climate::default()).then(|| "--without-weather".to_owned());
+    let background_faults = (plan.climate != FaultRates::default()).then(|| "--without-weather".to_owned());
     let others = Part::value_variants().iter().filter(|&&part| plan.has(part)).map(|part| part.flag());
-    faults.chain(others).chain(joins).chain(loss).chain(weather).collect()
+    faults.chain(others).chain(joins).chain(loss).chain(background_faults).collect()
 }
 
 /// Removes a run that has ended from `running`, and returns its result.

@@ -28,7 +28,7 @@ pub(crate) async fn watch_cpu(context: Arc<NodeContext>) {
 
         let report: CpuReport = meter.add(&used, cores);
         if context.routes.borrow().cpu.get(&context.node) != Some(&report) {
-            context.tell_router(RouterMessage::Cpu(report));
+            context.notify_router(RouterMessage::Cpu(report));
         }
     }
 }

@@ -143,7 +143,7 @@ pub(crate) async fn publish_loads(context: Arc<NodeContext>) {
         let loads: Vec<PartitionLoad> = local.values().map(|replica| replica.load().now()).collect();
         if loads != published {
             published = loads;
-            context.tell_router(RouterMessage::Publish);
+            context.notify_router(RouterMessage::Publish);
         }
 
         // The gauges visit every keyspace, and reads do not change them.

@@ -369,10 +369,10 @@ fn lacks_progress(context: &NodeContext) -> bool {
             .partitions()
             .any(|id| context.rejection_at(id).is_some_and(|error| error.out_of_memory));
     let is_flushing = memory.limit().is_some_and(|limit| context.storage.unflushed_bytes() > limit / 32);
-    let lacks_room = memory.is_full()
+    let lacks_free_space = memory.is_full()
         || memory.wanted_bytes.load(Ordering::Relaxed) > 0
         || memory.refused.load(Ordering::Relaxed) > 0;
-    is_other_full || lacks_room && memory.is_evicting() && freed < PROGRESS_BYTES && !is_flushing
+    is_other_full || lacks_free_space && memory.is_evicting() && freed < PROGRESS_BYTES && !is_flushing
 }
 
 /// The delay until the next reading: less than the time that the node needs to fill its free memory.
@@ -437,7 +437,7 @@ pub(crate) async fn watch_memory(
         } else {
             tracing::info!(usage, "memory is available again: puts are accepted");
         }
-        context.tell_router(RouterMessage::Publish);
+        context.notify_router(RouterMessage::Publish);
     }
 }
 

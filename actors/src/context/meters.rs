@@ -50,7 +50,7 @@ impl Meters {
         }
         let mut meters = lock(&self.meters);
         if meters.len() >= METERS_KEPT && !meters.contains_key(&whose) {
-            meters.retain(|_, meter| !meter.is_rested(now));
+            meters.retain(|_, meter| !meter.is_idle(now));
         }
         meters.entry(whose).or_default().take(rate, now, requests, bytes)
     }

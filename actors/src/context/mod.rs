@@ -368,7 +368,7 @@ impl NodeContext {
     /// Marks this node as stopping: it is no longer ready, and other nodes transfer nothing to it.
     pub(crate) fn begin_stopping(&self) {
         self.stopping.store(true, Ordering::Release);
-        self.tell_router(RouterMessage::Publish);
+        self.notify_router(RouterMessage::Publish);
     }
 
     /// The system group's state as applied here.
@@ -419,7 +419,7 @@ impl NodeContext {
     }
 
     /// Sends to this node's router. If it has died, the message is dropped: a restarted router rebuilds its state.
-    pub(crate) fn tell_router(&self, message: RouterMessage) {
+    pub(crate) fn notify_router(&self, message: RouterMessage) {
         if let Some(router) = self.router.load().as_ref() {
             let _ = router.cast(message);
         }

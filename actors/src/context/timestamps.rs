@@ -68,7 +68,7 @@ impl NodeContext {
         let (now, lease) = (self.now(), self.granted_lease());
         let leads = self.system_group.core(|group| {
             let is_confirmed = || asked_at.is_some() && group.heard_majority(now) >= asked_at;
-            group.leads_with_all().then(|| (group.term(), group.has_lease(now, lease) || is_confirmed()))
+            group.is_ready_leader().then(|| (group.term(), group.has_lease(now, lease) || is_confirmed()))
         });
         let Some((term, may_issue)) = leads.flatten() else {
             issuing.leading = None;

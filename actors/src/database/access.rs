@@ -84,7 +84,7 @@ impl Database {
         };
         let vouched = issuer.check(&token, now_ms).await;
         let vouched = vouched.map_err(|why| Error::unauthenticated(format!("the token: {why}")))?;
-        rules.by_word(&vouched.user, Some(vouched.ends_ms)).ok_or_else(|| {
+        rules.sign_in_external(&vouched.user, Some(vouched.ends_ms)).ok_or_else(|| {
             Error::unauthenticated(format!("there is no user {:?} with --external", vouched.user))
         })
     }
@@ -106,7 +106,7 @@ impl Database {
         let _turn = turn.map_err(|_| {
             Error::overloaded("too many concurrent authentication attempts: try again in a moment")
         })?;
-        if !password::is_right(kept, text).await {
+        if !password::verify(kept, text).await {
             return Err(bad_login());
         }
         let (Some(fingerprint), Some(signed)) = (fingerprint, signed) else { return Err(bad_login()) };
@@ -473,7 +473,7 @@ impl Database {
         match self.change(SystemCommand::Access(command), context).await? {
             SystemApplied::AccessChanged(epoch) => {
                 self.until(context, |system| system.epoch >= epoch).await;
-                self.until_heard(epoch, context).await;
+                self.wait_for_propagation(epoch, context).await;
                 Ok(epoch.0)
             }
             SystemApplied::Refused(why) => Err(Error::invalid(why)),

@@ -72,7 +72,7 @@ impl Database {
             Ok(rules) => rules,
             Err(error) => return refuse_all(&ops, &error),
         };
-        if rules.are_silent() && ops.iter().all(|op| self.allow_op(&rules, None, op).is_ok()) {
+        if rules.need_no_checks() && ops.iter().all(|op| self.allow_op(&rules, None, op).is_ok()) {
             return self.execute(ops, context).await;
         }
         let user = self.user(&rules, context);
@@ -124,7 +124,7 @@ impl Database {
         self.context.check_caught_up().ok()?;
         let routes = self.context.routes.borrow();
         let rules = routes.table.rules();
-        if rules.are_silent() {
+        if rules.need_no_checks() {
             self.allow_op(rules, None, get).ok()?;
             return self.get_local(get, context);
         }
@@ -147,7 +147,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Page, Error> {
         let rules = self.current_rules()?;
-        if rules.are_silent() {
+        if rules.need_no_checks() {
             return self.scan(scan, context).await;
         }
         let user = self.user(&rules, context);
@@ -173,7 +173,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<(), Error> {
         let rules = self.rules();
-        if changes.is_empty() || rules.are_silent() {
+        if changes.is_empty() || rules.need_no_checks() {
             return Ok(());
         }
         let user = self.user(&rules, context);
@@ -193,7 +193,7 @@ impl Database {
         context: &RequestContext,
     ) -> Option<trandb_cluster::wire::PackedPage> {
         let rules = self.current_rules().ok()?;
-        if rules.are_silent() {
+        if rules.need_no_checks() {
             return self.scan_packed(scan, context);
         }
         let user = self.user(&rules, context);
@@ -219,7 +219,7 @@ impl Database {
         };
         let involves_sql = rules.has_sql_keyspaces() || ops.iter().any(|op| matches!(op, TxnOp::Sql(_)));
         let is_harmless = || !involves_sql || self.allow_txn(&rules, None, &request).is_ok();
-        if rules.are_silent() && is_harmless() {
+        if rules.need_no_checks() && is_harmless() {
             return self.txn(request, context).await;
         }
         let user = self.user(&rules, context);
@@ -304,7 +304,7 @@ impl Database {
             })?;
         }
         let requested: Vec<RequestedOp> =
-            if rules.are_silent() { Vec::new() } else { writes.iter().map(RequestedOp::of).collect() };
+            if rules.need_no_checks() { Vec::new() } else { writes.iter().map(RequestedOp::of).collect() };
         drop(writes);
 
         self.charge(&rules, user, &requested)?;
@@ -322,7 +322,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Option<Admitted>, Error> {
         self.context.check_caught_up()?;
-        if self.context.routes.borrow().table.rules().are_silent() {
+        if self.context.routes.borrow().table.rules().need_no_checks() {
             return Ok(None);
         }
         let rules = self.rules();

@@ -20,7 +20,7 @@ const PEER_MAX: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 256;
 
 /// Delivers notifications to the clients of this node.
-pub(crate) fn tell_clients(context: &NodeContext, announcements: &[Announcement]) {
+pub(crate) fn notify_clients(context: &NodeContext, announcements: &[Announcement]) {
     for announcement in announcements {
         // Sending fails if no client is listening, which is not an error.
         let _ = context.announcements.send(Arc::new(announcement.clone()));
@@ -30,7 +30,7 @@ pub(crate) fn tell_clients(context: &NodeContext, announcements: &[Announcement]
 impl Database {
     /// Delivers notifications to the clients of all nodes, starting with this one.
     pub(crate) async fn announce(&self, announcements: &[Announcement], context: &RequestContext) {
-        tell_clients(&self.context, announcements);
+        notify_clients(&self.context, announcements);
         let others = self.context.hub.peers().into_keys().filter(|node| *node != self.context.node);
         join_all(others.map(|node| self.announce_to(node, announcements, context))).await;
     }

@@ -143,7 +143,7 @@ impl Database {
 
         let command = LayoutCommand::Gather(database.id, database.keyspaces.clone());
         let state = self.change_layout(command, context).await?;
-        self.until_heard(state.epoch, context).await;
+        self.wait_for_propagation(state.epoch, context).await;
         Ok(())
     }
 

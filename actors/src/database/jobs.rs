@@ -97,7 +97,7 @@ impl Database {
         let job = view_by_token(&state, token)
             .ok_or_else(|| Error::unavailable("the node does not know the job"))?;
         if job.is_published || !job.state.is_active() {
-            self.until_heard(state.epoch, context).await;
+            self.wait_for_propagation(state.epoch, context).await;
         }
         Ok(JobResponse::Job(job))
     }
@@ -121,7 +121,7 @@ impl Database {
             ))),
             JobRequest::Cancel(id) => {
                 let state = self.change_jobs(JobCommand::Cancel(id), context).await?;
-                self.until_heard(state.epoch, context).await;
+                self.wait_for_propagation(state.epoch, context).await;
                 Ok(JobResponse::Jobs(all_views(&state)))
             }
             JobRequest::Backups(destination) => self.list_backups(&normalized(&destination)?).await,

@@ -154,12 +154,12 @@ impl Database {
             }
         };
         self.until(context, |system| predicate(system, id)).await;
-        self.until_heard(self.context.system().epoch, context).await;
+        self.wait_for_propagation(self.context.system().epoch, context).await;
         Ok(id)
     }
 
     /// Waits until this node and all reachable nodes use the partition map of this epoch, or until a timeout.
-    pub(crate) async fn until_heard(&self, epoch: Epoch, context: &RequestContext) {
+    pub(crate) async fn wait_for_propagation(&self, epoch: Epoch, context: &RequestContext) {
         let wait_until = context.deadline.min(Instant::now() + PROPAGATION_MAX);
         let mut routes = self.context.routes.subscribe();
         let knows = |(node, known): (&NodeId, &Epoch)| *known >= epoch || !self.context.is_node_up(*node);

@@ -84,7 +84,7 @@ impl Database {
             }
         };
         let state = self.change_layout(command, context).await?;
-        self.until_heard(state.epoch, context).await;
+        self.wait_for_propagation(state.epoch, context).await;
         Ok(Survey::now(&self.context).report())
     }
 

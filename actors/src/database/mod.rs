@@ -58,7 +58,7 @@ mod upgrade;
 mod verify;
 mod view;
 
-pub(crate) use announce::{ANNOUNCEMENTS_MAX, tell_clients};
+pub(crate) use announce::{ANNOUNCEMENTS_MAX, notify_clients};
 pub(crate) use closing::receive_closed;
 pub(crate) use coordinators::CoordinatorsActor;
 pub(crate) use for_partitions::ForPartitions;

@@ -55,7 +55,7 @@ impl Database {
             let state = self
                 .change_layout(LayoutCommand::Regions(RegionCommand::SetPolicy(keyspace, policy)), context)
                 .await?;
-            self.until_heard(state.epoch, context).await;
+            self.wait_for_propagation(state.epoch, context).await;
         }
 
         let scopes = tokio::time::timeout_at(context.deadline, self.policy_scopes()).await;

@@ -119,7 +119,7 @@ impl Database {
         };
         let job = view(&state, awaited, self.timestamp(context).await?)?;
         if !job.state.is_active() {
-            self.until_heard(state.epoch, context).await;
+            self.wait_for_propagation(state.epoch, context).await;
         }
         Ok(JobResponse::Job(job))
     }
@@ -133,7 +133,7 @@ impl Database {
                 back, and `trandb standby promote` makes it writable if the other cluster is lost",
             ));
         }
-        self.until_heard(state.epoch, context).await;
+        self.wait_for_propagation(state.epoch, context).await;
         let message = "the switchover was abandoned, and this cluster accepts writes".to_owned();
         Ok(JobResponse::Job(JobView {
             id: 0,

@@ -47,7 +47,7 @@ impl Database {
             match point {
                 Some(point) => linger(point).await,
                 // Clients can write at every node when the switchover reports that it was abandoned.
-                None => self.until_heard(state.epoch, context).await,
+                None => self.wait_for_propagation(state.epoch, context).await,
             }
         }
 

@@ -117,7 +117,7 @@ impl<'a> Loader<'a> {
                 loader.names.push((name, new.name.clone()));
             }
         }
-        run.database.until_heard(run.context.system().epoch, &request()).await;
+        run.database.wait_for_propagation(run.context.system().epoch, &request()).await;
         Ok(loader)
     }
 
@@ -278,7 +278,7 @@ impl<'a> Loader<'a> {
                 policies: self.policies,
             })))
             .await?;
-        self.run.database.until_heard(state.epoch, &request()).await;
+        self.run.database.wait_for_propagation(state.epoch, &request()).await;
         Ok(())
     }
 }

@@ -121,7 +121,7 @@ async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
         .then(|| source.settings().ok_or_else(no_settings))
         .transpose()?;
     let check_empty = || persist(|context| Box::pin(async move { run.database.check_empty(&context).await }));
-    run.database.until_heard(run.context.system().epoch, &request()).await;
+    run.database.wait_for_propagation(run.context.system().epoch, &request()).await;
     check_empty().await?;
 
     let mut keyspaces = source.metadata.keyspaces.clone();

@@ -43,7 +43,7 @@ async fn judge(context: &NodeContext, announce: watch::Sender<bool>) {
             announce.send_replace(verdict.is_some());
         }
         if std::mem::replace(&mut was_short, context.storage.is_short()) != was_short {
-            context.tell_router(RouterMessage::Publish);
+            context.notify_router(RouterMessage::Publish);
         }
         if matches!(verdict, Some(Unfit::DiskSlow | Unfit::Probation))
             && sample.syncs == 0
@@ -78,7 +78,7 @@ fn publish(context: &NodeContext, verdict: Option<Unfit>) {
         Some(reason) => tracing::warn!(%reason, "the node is unfit to lead"),
         None => tracing::info!("the node is fit to lead again"),
     }
-    context.tell_router(RouterMessage::Publish);
+    context.notify_router(RouterMessage::Publish);
     for actor in context.local.load().values().filter_map(|replica| replica.actor()) {
         // An actor that has died reads the verdict itself after its restart.
         let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));

@@ -38,7 +38,7 @@ pub(super) async fn admit(
         return Answer::Removed;
     }
     if system.instances().get(&node) == Some(&instance) {
-        context.tell_router(RouterMessage::Moved(node, addresses.peer.clone()));
+        context.notify_router(RouterMessage::Moved(node, addresses.peer.clone()));
     }
     let leader = context.leader(PartitionId::SYSTEM);
     if leader == Some(context.node)
@@ -182,7 +182,7 @@ pub(super) async fn catch_up(context: Arc<NodeContext>) {
             Ok(Answer::Discovered { members, .. }) => {
                 let peers = members.into_iter().map(|(node, addresses)| (node, addresses.peer));
                 let peers = peers.filter(|(node, peer)| *node != context.node && !peer.is_empty()).collect();
-                context.tell_router(RouterMessage::Members(epoch, peers));
+                context.notify_router(RouterMessage::Members(epoch, peers));
             }
             Ok(other) => tracing::debug!(at, ?other, "the members were not told"),
             Err(error) => tracing::debug!(at, %error, "the members were not told"),

@@ -12,6 +12,9 @@
 //! behind.
 
 mod catching_up;
+mod disk_space;
+#[cfg(test)]
+mod disk_space_tests;
 mod error;
 mod first_admin;
 mod fitness;
@@ -28,9 +31,6 @@ mod parts;
 mod read_only_tests;
 mod readiness;
 mod recovery;
-mod room;
-#[cfg(test)]
-mod room_tests;
 mod root;
 mod starting;
 mod status;
@@ -41,10 +41,10 @@ mod upgrade;
 use handover::hand_over;
 
 pub use crate::context::Fatal;
+pub use disk_space::ENGINE_FREE_BYTES;
 pub use error::StartError;
 pub use options::{DiskWork, NodeOptions, ProcessInfo, StorageSource};
 pub use recovery::{Recovery, RecoveryError};
-pub use room::ENGINE_ROOM;
 pub use status::NodeStatus;
 
 use crate::context::NodeContext;
@@ -67,9 +67,9 @@ use trandb_cluster::forming::normalize;
 use trandb_cluster::system::{LEVEL, NodeAddresses};
 use trandb_cluster::{ClusterId, NodeId};
 use trandb_runtime::config::Config;
+use trandb_runtime::foreign_clients::Places;
 use trandb_runtime::net::Listener;
 use trandb_runtime::peer::{PeerHub, PeerOptions};
-use trandb_runtime::strangers::Places;
 use trandb_runtime::tls::Nets;
 
 /// The addresses of a node's listeners.

@@ -23,7 +23,7 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
         let ids: Vec<PartitionId> = stalled.iter().copied().collect();
         if context.replica_health.set_stalled(stalled) {
             sweep.hurry();
-            context.tell_router(RouterMessage::Publish);
+            context.notify_router(RouterMessage::Publish);
             if !ids.is_empty() {
                 tracing::warn!(partitions = names(&ids), "replication is stalled");
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use trandb_runtime::clock::{Clock, SystemClock};
 use trandb_runtime::config::{Config, LiveConfig};
 use trandb_runtime::disk::Disk;
-use trandb_runtime::engine::{Engine, Told};
+use trandb_runtime::engine::{Engine, ProgressCallback};
 use trandb_runtime::memory::{Meter, SystemMeter, available};
 use trandb_runtime::net::{Net, RealNet};
 use trandb_runtime::process_control::ProcessControl;
@@ -30,7 +30,7 @@ pub struct NodeOptions {
     /// Where the data is stored.
     pub storage: StorageSource,
     /// Receives the progress of converting checkpoints to another storage engine, if that is needed.
-    pub conversion: Told,
+    pub conversion: ProgressCallback,
     /// The address of the unused listener that ractor_cluster requires; port 0 picks any.
     pub park: SocketAddr,
     /// The host name, version and metrics that the HTTP listener reports.

@@ -57,7 +57,7 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
         context.replica_health.set_behind(behind);
         if is_done {
             tracing::info!("the replicas on this node have caught up");
-            return context.tell_router(RouterMessage::Publish);
+            return context.notify_router(RouterMessage::Publish);
         }
         sleep(INTERVAL).await;
     }
@@ -125,7 +125,7 @@ impl Placement {
 async fn caught_up(context: Arc<NodeContext>, id: PartitionId) -> Option<PartitionId> {
     let leader = context.with_group(id, |group| group.leader())??;
     if leader == context.node {
-        return context.with_group(id, |group| group.leads_with_all())?.then_some(id);
+        return context.with_group(id, |group| group.is_ready_leader())?.then_some(id);
     }
 
     let target = digest(&context, leader, id, None).await.ok()?.applied;

@@ -349,7 +349,7 @@ async fn watch_map(context: Arc<NodeContext>) {
         // Also on the first iteration: the log may have been replayed between the router's start and this task's. A restarted node that
         // missed that change would know no peers, and so would never receive another.
         system.borrow_and_update();
-        context.tell_router(RouterMessage::MapChanged);
+        context.notify_router(RouterMessage::MapChanged);
         if system.changed().await.is_err() {
             return;
         }
@@ -363,7 +363,7 @@ async fn watch_gossip(context: Arc<NodeContext>) {
         let news = Arc::new(heard.borrow_and_update().clone());
         // The router reads the gossip of all peers each time, so a large cluster collects changes for longer.
         let pause = Duration::from_millis(news.len() as u64 / 8 * 16);
-        context.tell_router(RouterMessage::Heard(news));
+        context.notify_router(RouterMessage::Heard(news));
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
@@ -388,7 +388,7 @@ async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessa
             tracing::info!(peer = %found, "a peer is up");
             let _ = replicas.cast(ReplicasMessage::PeerFound(*found));
             // The peer has missed everything published before its link was established.
-            context.tell_router(RouterMessage::Publish);
+            context.notify_router(RouterMessage::Publish);
         }
         up = now;
         if states.changed().await.is_err() {

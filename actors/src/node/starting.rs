@@ -9,7 +9,8 @@ use super::storage::Storage;
 use super::tasks::OnFailure::{Restart, StopNode};
 use super::tasks::Task;
 use super::{
-    Addresses, StartError, catching_up, first_admin, fitness, members, monitor, readiness, room, upgrade,
+    Addresses, StartError, catching_up, disk_space, first_admin, fitness, members, monitor, readiness,
+    upgrade,
 };
 use crate::alarms::Alarms;
 use crate::context::{
@@ -198,7 +199,7 @@ impl Starting {
                 &(with_system.clone(), wal_actor.clone()),
                 |((context, system), wal)| keep_log_short(context, system, wal),
             ),
-            Task::new("log_space", Restart, &context, room::watch_log),
+            Task::new("log_space", Restart, &context, disk_space::watch_log),
             Task::new("fitness", StopNode, &context, fitness::watch),
             Task::new("rollback_detection", Restart, &context, members::handle_rollback),
             Task::new("version_fence", Restart, &context, upgrade::follow_version),
@@ -246,7 +247,7 @@ impl Starting {
                 "engine_health",
                 Restart,
                 &(context.clone(), directory),
-                |(context, directory)| room::watch_engine(context, directory),
+                |(context, directory)| disk_space::watch_engine(context, directory),
             ));
         }
         if let Some(nodes) = view.founders.clone() {

@@ -17,7 +17,9 @@ use trandb_runtime::cipher::Cipher;
 use trandb_runtime::config::Config;
 use trandb_runtime::datadir::{self, DataDir, DataDirError, Identity};
 use trandb_runtime::disk::{Disk, RealDisk, SimDisk};
-use trandb_runtime::engine::{self, EncryptedEngine, Engine, EngineError, MemoryEngine, Told, Worker};
+use trandb_runtime::engine::{
+    self, EncryptedEngine, Engine, EngineError, MemoryEngine, ProgressCallback, Worker,
+};
 use trandb_runtime::migration::{Migration, MigrationError};
 use trandb_runtime::raft::decode_command;
 use trandb_runtime::random::Random;
@@ -61,7 +63,7 @@ impl Storage {
     pub(super) async fn open(
         config: &Config,
         storage_source: StorageSource,
-        conversion: Told,
+        conversion: ProgressCallback,
         random: &Random,
         memory_bytes: Option<u64>,
     ) -> Result<Self, StartError> {
@@ -83,9 +85,13 @@ impl Storage {
                 let (key, old_key) = (config.storage.key.expose(), config.storage.old_key.expose());
                 let cipher = Cipher::of(&path, key, old_key, config.storage.cipher, is_new, random)?;
                 let cache_bytes = memory_bytes.map(|bytes| bytes / CACHE_PART);
-                let (directory, engine) =
-                    engine::open_aside(directory, config.storage.engine.named(), cache_bytes, conversion)
-                        .await?;
+                let (directory, engine) = engine::open_in_background(
+                    directory,
+                    config.storage.engine.named(),
+                    cache_bytes,
+                    conversion,
+                )
+                .await?;
                 let engine = match &cipher {
                     Some(cipher) => Arc::new(EncryptedEngine::new(engine, cipher.clone())),
                     None => engine,

@@ -68,7 +68,7 @@ impl Partition {
         let mut now = Now { write_rate, ..self.context.turn_now(self.id) };
         now.oldest_snapshot =
             now.oldest_snapshot.map(|oldest| oldest.max(self.merges.garbage.oldest_snapshot_kept));
-        let (due, lead, is_cut_off, sleeps, patience) = loop {
+        let (due, lead, is_cut_off, sleeps, batching_policy) = loop {
             let (effects, then) = self.core(|core| {
                 core.group_mut().set_round_trip(self.context.hub.round_trip());
                 let effects = core.turn(&now, inputs);
@@ -76,7 +76,13 @@ impl Partition {
                 let lead = (group.term(), group.leader(), group.vote());
                 (
                     effects,
-                    (core.next_due(), lead, group.is_cut_off(now.time), group.sleeps(), core.patience()),
+                    (
+                        core.next_due(),
+                        lead,
+                        group.is_cut_off(now.time),
+                        group.sleeps(),
+                        core.batching_policy(),
+                    ),
                 )
             });
             let mut effects = effects?;
@@ -99,7 +105,7 @@ impl Partition {
         self.wake_at(due, now.time);
         self.report_leader(lead, is_cut_off);
         self.notice_sleep(sleeps);
-        if self.input_queue.end_turn(patience) {
+        if self.input_queue.end_turn(batching_policy) {
             self.request_turn();
         }
         Ok(())
@@ -294,7 +300,7 @@ impl Partition {
             self.context.gauges.election(self.id);
         }
         if std::mem::replace(&mut self.is_cut_off, is_cut_off) != is_cut_off {
-            self.context.tell_router(RouterMessage::Publish);
+            self.context.notify_router(RouterMessage::Publish);
         }
         if (term, leader) == (self.seen.term, self.seen.leader)
             && (!self.is_settling || self.core(|core| core.group().is_settling()))
@@ -315,10 +321,10 @@ impl Partition {
             voters: members.voters.into_iter().collect(),
             learners: members.learners.into_iter().collect(),
         };
-        self.tell_router();
+        self.notify_router();
     }
 
-    pub(super) fn tell_router(&self) {
-        self.context.tell_router(RouterMessage::Seen(self.id, self.seen.clone()));
+    pub(super) fn notify_router(&self) {
+        self.context.notify_router(RouterMessage::Seen(self.id, self.seen.clone()));
     }
 }

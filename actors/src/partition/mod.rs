@@ -371,7 +371,7 @@ impl Partition {
         self.replica.load().set_usage(usage);
         if self.seen.applied != applied {
             self.seen.applied = applied;
-            self.tell_router();
+            self.notify_router();
         }
     }
 }

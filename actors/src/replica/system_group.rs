@@ -377,7 +377,7 @@ impl System {
                 self.context.gauges.leader_changed(PartitionId::SYSTEM);
             }
             self.seen = lead.clone();
-            self.context.tell_router(RouterMessage::Seen(PartitionId::SYSTEM, lead));
+            self.context.notify_router(RouterMessage::Seen(PartitionId::SYSTEM, lead));
         }
     }
 

@@ -9,7 +9,7 @@ use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Login, Ru
 /// Checks and changes privileges.
 pub trait Authorization {
     /// Checks that the user may read the cluster's status.
-    fn may_look(&self, user: Option<SignedIn>) -> Result<(), Error>;
+    fn authorize_monitoring(&self, user: Option<SignedIn>) -> Result<(), Error>;
 
     /// Users, roles and tokens.
     fn access(

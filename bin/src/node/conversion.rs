@@ -4,13 +4,13 @@ use std::io::IsTerminal;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_runtime::engine::{Conversion, Told};
+use trandb_runtime::engine::{Conversion, ProgressCallback};
 
 /// The interval between log lines.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// Returns the callback that displays a conversion's progress.
-pub(super) fn progress_callback() -> Told {
+pub(super) fn progress_callback() -> ProgressCallback {
     if std::io::stderr().is_terminal() {
         // Created on the first progress report.
         let bar = std::sync::OnceLock::new();

@@ -10,7 +10,7 @@ use trandb_runtime::memory::Meter;
 use trandb_runtime::net::{RealNet, machine_name};
 use trandb_server::{
     NodeOptions, NodeStatus, ProcessInfo, RunningNode, StartError, listen_for_probes,
-    start_when_there_is_room,
+    start_when_disk_has_space,
 };
 
 /// A running node.
@@ -50,7 +50,7 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
         conversion: conversion::progress_callback(),
         ..NodeOptions::real(Config::clone(&live.get()), process.clone())
     };
-    let node = start_when_there_is_room(&options).await.map_err(failure)?;
+    let node = start_when_disk_has_space(&options).await.map_err(failure)?;
     label.set(node.node());
     Ok(Node { node, is_encrypted: config.tls.is_on(), _probes: probes })
 }

@@ -284,7 +284,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Which inputs can currently be deferred instead of starting a turn.
-    pub fn patience(&self) -> BatchingPolicy {
+    pub fn batching_policy(&self) -> BatchingPolicy {
         let waits = !self.reads.is_empty()
             || self.locks.awaits_majority()
             || self.hand_over.is_some()

@@ -71,7 +71,7 @@ impl Meter {
     }
 
     /// Whether all usage is paid off, so that the meter can be discarded.
-    pub fn is_rested(&self, now: Duration) -> bool {
+    pub fn is_idle(&self, now: Duration) -> bool {
         self.requests.0 <= now && self.bytes.0 <= now
     }
 }
@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(meter.take(rate, at(0), 1, 5000), Ok(()));
         assert_eq!(meter.take(rate, at(1000), 1, 1), Err(at(3000)));
         assert_eq!(meter.take(rate, at(4000), 1, 1), Ok(()));
-        assert!(!meter.is_rested(at(5000)) && meter.is_rested(at(5001)));
+        assert!(!meter.is_idle(at(5000)) && meter.is_idle(at(5001)));
         assert_eq!(Meter::default().take(Rate::default(), at(0), 1 << 40, 1 << 40), Ok(()));
     }
 }

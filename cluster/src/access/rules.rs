@@ -234,7 +234,7 @@ impl Rules {
     }
 
     /// Whether requests need no checks at all.
-    pub fn are_silent(&self) -> bool {
+    pub fn need_no_checks(&self) -> bool {
         self.principals.users.is_empty() && self.keyspaces.is_empty() && self.read_only.is_none()
     }
 
@@ -246,7 +246,7 @@ impl Rules {
     }
 
     /// Accepts an externally authenticated identity, if that user allows external authentication.
-    pub fn by_word(&self, name: &str, ends_ms: Option<u64>) -> Option<SignedIn> {
+    pub fn sign_in_external(&self, name: &str, ends_ms: Option<u64>) -> Option<SignedIn> {
         let (user, _) = self.principals.users.iter().find(|(_, user)| user.external && user.name == name)?;
         Some(SignedIn { user: *user, proof: Proof::External { ends_ms } })
     }
@@ -499,19 +499,23 @@ mod tests {
         let before = rules(&access, &user);
         let by_password = SignedIn { user: one, proof: Proof::Password([1; 8]) };
         let by_token = before.by_token(token, 9).expect("is good");
-        let by_word = before.by_word("ada", Some(10)).expect("counts");
-        for signed in [by_password, by_token, by_word] {
+        let sign_in_external = before.sign_in_external("ada", Some(10)).expect("counts");
+        for signed in [by_password, by_token, sign_in_external] {
             assert_eq!(before.user(signed, 9), Some(one), "{signed:?}");
         }
-        assert_eq!([by_token, by_word].map(|signed| before.user(signed, 10)), [None; 2], "they have expired");
-        assert_eq!((before.by_token(token, 10), before.by_word("bob", None)), (None, None));
+        assert_eq!(
+            [by_token, sign_in_external].map(|signed| before.user(signed, 10)),
+            [None; 2],
+            "they have expired"
+        );
+        assert_eq!((before.by_token(token, 10), before.sign_in_external("bob", None)), (None, None));
 
         (user.password, user.external) = (Some(password(2)), false);
         access.tokens.clear();
         let after = rules(&access, &user);
-        for signed in [by_password, by_token, by_word] {
+        for signed in [by_password, by_token, sign_in_external] {
             assert_eq!(after.user(signed, 9), None, "{signed:?}");
         }
-        assert_eq!(after.by_word("ada", None), None);
+        assert_eq!(after.sign_in_external("ada", None), None);
     }
 }

@@ -551,7 +551,7 @@ impl Group {
     }
 
     /// Whether this replica is the leader and has applied all entries committed in earlier terms.
-    pub fn leads_with_all(&self) -> bool {
+    pub fn is_ready_leader(&self) -> bool {
         self.leads() && self.applied().term == self.term()
     }
 

@@ -121,7 +121,8 @@ impl Group {
         };
         let is_changing =
             self.membership().is_joint() || self.is_settling() || raft.lead_transferee.is_some();
-        let is_applied = self.applied() == last && self.leads_with_all() && self.announce_commit_at.is_none();
+        let is_applied =
+            self.applied() == last && self.is_ready_leader() && self.announce_commit_at.is_none();
         is_applied
             && !is_changing
             && self.membership().votes(self.options.me)

@@ -127,7 +127,7 @@ impl World {
     /// The only leader.
     pub(crate) fn leader(&self) -> NodeId {
         let leaders: Vec<NodeId> =
-            self.alive().filter(|node| node.leads_with_all()).map(|node| node.id).collect();
+            self.alive().filter(|node| node.is_ready_leader()).map(|node| node.id).collect();
         let [leader] = leaders[..] else { panic!("seed {}: {leaders:?} lead", self.seed) };
         leader
     }
@@ -268,7 +268,7 @@ impl World {
                 // Like the real caller, let new members catch up first, and never remove the leader.
                 let up = self.alive().map(|node| node.id).collect::<Vec<_>>();
                 let group = self.nodes.get_mut(&id).unwrap().group.as_mut();
-                let Some(group) = group.filter(|group| group.leads_with_all()) else { return };
+                let Some(group) = group.filter(|group| group.is_ready_leader()) else { return };
                 let known = group.matched();
                 let last = group.last().index;
                 let caught_up = |node: &NodeId| known.get(node).is_some_and(|at| at + 20 > last);
@@ -394,7 +394,7 @@ impl World {
     fn check(&self) {
         let holds = |node: &&Node| {
             let group = node.group.as_ref().unwrap();
-            group.leads_with_all() && group.has_lease(node.now(self.time), LEASE)
+            group.is_ready_leader() && group.has_lease(node.now(self.time), LEASE)
         };
         let holders: Vec<&Node> = self.alive().filter(holds).collect();
         assert!(holders.len() <= 1, "seed {}: two leaders hold a lease", self.seed);
@@ -410,7 +410,7 @@ impl World {
 }
 
 impl Node {
-    fn leads_with_all(&self) -> bool {
-        self.group.as_ref().is_some_and(trandb_cluster::raft::Group::leads_with_all)
+    fn is_ready_leader(&self) -> bool {
+        self.group.as_ref().is_some_and(trandb_cluster::raft::Group::is_ready_leader)
     }
 }

@@ -35,7 +35,7 @@ impl ClusterService for Cluster {
     ) -> Result<Response<GetTopologyResponse>, Status> {
         let (call, _) = Call::of(request);
         let backend = call.backend();
-        backend.may_look(call.user).map_err(status)?;
+        backend.authorize_monitoring(call.user).map_err(status)?;
         call.client.shared.metrics.count(Kind::Topology, Outcome::Ok);
 
         let nodes = backend.endpoints().into_iter().map(|node| Node {

@@ -38,7 +38,7 @@ use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_proto::cluster_service_server::ClusterServiceServer;
 use trandb_proto::kv_service_server::KvServiceServer;
 use trandb_proto::sql_service_server::SqlServiceServer;
-use trandb_runtime::strangers::{ListenerKind, Places, turn_away};
+use trandb_runtime::foreign_clients::{ListenerKind, Places, reject_protocol};
 use trandb_runtime::tls::replayed;
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
@@ -197,7 +197,7 @@ async fn expect_preface(mut stream: BoxedStream, places: &Places) -> Result<Boxe
     let mut first = Vec::new();
     while !first.starts_with(PREFACE) {
         if !PREFACE.starts_with(&first) {
-            let protocol = turn_away(&mut stream, &first, ListenerKind::Grpc, places).await;
+            let protocol = reject_protocol(&mut stream, &first, ListenerKind::Grpc, places).await;
             let name = protocol.map_or("another protocol", |protocol| protocol.name());
             return Err(Closed::Fault(Error::invalid(format!("the client speaks {name}"))));
         }

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::{EncodedKey, Error, KeyspaceId};
-use trandb_runtime::fault::{Happens, STEPS, choose, hold_nobody};
+use trandb_runtime::fault::{Happens, STEPS, choose, clear_holds};
 
 /// The longest pause that `hold` can inject.
 const HOLD_MS_MAX: u64 = 10_000;
@@ -53,7 +53,7 @@ pub(super) async fn end(request: Request) -> Result<StatusCode, Failure> {
 pub(super) async fn hold(request: Request) -> Result<StatusCode, Failure> {
     let query = Query::parse(request.uri().query(), &["at", "ms"])?;
     let (step, ms) = (step(&query)?, query.parsed("ms", "milliseconds")?.unwrap_or_default());
-    hold_nobody();
+    clear_holds();
     if ms > 0 {
         choose(None, step, Happens::Hold(Duration::from_millis(HOLD_MS_MAX.min(ms))));
     }

@@ -3,7 +3,7 @@
 use super::Http;
 use super::answer::answer;
 use super::paced::{PacedStream, RequestPhase};
-use crate::connection::{Closed, Connection, farewell};
+use crate::connection::{Closed, Connection, close_with_message};
 use crate::listen::{BoxedStream, CertifiedUser};
 use axum::Router;
 use axum::body::Body;
@@ -24,7 +24,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use trandb_cluster::Error;
-use trandb_runtime::strangers::{ListenerKind, Protocol, turn_away};
+use trandb_runtime::foreign_clients::{ListenerKind, Protocol, reject_protocol};
 
 /// The limit of a request head, and of the buffered part of a body. It holds a percent-encoded key of the maximum size several times over.
 /// A larger head gets status 431.
@@ -108,7 +108,8 @@ pub(super) async fn serve(
 
     let (mut stream, foreign_bytes) = served.into_parts().io.into_inner().into_parts();
     if let Some(first) = foreign_bytes {
-        let protocol = turn_away(&mut stream, &first, ListenerKind::Http, &http.options.gateway.places).await;
+        let protocol =
+            reject_protocol(&mut stream, &first, ListenerKind::Http, &http.options.gateway.places).await;
         let name = protocol.map_or("another protocol", Protocol::name);
         return Closed::Fault(Error::invalid(format!("the client speaks {name}")));
     }
@@ -116,7 +117,7 @@ pub(super) async fn serve(
         Ok(()) => (ordered.map_or(Closed::ByClient, Closed::Ordered), &b""[..]),
         Err(error) => reason(error),
     };
-    farewell(&mut stream, final_response).await;
+    close_with_message(&mut stream, final_response).await;
     drop(slot);
     closed
 }
@@ -152,5 +153,5 @@ pub(super) async fn refuse(mut stream: BoxedStream, error: Error, request_id: St
     )
     .into_bytes();
     answer.extend_from_slice(&body);
-    farewell(&mut stream, &answer).await;
+    close_with_message(&mut stream, &answer).await;
 }

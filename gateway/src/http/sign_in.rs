@@ -50,7 +50,7 @@ pub(super) async fn user_of(
         Presented::Header(credentials) => Some(credentials),
         Presented::Session(id) => {
             let named = client.and_then(|client| client.certified.as_ref()?.get());
-            let is_good = |user: &SignedIn| http.backend.may_look(Some(*user)).is_ok();
+            let is_good = |user: &SignedIn| http.backend.authorize_monitoring(Some(*user)).is_ok();
             let user = id.and_then(|id| http.sessions.user(&id)).filter(is_good);
             if let Some(user) = user.or_else(|| http.backend.by_certificate(named?)) {
                 return Ok(Some(user));

@@ -21,7 +21,7 @@ mod request;
 #[cfg(test)]
 mod tests;
 
-use super::connection::{Closed, Connection, farewell};
+use super::connection::{Closed, Connection, close_with_message};
 use super::listen::{BoxedStream, Listener};
 use super::listener::{self, ListenerArguments, Protocol};
 use super::metrics::RequestMetrics;
@@ -83,7 +83,7 @@ impl Protocol for NativeProtocol {
         Box::pin(async move {
             let mut output = Output::default();
             output.push(&ServerFrame::Refused(error));
-            farewell(&mut stream, output.rest()).await;
+            close_with_message(&mut stream, output.rest()).await;
         })
     }
 }

@@ -8,7 +8,7 @@
 //! Every started request is answered before a `Refused` closes the connection. A client that receives one therefore knows that its
 //! unanswered requests were not executed.
 
-use super::super::connection::{Closed, Connection, Slot, farewell};
+use super::super::connection::{Closed, Connection, Slot, close_with_message};
 use super::super::listen::{BoxedStream, CertifiedUser};
 use super::super::used::OpenTransactions;
 use super::Native;
@@ -38,7 +38,7 @@ use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::ServerFrame;
-use trandb_runtime::strangers::{ListenerKind, Opening, Protocol, recognise, turn_away};
+use trandb_runtime::foreign_clients::{ListenerKind, Opening, Protocol, recognise, reject_protocol};
 use trandb_sql_service::connection::SessionMessage;
 
 /// The time limit from a frame's first byte to its last, not counting pauses in reading. It allows the largest frame at 140 kB/s.
@@ -163,7 +163,7 @@ impl Pump {
             return session.await;
         }
         if self.is_foreign {
-            turn_away(
+            reject_protocol(
                 &mut self.stream,
                 self.input.bytes(),
                 ListenerKind::Native,
@@ -174,7 +174,7 @@ impl Pump {
         }
         if let Closed::Ordered(error) | Closed::Fault(error) = &closed {
             self.output.push(&ServerFrame::Refused(error.clone()));
-            farewell(&mut self.stream, self.output.rest()).await;
+            close_with_message(&mut self.stream, self.output.rest()).await;
         }
         closed
     }

@@ -199,12 +199,12 @@ impl Job {
                 Call::Scan(scan) => backend.scan(scan, context).await.map(Response::Page),
                 Call::Verify => backend.verify(context).await.map(Response::Verified),
                 Call::Checkpoint => backend.checkpoint(context).await.map(Response::Checkpointed),
-                Call::Topology => {
-                    backend.may_look(context.user).map(|()| Response::Topology(backend.topology()))
-                }
-                Call::Cluster => {
-                    backend.may_look(context.user).map(|()| Response::Cluster(backend.cluster_view()))
-                }
+                Call::Topology => backend
+                    .authorize_monitoring(context.user)
+                    .map(|()| Response::Topology(backend.topology())),
+                Call::Cluster => backend
+                    .authorize_monitoring(context.user)
+                    .map(|()| Response::Cluster(backend.cluster_view())),
                 Call::SignIn(credentials) => {
                     let user = backend.sign_in(Some(credentials), context.from).await;
                     user.and_then(|user| identity.enter(user, &*backend)).map(|()| Response::SignedIn)

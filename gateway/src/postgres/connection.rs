@@ -9,7 +9,7 @@ use pgwire::messages::startup::ParameterStatus;
 use ractor::ActorRef;
 use std::net::IpAddr;
 use trandb_cluster::extension::{SESSION_STATE, TRANSACTION_STATUS};
-use trandb_runtime::strangers::Places;
+use trandb_runtime::foreign_clients::Places;
 use trandb_sql::session::Status;
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;

@@ -12,7 +12,7 @@ mod results;
 mod startup;
 mod wire;
 
-use crate::connection::{Closed, Connection, farewell};
+use crate::connection::{Closed, Connection, close_with_message};
 use crate::listen::{BoxedStream, Listener};
 use crate::listener::{self, ListenerArguments, Protocol};
 use crate::options::GatewayOptions;
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
-use trandb_runtime::strangers::Places;
+use trandb_runtime::foreign_clients::Places;
 use trandb_sql::session::Endpoints;
 use trandb_sql::{SqlError, state};
 use trandb_sql_service::SqlEngine;
@@ -71,7 +71,7 @@ impl Protocol for Postgres {
         Box::pin(async move {
             let mut output = output::Output::default();
             output.fatal(&SqlError::new(state::TOO_MANY_CONNECTIONS, error.message));
-            farewell(&mut stream, output.bytes()).await;
+            close_with_message(&mut stream, output.bytes()).await;
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::large::{LargeMessages, reserve_for_read};
 use super::output::Output;
-use crate::connection::{Closed, farewell};
+use crate::connection::{Closed, close_with_message};
 use crate::listen::BoxedStream;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
-use trandb_runtime::strangers::{ListenerKind, Opening, Places, Protocol, recognise, turn_away};
+use trandb_runtime::foreign_clients::{ListenerKind, Opening, Places, Protocol, recognise, reject_protocol};
 use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::encoding::decode;
 use trandb_sql_service::session::{End, Interrupts, Timer};
@@ -70,14 +70,15 @@ impl Wire {
     /// Sends the last messages, and closes the connection.
     pub(super) async fn close(mut self, end: End, places: &Places) -> Closed {
         if self.is_foreign {
-            let protocol = turn_away(&mut self.stream, &self.input, ListenerKind::Postgres, places).await;
+            let protocol =
+                reject_protocol(&mut self.stream, &self.input, ListenerKind::Postgres, places).await;
             let name = protocol.map_or("another protocol", Protocol::name);
             return Closed::Fault(Error::invalid(format!("the client speaks {name}")));
         }
         if let End::Fatal(error) = &end {
             self.output.fatal(error);
         }
-        farewell(&mut self.stream, self.output.bytes()).await;
+        close_with_message(&mut self.stream, self.output.bytes()).await;
         end.into_closed()
     }
 

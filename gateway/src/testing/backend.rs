@@ -151,7 +151,7 @@ impl Authentication for FakeDatabase {
 }
 
 impl Authorization for FakeDatabase {
-    fn may_look(&self, _user: Option<SignedIn>) -> Result<(), Error> {
+    fn authorize_monitoring(&self, _user: Option<SignedIn>) -> Result<(), Error> {
         Ok(())
     }
 

@@ -18,7 +18,7 @@ mod sim_mishaps;
 #[cfg(test)]
 mod sim_tests;
 
-pub use real::{RealDisk, Space, has_room, lacks_room, space};
+pub use real::{RealDisk, Space, has_free_space, lacks_free_space, space};
 pub use sim::SimDisk;
 pub use sim_mishaps::{Call, Full};
 

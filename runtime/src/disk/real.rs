@@ -120,12 +120,12 @@ impl DiskFile for RealFile {
 impl DiskLock for RealLock {}
 
 /// Whether the file system of `dir` has `bytes` available to this process. False if that cannot be determined.
-pub fn has_room(dir: &Path, bytes: u64) -> bool {
+pub fn has_free_space(dir: &Path, bytes: u64) -> bool {
     free_bytes(dir).is_some_and(|free_bytes| free_bytes >= bytes)
 }
 
 /// Whether the file system of `dir` has less than `bytes` available. Also false if that cannot be determined.
-pub fn lacks_room(dir: &Path, bytes: u64) -> bool {
+pub fn lacks_free_space(dir: &Path, bytes: u64) -> bool {
     free_bytes(dir).is_some_and(|free_bytes| free_bytes < bytes)
 }
 

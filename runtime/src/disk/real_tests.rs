@@ -3,12 +3,12 @@ use super::*;
 #[test]
 fn free_space_checks() {
     let home = tempfile::tempdir().unwrap();
-    assert!(has_room(home.path(), 1));
-    assert!(!has_room(home.path(), u64::MAX));
-    assert!(lacks_room(home.path(), u64::MAX));
-    assert!(!lacks_room(home.path(), 1));
+    assert!(has_free_space(home.path(), 1));
+    assert!(!has_free_space(home.path(), u64::MAX));
+    assert!(lacks_free_space(home.path(), u64::MAX));
+    assert!(!lacks_free_space(home.path(), 1));
     let nothing = home.path().join("nothing");
-    assert!(!has_room(&nothing, 1) && !lacks_room(&nothing, u64::MAX));
+    assert!(!has_free_space(&nothing, 1) && !lacks_free_space(&nothing, u64::MAX));
 }
 
 #[test]

@@ -105,7 +105,7 @@ impl HomeError {
 }
 
 /// A callback that receives the progress of a conversion.
-pub type Told = Arc<dyn Fn(&Conversion) + Send + Sync>;
+pub type ProgressCallback = Arc<dyn Fn(&Conversion) + Send + Sync>;
 
 type OpenedEngine = (DataDir, Arc<dyn Engine>);
 
@@ -115,11 +115,11 @@ type OpenedEngine = (DataDir, Arc<dyn Engine>);
 /// # Errors
 /// As [`open`].
 #[allow(clippy::disallowed_methods, reason = "the simulation opens no on-disk engine")]
-pub fn open_aside(
+pub fn open_in_background(
     directory: DataDir,
     kind: Option<EngineKind>,
     cache_bytes: Option<u64>,
-    on_progress: Told,
+    on_progress: ProgressCallback,
 ) -> BoxFuture<'static, Result<OpenedEngine, HomeError>> {
     Box::pin(async move {
         let (reply, opened) = tokio::sync::oneshot::channel();

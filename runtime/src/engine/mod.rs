@@ -51,7 +51,7 @@ pub use self::conversion::Conversion;
 pub use self::encrypted::EncryptedEngine;
 pub use self::error::EngineError;
 pub use self::fjall::{FjallEngine, FjallOptions};
-pub use self::home::{HomeError, Told, open, open_aside};
+pub use self::home::{HomeError, ProgressCallback, open, open_in_background};
 pub use self::memory::MemoryEngine;
 pub use self::run_storage::{RunReader, RunStorage, RunWriter};
 pub use self::sled::{SledEngine, SledOptions};

@@ -67,7 +67,7 @@ fn decode(part: &str) -> Option<Vec<u8>> {
 
 /// An identity that the issuer has asserted.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Vouched {
+pub struct VerifiedIdentity {
     /// The user's name at the issuer.
     pub user: String,
     /// The token's expiry time, in milliseconds of Unix time.
@@ -101,7 +101,7 @@ impl Issuer {
     ///
     /// # Errors
     /// The reason why the token is rejected.
-    pub async fn check(&self, token: &str, now_ms: u64) -> Result<Vouched, String> {
+    pub async fn check(&self, token: &str, now_ms: u64) -> Result<VerifiedIdentity, String> {
         let (text, signature) = token.rsplit_once('.').ok_or("it is not a JSON Web Token")?;
         let (header, claims) = text.split_once('.').ok_or("it is not a JSON Web Token")?;
         if token.len() > TOKEN_BYTES_MAX {
@@ -145,7 +145,7 @@ impl Issuer {
         }
         let user = claims.get(&config.user_claim).and_then(Value::as_str);
         let user = user.ok_or_else(|| format!("it has no claim {}", config.user_claim))?.to_owned();
-        Ok(Vouched { user, ends_ms: (ends_s * 1000.0) as u64 })
+        Ok(VerifiedIdentity { user, ends_ms: (ends_s * 1000.0) as u64 })
     }
 }
 

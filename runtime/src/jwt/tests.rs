@@ -58,7 +58,7 @@ fn issuer(folder: &Path) -> (Issuer, impl Fn(&Value, &Value) -> String) {
 async fn only_valid_tokens_identify_a_user() {
     let folder = tempfile::tempdir().expect("a folder");
     let (issuer, sign) = issuer(folder.path());
-    let ada = Vouched { user: "ada".to_owned(), ends_ms: 2_000_000 };
+    let ada = VerifiedIdentity { user: "ada".to_owned(), ends_ms: 2_000_000 };
     assert_eq!(issuer.check(TOKEN, 1_999_999).await, Ok(ada));
     assert!(issuer.check(TOKEN, 2_000_000).await.is_err_and(|why| why.contains("has expired")));
     let forged = TOKEN.replacen("eyJpc3Mi", "eyJpc3Nj", 1);
@@ -67,7 +67,7 @@ async fn only_valid_tokens_identify_a_user() {
     let header = json!({ "alg": "ES256", "kid": "two" });
     let claims =
         json!({ "iss": "https://login.example.org", "aud": "trandb", "sub": "bob", "exp": 100.5, "nbf": 30 });
-    let bob = Vouched { user: "bob".to_owned(), ends_ms: 100_500 };
+    let bob = VerifiedIdentity { user: "bob".to_owned(), ends_ms: 100_500 };
     assert_eq!(issuer.check(&sign(&header, &claims), 1000).await, Ok(bob));
     let with = async |claim: &str, value: Value| {
         let mut claims = claims.clone();

@@ -87,7 +87,7 @@ pub async fn keep(text: &str, random: &Random) -> Result<Password, Error> {
 }
 
 /// Whether `text` matches the stored password. It takes the same time if no password is stored.
-pub async fn is_right(stored: Option<&Password>, text: &str) -> bool {
+pub async fn verify(stored: Option<&Password>, text: &str) -> bool {
     let (salt, iterations) = stored.map_or(([0; 16], ITERATIONS), |stored| (stored.salt, stored.iterations));
     let matches =
         |computed: Password| stored.is_some_and(|stored| are_equal(&stored.stored_key, &computed.stored_key));
@@ -120,19 +120,17 @@ mod tests {
         let random = Random::seeded(1);
         for text in ["caf\u{e9}", "cafe\u{301}", VERIFIER] {
             let stored = keep(text, &random).await.expect("valid");
-            assert!(
-                is_right(Some(&stored), "caf\u{e9}").await && is_right(Some(&stored), "cafe\u{301}").await
-            );
-            assert!(!is_right(Some(&stored), "cafe").await && !is_right(Some(&stored), VERIFIER).await);
+            assert!(verify(Some(&stored), "caf\u{e9}").await && verify(Some(&stored), "cafe\u{301}").await);
+            assert!(!verify(Some(&stored), "cafe").await && !verify(Some(&stored), VERIFIER).await);
         }
-        assert!(!is_right(None, "cafe").await);
+        assert!(!verify(None, "cafe").await);
     }
 
     #[tokio::test]
     async fn passwords_stored_without_saslprep_keep_working() {
         for text in ["cafe\u{301}", "m\u{b2}", "tab\there", "\u{ad}"] {
             let stored = hashed(text, [1; 16], 16).await;
-            assert!(is_right(Some(&stored), text).await, "{text:?}");
+            assert!(verify(Some(&stored), text).await, "{text:?}");
         }
     }
 

@@ -8,9 +8,9 @@ use super::link::{Link, Origin, Peer};
 use super::metrics::handshake_failed;
 use super::options::{PeerError, PeerState};
 use super::{frame, relay};
+use crate::foreign_clients::{ListenerKind, reject_protocol};
 use crate::monitoring::traffic::for_peers;
 use crate::net::{BoxedStream, Listener};
-use crate::strangers::{ListenerKind, turn_away};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,7 +100,7 @@ pub(super) async fn handle_incoming(
                 tracing::warn!(from = %from.ip(), claimed, reason = %error, "peer connection refused");
             }
             if let HandshakeError::NotAPeer { first } = error {
-                turn_away(&mut stream, &first, ListenerKind::Peer, &hub.places).await;
+                reject_protocol(&mut stream, &first, ListenerKind::Peer, &hub.places).await;
             }
         }
     }
@@ -239,7 +239,6 @@ pub(super) async fn keep_linked(hub: Arc<Hub>, peer: Arc<Peer>) {
             () = peer.gone.cancelled() => return,
             () = tokio::time::sleep(wait) => peer.metrics.redialed(),
         }
-        metrics::counter!("trandb_peer_redials_total", "peer" => peer.id.to_string()).increment(1);
     }
 }
 

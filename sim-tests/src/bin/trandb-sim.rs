@@ -6,17 +6,17 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, plant_named};
+use trandb_sim::background_faults::FaultRates;
 use trandb_sim::coverage::Coverage;
 use trandb_sim::entries::Entries;
 use trandb_sim::fault::{self, FAULTS};
 use trandb_sim::listen::Listeners;
 use trandb_sim::observe::Observer;
 use trandb_sim::plan::{NODES_MAX, Part, Plan};
-use trandb_sim::run::{Witnesses, run};
+use trandb_sim::run::{Observers, run};
 use trandb_sim::scenario::{SCENARIOS, STORM, Scenario, file, find, scale};
 use trandb_sim::sweep::{COVERED, Sweep, USAGE, VIOLATED};
 use trandb_sim::trace::Trace;
-use trandb_sim::weather::Climate;
 use trandb_sim::workload::{WORKLOADS, places};
 use trandb_sim::{draw, hunt, park, watchdog};
 
@@ -186,7 +186,7 @@ impl Arguments {
             plan.loss = None;
         }
         if self.without_weather {
-            plan.climate = Climate::default();
+            plan.climate = FaultRates::default();
         }
         self.without.iter().for_each(|&part| plan.without(part));
         Ok((scenario, plan))
@@ -229,7 +229,7 @@ fn one(arguments: &Arguments, sweep: &Sweep, scenario: Scenario, plan: &Plan) ->
     // slower.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     let park = park::address().ok_or(format!("no {NODES_MAX} free ports in a row on the loopback"))?;
-    let witnesses = Witnesses {
+    let witnesses = Observers {
         observer: Observer::default(),
         entries: Entries::default(),
         coverage: Coverage::install(),

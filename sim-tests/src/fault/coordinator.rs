@@ -3,7 +3,7 @@
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
-use trandb_runtime::fault::{DEATHS, Happens, choose, take_back};
+use trandb_runtime::fault::{DEATHS, Happens, choose, remove_fault};
 
 /// The fault. It has no effect in release builds.
 pub(super) const FAULT: Fault = Fault {
@@ -19,5 +19,5 @@ async fn inflict(cluster: Cluster, strike: Strike) {
     let step = DEATHS[strike.random as usize % DEATHS.len()];
     choose(Some(node), step, Happens::Death);
     sleep(strike.lasts).await;
-    take_back(Some(node), step, Happens::Death);
+    remove_fault(Some(node), step, Happens::Death);
 }

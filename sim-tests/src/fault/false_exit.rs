@@ -3,7 +3,7 @@
 use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
-use trandb_runtime::fault::{FALSE_EXIT, Happens, choose, take_back};
+use trandb_runtime::fault::{FALSE_EXIT, Happens, choose, remove_fault};
 
 /// The fault. It has no effect in release builds.
 pub(crate) const FAULT: Fault = Fault {
@@ -18,5 +18,5 @@ async fn inflict(cluster: Cluster, strike: Strike) {
     let Some(node) = cluster.host(strike.node).member() else { return };
     choose(Some(node), FALSE_EXIT, Happens::Death);
     sleep(strike.lasts).await;
-    take_back(Some(node), FALSE_EXIT, Happens::Death);
+    remove_fault(Some(node), FALSE_EXIT, Happens::Death);
 }

@@ -22,7 +22,7 @@ async fn inflict(cluster: Cluster, strike: Strike) {
         _ => disk.read_only_after(strike.random / 4 % 8),
     }
     cluster.fails(strike.node, strike.lasts / 2).await;
-    cluster.boots_in_vain(strike.node).await;
+    cluster.boots_or_fails(strike.node).await;
     cluster.fails(strike.node, strike.lasts / 2).await;
     disk.fill(None);
     disk.make_writable();

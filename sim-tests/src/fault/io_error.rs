@@ -23,7 +23,7 @@ async fn inflict(cluster: Cluster, strike: Strike) {
         // Running nodes rarely read their disk, so the read fails during startup.
         cluster.crash(strike.node).await;
         disk.fail_call_after(Call::Read, strike.random / 2 % CALLS_MAX);
-        cluster.boots_in_vain(strike.node).await;
+        cluster.boots_or_fails(strike.node).await;
         cluster.fails_and_restarts(strike.node, strike.lasts).await;
     }
 }

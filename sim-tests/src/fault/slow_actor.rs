@@ -5,7 +5,7 @@ use super::{Fault, Lane, Strike, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_runtime::fault::{ACTORS, Happens, choose, take_back};
+use trandb_runtime::fault::{ACTORS, Happens, choose, remove_fault};
 
 /// The fault. Release builds have no slow actors.
 pub(super) const FAULT: Fault = Fault {
@@ -29,7 +29,7 @@ async fn inflict(cluster: Cluster, strike: Strike) {
     while Instant::now() < end {
         choose(Some(node), actor, slow);
         sleep(ON).await;
-        take_back(Some(node), actor, slow);
+        remove_fault(Some(node), actor, slow);
         sleep(OFF).await;
     }
 }

@@ -61,7 +61,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         cluster.crash(node).await;
         host.put_back(copy);
         cluster.isolate(leader);
-        cluster.boots_in_vain(node).await;
+        cluster.boots_or_fails(node).await;
         sleep(NOTICED_MAX).await;
         if !host.has_failed() {
             return Err(format!("n{} goes on with an older copy of its disk", node + 1).into());

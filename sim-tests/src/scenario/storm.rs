@@ -50,16 +50,16 @@ pub(super) async fn script_until(
 /// Waits for the founders to form a cluster under background faults. If links time out before lost segments are retransmitted, they are
 /// rarely all up at once; the faults are then suspended until the cluster has formed.
 async fn form(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::Result {
-    let weather = cluster.weather();
-    weather.rage(true);
+    let background_faults = cluster.background_faults();
+    background_faults.set_enabled(true);
     let formed = liveness.whole_of(plan.founders(), "after forming").await;
-    if formed.is_ok() || !weather.rages() {
+    if formed.is_ok() || !background_faults.rages() {
         return formed;
     }
     tracing::info!("the weather clears for the cluster to form");
-    weather.rage(false);
+    background_faults.set_enabled(false);
     liveness.whole_of(plan.founders(), "after forming, in fair weather").await?;
-    weather.rage(true);
+    background_faults.set_enabled(true);
     Ok(())
 }
 
@@ -73,7 +73,7 @@ async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Bo
             strike(cluster, plan, Lane::Machine)
         );
         // A node gets a vote only after its links have been up without a break.
-        cluster.weather().rage(false);
+        cluster.background_faults().set_enabled(false);
         changed?;
         if plan.awaits_votes {
             membership::await_votes(plan, liveness).await?;

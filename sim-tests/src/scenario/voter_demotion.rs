@@ -3,9 +3,9 @@
 //! It must transfer leadership first, and must not issue timestamps concurrently with its successor.
 
 use super::{Scenario, Script, storm};
+use crate::background_faults::FaultRates;
 use crate::draw;
 use crate::plan::{NODES_MAX as NODES, Plan};
-use crate::weather::Climate;
 use crate::workload::places;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ fn plan(seed: u64) -> Plan {
         crashes_after_changes: false,
         quiet: None,
         outage: None,
-        climate: Climate::default(),
+        climate: FaultRates::default(),
         faults: Vec::new(),
         ..drawn
     }

@@ -297,7 +297,7 @@ impl Session {
         if let Some(prefix) = self.prefix_of(query, statement).filter(|_| !changes) {
             let (rows, suspended) =
                 Box::pin(self.run_prefix(planned.clone(), environment, params, prefix)).await?;
-            self.do_as_told(environment).await?;
+            self.apply_side_effects(environment).await?;
             return Ok(Executed { count: rows.len() as u64, rows: Some(rows), taken: 0, suspended });
         }
 
@@ -316,7 +316,7 @@ impl Session {
                 (Box::pin(stream_rows(&mut exec, query, names, receiver, taken)).await?, *taken)
             }
         };
-        self.do_as_told(environment).await?;
+        self.apply_side_effects(environment).await?;
         Ok(Executed { count: taken + rows.len() as u64, rows: Some(rows), taken, suspended: None })
     }
 
@@ -344,7 +344,7 @@ impl Session {
             }
         };
         drop(exec);
-        self.do_as_told(environment).await?;
+        self.apply_side_effects(environment).await?;
         self.note_writes(change, changed.count, environment);
 
         let rows = change.returning.is_some().then_some(rows);
@@ -352,7 +352,7 @@ impl Session {
     }
 
     /// Applies the statement's pending `set_config` and `pg_notify` calls.
-    pub(super) async fn do_as_told(&mut self, environment: &Environment) -> Result<()> {
+    pub(super) async fn apply_side_effects(&mut self, environment: &Environment) -> Result<()> {
         let pending_settings =
             std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
         for (name, value, is_local) in pending_settings {

@@ -98,7 +98,7 @@ impl Session {
             if let Planned::Change(change, _) = &*planned {
                 self.note_writes(change, rows, environment);
             }
-            self.do_as_told(environment).await?;
+            self.apply_side_effects(environment).await?;
             done = Some((rows, self.shared.database.now() - began));
         }
         let optimizer = self.optimizer(environment);

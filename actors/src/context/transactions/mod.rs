@@ -250,7 +250,7 @@ impl Transactions {
     }
 
     /// Records that the client of these transactions has disconnected. A later request cancels that.
-    pub(crate) fn leave_alone(&self, txns: &[TxnId], user: Option<UserId>, now_ms: u64) {
+    pub(crate) fn mark_disconnected(&self, txns: &[TxnId], user: Option<UserId>, now_ms: u64) {
         let state = self.lock();
         for handle in txns.iter().filter_map(|txn| state.open.get(txn)).filter(|handle| handle.is_of(user)) {
             handle.idle.leave(now_ms);

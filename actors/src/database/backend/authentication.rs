@@ -38,7 +38,7 @@ impl Authentication for Database {
     }
 
     fn by_certificate(&self, user: &str) -> Option<SignedIn> {
-        self.allow_login(self.rules().by_word(user, None)?).ok()
+        self.allow_login(self.rules().sign_in_external(user, None)?).ok()
     }
 
     fn enter(&self, user: SignedIn) -> Result<Place, Error> {

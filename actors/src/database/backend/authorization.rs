@@ -13,7 +13,7 @@ use trandb_cluster::access::{
 };
 
 impl Authorization for Database {
-    fn may_look(&self, user: Option<SignedIn>) -> Result<(), Error> {
+    fn authorize_monitoring(&self, user: Option<SignedIn>) -> Result<(), Error> {
         let (rules, context) =
             (self.rules(), RequestContext { user, ..RequestContext::until(Instant::now()) });
         rules.check(self.user(&rules, &context), &Need::SignedIn)

@@ -20,7 +20,7 @@ impl ClusterStatus for Database {
         Database::topology(self)
     }
 
-    /// Needs `may_look`, which the caller checks.
+    /// Needs `authorize_monitoring`, which the caller checks.
     fn endpoints(&self) -> Vec<Endpoint> {
         Database::endpoints(self)
     }

@@ -21,7 +21,7 @@ impl Database {
             of_node.entry(txn.node).or_default().push(txn);
         }
         if let Some(here) = of_node.remove(&self.node()) {
-            context.transactions.leave_alone(&here, user, context.uptime_ms());
+            context.transactions.mark_disconnected(&here, user, context.uptime_ms());
         }
         // Connections may end with the runtime.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };

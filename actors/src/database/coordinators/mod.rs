@@ -82,7 +82,7 @@ impl Actor for CoordinatorsActor {
             CoordinatorsMessage::LockAndRead(call, reply) => peers::lock_and_read(context, call, reply),
             CoordinatorsMessage::SnapshotRead(call, reply) => peers::read_snapshot(context, call, reply),
             CoordinatorsMessage::Left((txns, user), reply) => {
-                context.transactions.leave_alone(&txns, user, context.uptime_ms());
+                context.transactions.mark_disconnected(&txns, user, context.uptime_ms());
                 reply.send(());
             }
             CoordinatorsMessage::Deadlock(call, reply) => {
@@ -128,7 +128,7 @@ impl Actor for CoordinatorsActor {
                 locks::keep_locks(context);
                 context.review_snapshot_leases();
                 if context.transactions.has_snapshot_news() {
-                    context.tell_router(RouterMessage::Publish);
+                    context.notify_router(RouterMessage::Publish);
                 }
                 Database::new(context.clone()).keep_spare_timestamps();
                 for (txn, handle) in context.transactions.idle(context.uptime_ms()) {

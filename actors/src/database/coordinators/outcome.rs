@@ -57,7 +57,7 @@ impl Database {
                     let state = self.current_state(request).await?;
                     if state.partitions.keys().any(|id| !asked.contains(id) && !state.layout.is_starting(*id))
                     {
-                        self.until_heard(state.epoch, request).await;
+                        self.wait_for_propagation(state.epoch, request).await;
                         continue;
                     }
                 }

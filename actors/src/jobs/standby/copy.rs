@@ -35,7 +35,7 @@ impl Standby<'_> {
     pub(super) async fn copy(&self) -> Result<(), Error> {
         let run = self.run;
         let check_new = || persist(|context| Box::pin(async move { run.database.check_new(&context).await }));
-        run.database.until_heard(run.context.system().epoch, &request()).await;
+        run.database.wait_for_propagation(run.context.system().epoch, &request()).await;
         check_new().await?;
         if run.attempt.number == 1 {
             self.reach().await?;

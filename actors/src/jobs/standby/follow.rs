@@ -115,7 +115,7 @@ impl Standby<'_> {
                 ErrorCode::ConditionFailed => Error::invalid(error.message),
                 _ => error,
             })?;
-        self.run.database.until_heard(state.epoch, &request()).await;
+        self.run.database.wait_for_propagation(state.epoch, &request()).await;
         Ok(())
     }
 

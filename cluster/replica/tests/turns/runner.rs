@@ -170,7 +170,7 @@ impl Runner {
     /// Queues an input, and runs a turn unless the input may be deferred.
     fn give(&mut self, id: NodeId, input: Input<u64>) -> String {
         let node = self.at(id);
-        let waits = input.may_wait(node.replica.patience());
+        let waits = input.may_wait(node.replica.batching_policy());
         node.inputs.push(input);
         if waits { format!("{id} waits\n") } else { self.turn(id) }
     }
@@ -297,7 +297,7 @@ impl goldenscript::Runner for Runner {
             // lead NODE: runs only this node's timers until it is elected, and settles.
             "lead" => {
                 let id = node(&next(&mut args)?)?;
-                while !self.at(id).replica.group().leads_with_all() {
+                while !self.at(id).replica.group().is_ready_leader() {
                     self.time = self.time.max(self.at(id).replica.next_due());
                     self.turn(id);
                     self.settle();

@@ -9,10 +9,10 @@ mod strangers;
 
 use super::{Answer, Ask, AskHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
 use crate::config::Transport;
+use crate::foreign_clients::Places;
 use crate::net::{Listener, Net, RealNet};
 use crate::random::Random;
 use crate::rpc::{Reply, RpcError};
-use crate::strangers::Places;
 use crate::wal::Durable;
 use crate::wire_message;
 use memnet::MemNet;

@@ -70,7 +70,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board)?;
     liveness.whole("after forming").await?;
     let publisher = Rc::new(Publisher::default());
-    let listener = SimNet { weather: cluster.weather().clone() }.bind("scenario:5432").await?;
+    let listener =
+        SimNet { background_faults: cluster.background_faults().clone() }.bind("scenario:5432").await?;
     tokio::task::spawn_local(publisher.clone().serve(listener));
     tokio::task::spawn_local(commit_forever(publisher.clone()));
 

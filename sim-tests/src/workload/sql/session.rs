@@ -74,7 +74,7 @@ impl Session {
         Self {
             address,
             database: "trandb",
-            net: SimNet { weather: cluster.weather().clone() },
+            net: SimNet { background_faults: cluster.background_faults().clone() },
             connection: None,
         }
     }

@@ -158,7 +158,7 @@ fn check_size(parameters: &BTreeMap<String, String>) -> Result<()> {
 
 /// Fails unless the user is still valid, or none is needed.
 fn user_name(backend: &dyn Backend, user: Option<SignedIn>) -> Result<String> {
-    backend.may_look(user).map_err(translated)?;
+    backend.authorize_monitoring(user).map_err(translated)?;
     let (rules, user) = backend.rules_for(user);
     Ok(user.and_then(|user| rules.about(user)).map_or(DEFAULT_USER, |(name, _)| name).to_owned())
 }

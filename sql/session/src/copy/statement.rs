@@ -162,7 +162,7 @@ impl Session {
 
         copy.count += count;
         self.note_writes(&copy.change, count, &environment);
-        self.do_as_told(&environment).await
+        self.apply_side_effects(&environment).await
     }
 
     async fn copy_out(
@@ -197,7 +197,7 @@ impl Session {
             }
         };
         drop(exec);
-        self.do_as_told(environment).await?;
+        self.apply_side_effects(environment).await?;
         let part = Part { is_first: taken == 0, is_last: true };
         let messages = format.messages(&names, &types, &rows, part, environment)?;
         let (width, is_binary) = (types.len(), format.is_binary);

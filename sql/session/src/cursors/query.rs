@@ -134,7 +134,7 @@ impl Session {
         let bytes_max = self.step_bytes();
         let fetched = query.fetch(self.exec(environment, params), count, bytes_max).await;
         let fetched = match trandb_sql_types::budget::check_refused().and(fetched) {
-            Ok(fetched) => self.do_as_told(environment).await.map(|()| fetched),
+            Ok(fetched) => self.apply_side_effects(environment).await.map(|()| fetched),
             failed => failed,
         };
 

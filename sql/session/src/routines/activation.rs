@@ -356,7 +356,7 @@ impl<'a> Activation<'a> {
         let value = self.session.exec(&environment, &self.values).compute(expr, &[], &Outer::default()).await;
         self.session.end_statement();
         let value = value?;
-        self.session.do_as_told(&environment).await?;
+        self.session.apply_side_effects(&environment).await?;
         Ok(value)
     }
 

@@ -125,7 +125,7 @@ impl Session {
         caller: &Environment,
         memory_max: usize,
     ) -> Result<Value> {
-        self.do_as_told(caller).await?;
+        self.apply_side_effects(caller).await?;
         let is_volatile = invocation.routine().volatility == Volatility::Volatile;
         let open = self.transaction();
         open.has_run = true;

@@ -206,7 +206,7 @@ impl Session {
         for arg in &call.args {
             args.push(self.exec(environment, params).compute(arg, &[], &Arc::from([])).await?);
         }
-        self.do_as_told(environment).await?;
+        self.apply_side_effects(environment).await?;
 
         let (result, tag) =
             (self.invoke_directly(Invocation::Function(&call, &args), environment).await?, "CALL".to_owned());

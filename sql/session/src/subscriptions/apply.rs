@@ -285,6 +285,6 @@ impl Session {
 
         change.table = table.clone();
         self.note_writes(&change, check_refused().and(changed)?.count, &environment);
-        self.do_as_told(&environment).await
+        self.apply_side_effects(&environment).await
     }
 }

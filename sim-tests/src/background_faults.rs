@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use trandb_runtime::fault::let_stumble;
+use trandb_runtime::fault::set_message_delays;
 use trandb_runtime::random::Random;
 
 /// The retransmission timeout for a lost segment that no later segment reveals. This is Linux's minimum.
@@ -26,7 +26,7 @@ const LATE_MAX: Duration = Duration::from_millis(10);
 
 /// The rates of a plan's background faults.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Climate {
+pub struct FaultRates {
     /// Segments per million that are lost and retransmitted. Later data waits for them.
     lost: u32,
     /// Segments per million at which the reader finds its connection broken.
@@ -37,7 +37,7 @@ pub struct Climate {
     stumbles: u32,
 }
 
-impl Climate {
+impl FaultRates {
     /// Draws random rates. One plan in four has no background faults.
     pub fn draw(random: &mut StdRng) -> Self {
         if random.random_bool(0.25) {
@@ -52,7 +52,7 @@ impl Climate {
     }
 }
 
-impl fmt::Display for Climate {
+impl fmt::Display for FaultRates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { lost, broken, stuck, stumbles } = self;
         write!(
@@ -75,19 +75,19 @@ pub enum Fate {
 
 /// Injects background faults. Clones share their state.
 #[derive(Debug, Clone)]
-pub struct Weather(Arc<State>);
+pub struct BackgroundFaults(Arc<State>);
 
 #[derive(Debug)]
 struct State {
-    climate: Climate,
+    climate: FaultRates,
     /// The maximum latency of a message.
     latency_max: Duration,
     rages: AtomicBool,
     random: Random,
 }
 
-impl Weather {
-    /// Creates an injector that is disabled until [`Weather::rage`].
+impl BackgroundFaults {
+    /// Creates an injector that is disabled until [`BackgroundFaults::set_enabled`].
     pub fn new(plan: &Plan) -> Self {
         Self(Arc::new(State {
             climate: plan.climate,
@@ -100,18 +100,18 @@ impl Weather {
     /// Creates an enabled injector with these rates of lost segments and broken connections, per million segments.
     #[cfg(test)]
     pub fn raging(lost: u32, broken: u32) -> Self {
-        let climate = Climate { lost, broken, ..Climate::default() };
-        let weather = Self::new(&Plan { climate, ..Plan::calm(7, 3) });
-        weather.rage(true);
-        weather
+        let climate = FaultRates { lost, broken, ..FaultRates::default() };
+        let background_faults = Self::new(&Plan { climate, ..Plan::calm(7, 3) });
+        background_faults.set_enabled(true);
+        background_faults
     }
 
     /// Enables or disables the plan's background faults.
-    pub fn rage(&self, rages: bool) {
-        let rages = rages && self.0.climate != Climate::default();
+    pub fn set_enabled(&self, rages: bool) {
+        let rages = rages && self.0.climate != FaultRates::default();
         self.0.rages.store(rages, Ordering::Relaxed);
-        let weather = self.clone();
-        let_stumble(rages.then(|| Box::new(move || weather.message()) as _));
+        let background_faults = self.clone();
+        set_message_delays(rages.then(|| Box::new(move || background_faults.message()) as _));
     }
 
     /// Whether background faults are enabled.
@@ -169,14 +169,17 @@ fn happens(random: &Random, of_a_million: u32) -> bool {
 mod tests {
     use super::*;
 
-    fn weather(stuck: u32) -> Weather {
-        Weather::new(&Plan { climate: Climate { stuck, ..Climate::default() }, ..Plan::calm(7, 3) })
+    fn background_faults(stuck: u32) -> BackgroundFaults {
+        BackgroundFaults::new(&Plan {
+            climate: FaultRates { stuck, ..FaultRates::default() },
+            ..Plan::calm(7, 3)
+        })
     }
 
     #[test]
     fn fault_rates_match_plan() {
-        let weather = Weather::raging(100_000, 10_000);
-        let fates: Vec<Fate> = (0..100_000).map(|_| weather.segment()).collect();
+        let background_faults = BackgroundFaults::raging(100_000, 10_000);
+        let fates: Vec<Fate> = (0..100_000).map(|_| background_faults.segment()).collect();
         let broken = fates.iter().filter(|fate| **fate == Fate::Broken).count();
         let late = fates.iter().filter(|fate| matches!(fate, Fate::Late(_))).count();
         assert!((900..=1_100).contains(&broken), "{broken}");
@@ -185,19 +188,19 @@ mod tests {
 
     #[test]
     fn syncs_are_slow_only_while_enabled() {
-        let weather = weather(1_000_000);
+        let background_faults = background_faults(1_000_000);
         let most = Duration::from_millis(4);
-        assert!(weather.sync(most) <= most);
-        weather.rage(true);
-        assert_eq!(weather.sync(most), most * SLOW_SYNC_FACTOR);
-        weather.rage(false);
-        assert!(weather.sync(most) <= most);
+        assert!(background_faults.sync(most) <= most);
+        background_faults.set_enabled(true);
+        assert_eq!(background_faults.sync(most), most * SLOW_SYNC_FACTOR);
+        background_faults.set_enabled(false);
+        assert!(background_faults.sync(most) <= most);
     }
 
     #[test]
     fn zero_rates_keep_faults_disabled() {
-        let weather = weather(0);
-        weather.rage(true);
-        assert!(!weather.rages());
+        let background_faults = background_faults(0);
+        background_faults.set_enabled(true);
+        assert!(!background_faults.rages());
     }
 }

@@ -18,20 +18,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::PartitionId;
 use trandb_runtime::datadir::is_read_only;
-use trandb_runtime::disk::has_room;
+use trandb_runtime::disk::has_free_space;
 use trandb_runtime::engine::EngineError;
 
 /// The interval between checks of the storage engine. It is short enough, given that the log grows meanwhile.
 const ENGINE_TICK: Duration = Duration::from_secs(10);
 
 /// The free space in bytes needed to reopen an engine: enough for some checkpoints of small partitions. It only prevents futile restarts.
-pub const ENGINE_ROOM: u64 = 64 << 20;
+pub const ENGINE_FREE_BYTES: u64 = 64 << 20;
 
 /// Runs until the node stops.
 pub(super) async fn watch_log(context: Arc<NodeContext>) {
     let mut full = context.log_full.clone();
     while full.wait_for(Option::is_some).await.is_ok() {
-        context.tell_router(RouterMessage::Publish);
+        context.notify_router(RouterMessage::Publish);
         let local: Vec<PartitionId> = context.local.load().keys().copied().collect();
         for actor in local.into_iter().filter_map(|id| context.partition(id)) {
             // An actor that has died has already dropped its waiting callers.
@@ -40,7 +40,7 @@ pub(super) async fn watch_log(context: Arc<NodeContext>) {
         if full.wait_for(Option::is_none).await.is_err() {
             return;
         }
-        context.tell_router(RouterMessage::Publish);
+        context.notify_router(RouterMessage::Publish);
     }
 }
 
@@ -50,7 +50,9 @@ pub(super) async fn watch_engine(context: Arc<NodeContext>, directory: PathBuf) 
         tokio::time::sleep(ENGINE_TICK).await;
         let directory = directory.clone();
         let check = move |engine: &dyn trandb_runtime::engine::Engine| -> Result<bool, EngineError> {
-            Ok(engine.has_failed() && has_room(&directory, ENGINE_ROOM) && !is_read_only(&directory))
+            Ok(engine.has_failed()
+                && has_free_space(&directory, ENGINE_FREE_BYTES)
+                && !is_read_only(&directory))
         };
         // The engine's thread ends only when the node stops.
         if context.engine.run(check).await.is_ok_and(|can_reopen| can_reopen) {

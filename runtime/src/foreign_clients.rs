@@ -1,9 +1,9 @@
 //! Handles clients that connect to the wrong listener. They get an error in their own protocol that names the correct address.
 //!
-//! [`recognise`] detects the protocol from the first bytes of a connection, and [`turn_away`] sends the error. TLS cannot carry a text
+//! [`recognise`] detects the protocol from the first bytes of a connection, and [`reject_protocol`] sends the error. TLS cannot carry a text
 //! before its handshake, so TLS clients get plain HTTP, which many of them recognize as a server without TLS.
 
-use crate::net::{BoxedStream, farewell};
+use crate::net::{BoxedStream, close_with_message};
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -162,7 +162,7 @@ impl Places {
 
 /// Sends an error in its own protocol to a client on the wrong listener, and closes the connection. `first` holds the bytes received so
 /// far, and more are read if they do not identify the protocol. Returns the protocol, if one was detected.
-pub fn turn_away<'a>(
+pub fn reject_protocol<'a>(
     stream: &'a mut BoxedStream,
     first: &'a [u8],
     here: ListenerKind,
@@ -172,7 +172,7 @@ pub fn turn_away<'a>(
 }
 
 /// The same with a fixed message, regardless of the client's protocol.
-pub fn turn_away_with<'a>(
+pub fn reject_with_message<'a>(
     stream: &'a mut BoxedStream,
     first: &'a [u8],
     text: &'a str,
@@ -194,7 +194,7 @@ async fn turn_away_by(
         Some(protocol)
     });
     let protocol = result.await.ok().flatten()?;
-    farewell(stream, &encode_error(protocol, &text(protocol))).await;
+    close_with_message(stream, &encode_error(protocol, &text(protocol))).await;
     Some(protocol)
 }
 
@@ -307,7 +307,7 @@ mod tests {
             is_encrypted: false,
         };
         let task = tokio::spawn(async move {
-            turn_away(&mut (Box::new(theirs) as BoxedStream), b"", ListenerKind::Native, &places).await
+            reject_protocol(&mut (Box::new(theirs) as BoxedStream), b"", ListenerKind::Native, &places).await
         });
         let mut received = Vec::new();
         for input in messages {
