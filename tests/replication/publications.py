@@ -370,11 +370,11 @@ def a_restored_subscriber_stops(lab):
     for database in source, target:
         database.sql("CREATE TABLE t (n int)")
     source.sql("CREATE PUBLICATION p FOR TABLE t")
-    target.sql(f"CREATE SUBSCRIPTION doubted CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false, synchronous_commit = on)", "CHECKPOINT")
+    target.sql(f"CREATE SUBSCRIPTION doubted CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false, synchronous_commit = on, slot_name = pg_doubted_sync_eu)", "CHECKPOINT")
 
     def write(number):
         lsn = source.sql(f"INSERT INTO t VALUES ({number})", "SELECT pg_current_wal_lsn()::text")[0][0]
-        source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'doubted'")
+        source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'pg_doubted_sync_eu'")
         return target.value("SELECT array_agg(n ORDER BY n) FROM t")
 
     _replace(postgres, copy, postgres.data)
@@ -387,6 +387,15 @@ def a_restored_subscriber_stops(lab):
     eventually("the error", lambda: "may have lost transactions" in postgres.logs())
     source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
     assert write(3) == [3]
+
+    target.sql("ALTER SUBSCRIPTION doubted DISABLE")
+    source.wait_for("SELECT active FROM pg_replication_slots WHERE slot_name = 'pg_doubted_sync_eu'", [(False,)])
+    source.sql("SELECT pg_drop_replication_slot('pg_doubted_sync_eu')", "INSERT INTO t VALUES (4)", create_slot("pg_doubted_sync_eu"))
+    position = len(postgres.logs())
+    target.sql("ALTER SUBSCRIPTION doubted ENABLE")
+    eventually("the error for a recreated slot", lambda: "may have lost transactions" in postgres.logs()[position:])
+    source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
+    assert write(5) == [3, 5]
     target.sql("DROP SUBSCRIPTION doubted")
     postgres.kill()
 

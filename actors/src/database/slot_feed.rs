@@ -214,6 +214,10 @@ impl SlotFeeds for Database {
         Box::pin(async move { self.change_jobs(JobCommand::Tick, &context).await })
     }
 
+    fn local_slot_state(&self) -> Arc<SystemState> {
+        self.context.system()
+    }
+
     fn check_position(&self, at: Timestamp, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move { self.check_cursor(at, &context).await })
     }

@@ -40,6 +40,7 @@ use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
 use trandb_runtime::config::{Config, EngineKind};
+use trandb_runtime::datadir::format_of;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::jwt::Issuer;
 use trandb_runtime::memory::Meter;
@@ -93,6 +94,8 @@ impl Beginning {
         let place = Place::find(&mut storage, &hub, &self.seeds, &config, own.clone(), &self.startup).await?;
         if let Some(version) =
             place.expected.as_ref().map(|expected| expected.state.version()).filter(|it| !it.is_served())
+            // Otherwise the log may only lack the entry that has finalized the last upgrade.
+            && !storage.directory().map(format_of).transpose()?.is_some_and(ClusterVersion::is_served)
         {
             // This release writes none of that version's formats.
             version_fence.raise(ClusterVersion::CURRENT).await?;

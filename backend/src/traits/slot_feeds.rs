@@ -27,6 +27,9 @@ pub trait SlotFeeds: Send + Sync {
     /// A state that includes all earlier changes of slots.
     fn slot_state(&self, context: RequestContext) -> BoxFuture<'_, Result<Arc<SystemState>, Error>>;
 
+    /// This node's state, which may lack the latest changes.
+    fn local_slot_state(&self) -> Arc<SystemState>;
+
     /// Fails with `invalid` unless this cluster's history has produced a past timestamp.
     fn check_position(&self, at: Timestamp, context: RequestContext) -> BoxFuture<'_, Result<(), Error>>;
 

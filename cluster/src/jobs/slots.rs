@@ -45,6 +45,9 @@ pub struct SlotProgress {
     /// Since cluster version 12: the last transaction that a PostgreSQL subscriber has confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Timestamp>,
+    /// Since cluster version 12: an operator has advanced it after that transaction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_advanced: bool,
 }
 
 /// A slot.

@@ -223,7 +223,7 @@ pub struct Session {
     temporary: Temporary,
     /// Dropped types stay defined until the client's next transaction, for variables and for results that are sent after the commit.
     retained_types: Mutex<RetainedTypes>,
-    temporary_slots: decoding::TemporarySlots,
+    kept_slots: decoding::KeptSlots,
     hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
     prepared: BTreeMap<String, Arc<Prepared>>,
     statement_cache: statement_cache::StatementCache,
@@ -275,7 +275,7 @@ impl Session {
             table_user: None,
             building_for: None,
             retained_types: Mutex::default(),
-            temporary_slots: BTreeMap::new(),
+            kept_slots: BTreeMap::new(),
             hypothetical: Default::default(),
             prepared: BTreeMap::new(),
             statement_cache: Default::default(),
@@ -320,7 +320,7 @@ impl Session {
         self.settings.differ_from_defaults()
             || self.seeded.is_seeded()
             || !self.temporary.is_empty()
-            || !self.temporary_slots.is_empty()
+            || !self.kept_slots.is_empty()
             || !self.cursors.is_empty()
             || !self.hypothetical.all().is_empty()
             || self.locks.are_held()
@@ -336,7 +336,7 @@ impl Session {
         Box::pin(async move {
             self.roll_back().await;
             self.locks.release_all().await;
-            self.temporary_slots.clear();
+            self.kept_slots.clear();
         })
     }
 

@@ -248,6 +248,8 @@ pub enum Feature {
     ChangeLog,
     /// The subscription options `origin` and `disable_at_lsn`.
     SubscriptionOrigins,
+    /// A slot refuses a PostgreSQL subscriber that may have lost transactions.
+    StrictSubscribers,
 }
 
 impl Feature {

@@ -22,6 +22,8 @@ pub struct Progress {
     pub bytes: u64,
     /// The last transaction that a PostgreSQL subscriber has confirmed.
     pub recorded: Option<u64>,
+    /// An operator has advanced it since, which accepts any gap.
+    pub is_advanced: bool,
 }
 
 impl Progress {
@@ -44,11 +46,10 @@ pub struct Slot {
     pub progress: Progress,
 }
 
-impl Slot {
-    /// Whether PostgreSQL has created it for the initial copy of a table.
-    pub fn is_table_copy(&self) -> bool {
-        self.name.starts_with("pg_") && self.name.contains("_sync_")
-    }
+/// Whether PostgreSQL has named a slot for the initial copy of a table.
+pub fn is_table_copy(slot: &str) -> bool {
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    matches!(slot.split('_').collect::<Vec<_>>()[..], ["pg", subscription, "sync", table, system] if [subscription, table, system].into_iter().all(is_number))
 }
 
 /// The last transactions that the consumers of a database have confirmed, also through slots that were dropped.
@@ -120,6 +121,8 @@ pub struct LogValue {
 pub trait Replication: Send + Sync {
     /// The slots of all databases, by name.
     fn slots(&self) -> BoxFuture<'_, Result<Vec<Slot>>>;
+    /// Whether a PostgreSQL subscriber is copying a table of the database, as far as this node knows.
+    fn has_table_copies(&self, database: u32) -> bool;
     fn consumed(&self, database: u32) -> BoxFuture<'_, Result<Consumed>>;
     /// Gives a session an existing slot, or a new one.
     fn acquire_slot<'a>(

@@ -14,6 +14,7 @@ use trandb_cluster::jobs::{Jobs, SlotCommand, SlotOwner};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 use trandb_sql::kv::replication::{
     Consumed, KeyAt, LogPosition, LogValue, NewSlot, OwnedSlot, Replication, Slot, Version, Versions,
+    is_table_copy,
 };
 use trandb_sql::kv::{Runtime, repeat_if_unknown};
 use trandb_sql::store::CATALOG;
@@ -63,6 +64,12 @@ impl Replication for Source {
                 |jobs: &Jobs| jobs.slots.by_name.keys().filter_map(|name| slot_named(name, jobs)).collect();
             self.read_slots(list).await
         })
+    }
+
+    fn has_table_copies(&self, database: u32) -> bool {
+        let Ok(state) = self.slot_feeds().map(|feeds| feeds.local_slot_state()) else { return false };
+        let mut own = state.jobs.slots.by_name.iter().filter(|(_, slot)| slot.database == database);
+        own.any(|(name, slot)| slot.active_owner(state.jobs.now).is_some() && is_table_copy(name))
     }
 
     fn consumed(&self, database: u32) -> BoxFuture<'_, Result<Consumed>> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 use trandb_sql::kv::lsn;
-use trandb_sql::kv::replication::{OwnedSlot, Progress};
+use trandb_sql::kv::replication::{OwnedSlot, Progress, is_table_copy};
 use trandb_sql::pgoutput::Frame;
 use trandb_sql::session::Session;
 use trandb_sql::session::decoding::{Consumer, Decoded, Decoder, Sink};
@@ -35,7 +35,7 @@ const STATUS_BYTES: usize = 34;
 /// The positions of unconfirmed transactions that are remembered. At the limit, the oldest is forgotten.
 const UNCONFIRMED_MAX: usize = 1 << 16;
 
-/// A new subscriber starts its table copies within this time.
+/// A subscriber starts its table copies within this time after it has connected.
 const COPY_START_MAX: Duration = Duration::from_secs(2);
 
 /// Messages, and a position up to which all transactions are complete after them.
@@ -87,11 +87,8 @@ struct Connection<'a> {
     unconfirmed: VecDeque<u64>,
     /// The last one that has been dropped from them. Any position up to it may be that of a transaction.
     forgotten: u64,
-    /// The client is the apply worker of a PostgreSQL subscription.
-    is_subscriber: bool,
-    /// It may be copying tables, and is checked again after this time. Meanwhile it skips their transactions without storing its position,
-    /// so confirming them would make it look restored at its next connection.
-    copies_until: Option<Instant>,
+    /// Set for the apply worker of a PostgreSQL subscription: its database, and when it has started its table copies.
+    subscriber: Option<(u32, Instant)>,
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
     heard_at: Instant,
@@ -151,7 +148,10 @@ impl Connection<'_> {
 
     /// Advances the slot to what the client has flushed.
     fn confirm(&mut self) {
-        if self.copies_until.is_some() {
+        // During a copy, a subscriber skips transactions without storing its position. If they were confirmed, it would look restored.
+        let may_copy =
+            |(database, started)| Instant::now() < started || self.session.has_table_copies(database);
+        if self.subscriber.is_some_and(may_copy) {
             return;
         }
         let position = lsn::timestamp(self.reported[1]).min(self.sent);
@@ -159,18 +159,8 @@ impl Connection<'_> {
         let last_sent = self.unconfirmed.drain(..confirmed).next_back().unwrap_or(self.forgotten);
         let restart = self.progress.restart;
         self.progress.confirm(position, last_sent);
-        if self.is_subscriber && self.progress.restart > restart {
-            self.progress.recorded = Some(self.progress.restart);
-        }
-    }
-
-    async fn check_table_copies(&mut self, slot: &dyn OwnedSlot) {
-        let now = Instant::now();
-        if self.is_subscriber && self.copies_until.map_or(!self.unconfirmed.is_empty(), |at| at <= now) {
-            // Confirming can wait until the slots can be read.
-            let is_copying = self.session.has_table_copies(slot.slot().database).await.unwrap_or(true);
-            self.copies_until = is_copying.then_some(now);
-            self.confirm();
+        if self.subscriber.is_some() && self.progress.restart > restart {
+            (self.progress.recorded, self.progress.is_advanced) = (Some(self.progress.restart), false);
         }
     }
 
@@ -201,7 +191,7 @@ impl Connection<'_> {
                         let message = "terminating connection due to replication timeout";
                         return Err(End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, message)).into());
                     }
-                    self.check_table_copies(slot).await;
+                    self.confirm();
                     keepalive_at = Instant::now() + KEEPALIVE_EVERY;
                     self.push_keepalive()?;
                 }
@@ -224,7 +214,7 @@ pub(super) async fn stream(
 ) -> Result<(), Abort> {
     client.begin_copy_both();
     let (progress, sent) = (slot.slot().progress, decoder.position());
-    let is_subscriber = consumer == Consumer::ApplyWorker && !slot.slot().is_table_copy();
+    let is_subscriber = consumer == Consumer::ApplyWorker && !is_table_copy(&slot.slot().name);
     let mut connection = Connection {
         client,
         session,
@@ -232,8 +222,7 @@ pub(super) async fn stream(
         sent,
         unconfirmed: VecDeque::from_iter((sent > progress.confirmed).then_some(sent)),
         forgotten: 0,
-        is_subscriber,
-        copies_until: (is_subscriber && progress.recorded.is_none()).then(|| Instant::now() + COPY_START_MAX),
+        subscriber: is_subscriber.then(|| (slot.slot().database, Instant::now() + COPY_START_MAX)),
         reported: [0; 3],
         heard_at: Instant::now(),
     };

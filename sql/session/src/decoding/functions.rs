@@ -188,7 +188,7 @@ async fn advance(call: Call<'_>) -> Result<Value> {
     let mut progress = owned.slot().progress;
     if upto >= progress.confirmed {
         progress.confirm(upto, upto);
-        progress.recorded = None;
+        progress.is_advanced = true;
     }
     let moved = owned.set_progress(progress);
     call.session.finish_slot(&*owned).await.and(moved)?;

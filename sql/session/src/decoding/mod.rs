@@ -31,6 +31,6 @@ pub(crate) use functions::NATIVES;
 pub(crate) use messages::NATIVES as MESSAGE_NATIVES;
 pub use output::{Decoded, Sink};
 pub(crate) use sent::{Sent, SentRow};
+pub(crate) use slots::KeptSlots;
 pub use slots::Reply;
-pub(crate) use slots::TemporarySlots;
 pub use start::Consumer;

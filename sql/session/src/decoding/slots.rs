@@ -11,7 +11,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId};
 use trandb_sql_catalog::store::Snapshot;
 use trandb_sql_exec::kv::lsn;
-use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication};
+use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication, is_table_copy};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
@@ -24,8 +24,8 @@ const NAME_BYTES_MAX: usize = 63;
 /// The time between two attempts to drop an active slot.
 const DROP_RETRY_MICROS: u64 = 200_000;
 
-/// The temporary slots of a session, by name.
-pub(crate) type TemporarySlots = BTreeMap<String, Arc<dyn OwnedSlot>>;
+/// The slots that a session keeps until it ends: temporary ones, and those of table copies.
+pub(crate) type KeptSlots = BTreeMap<String, Arc<dyn OwnedSlot>>;
 
 /// The result of a replication command.
 pub enum Reply {
@@ -139,8 +139,9 @@ impl Session {
         let new = NewSlot { database: self.database_key().await?, is_temporary, copy_of };
         let owned = self.replication()?.acquire_slot(name, self.connection, Some(new)).await?;
         self.shared.database.audit(&format!("CREATE_REPLICATION_SLOT {name}"), None);
-        if is_temporary {
-            self.temporary_slots.insert(name.to_owned(), owned.clone());
+        // The slot of a table copy stays active, so that it can be told from an abandoned one.
+        if is_temporary || is_table_copy(name) {
+            self.kept_slots.insert(name.to_owned(), owned.clone());
         } else {
             owned.release().await?;
         }
@@ -150,8 +151,11 @@ impl Session {
     pub(super) async fn drop_slot(&mut self, name: &str, waits: bool) -> Result<()> {
         self.require_replication_role().await?;
         check_name(name)?;
-        if let Some(owned) = self.temporary_slots.remove(name) {
-            return owned.release().await;
+        if let Some(owned) = self.kept_slots.remove(name) {
+            owned.release().await?;
+            if owned.slot().is_temporary {
+                return Ok(());
+            }
         }
         loop {
             match self.replication()?.drop_slot(name).await {
@@ -180,7 +184,7 @@ impl Session {
     pub(super) async fn use_slot(&self, name: &str) -> Result<Arc<dyn OwnedSlot>> {
         self.require_decoding().await?;
         check_name(name)?;
-        if let Some(owned) = self.temporary_slots.get(name) {
+        if let Some(owned) = self.kept_slots.get(name) {
             return owned.save().await.map(|()| owned.clone());
         }
 
@@ -194,14 +198,14 @@ impl Session {
         Ok(owned)
     }
 
-    /// Stores the progress of a slot, and releases it unless it is one of the session's temporary slots.
+    /// Stores the progress of a slot, and releases it unless the session keeps it.
     ///
     /// # Errors
     /// `55000` with the reason if the slot has been invalidated.
     pub fn finish_slot<'a>(&'a self, owned: &'a dyn OwnedSlot) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let saved = owned.save().await;
-            if !self.temporary_slots.contains_key(&owned.slot().name) {
+            if !self.kept_slots.contains_key(&owned.slot().name) {
                 // After a failure the lease expires instead. An error would discard changes that are already confirmed.
                 drop(owned.release().await);
             }

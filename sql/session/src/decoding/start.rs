@@ -4,8 +4,8 @@
 //! changed nothing, or it was restored from a backup. The publisher cannot tell which, so it refuses the subscriber.
 
 use crate::Session;
-use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::{Progress, Slot};
+use trandb_sql_exec::kv::{Feature, lsn};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
 
@@ -21,16 +21,24 @@ pub enum Consumer {
 impl Session {
     /// Refuses a subscriber that has lost transactions, and warns a consumer that may have.
     pub(super) async fn check_start(&mut self, slot: &Slot, start: u64, consumer: Consumer) -> Result<()> {
-        let (name, Progress { confirmed, restart, transactions, recorded, .. }) = (&slot.name, slot.progress);
+        let (name, Progress { confirmed, restart, transactions, recorded, is_advanced, .. }) =
+            (&slot.name, slot.progress);
         if start > confirmed {
             return self.replication()?.check_position(start).await;
         }
-        let is_behind = consumer == Consumer::ApplyWorker && recorded.is_some_and(|at| start < at);
+        // The slot was created after a position of this cluster. Those of PostgreSQL would be times before 2000.
+        let is_recreated = transactions == 0
+            && self.replication()?.time_of(start) > 0
+            && self.shared.database.has_feature(Feature::StrictSubscribers);
+        let is_behind = consumer == Consumer::ApplyWorker
+            && start < restart
+            && !is_advanced
+            && (recorded.is_some() || is_recreated);
         let [from, upto, confirmed] = [start, restart, confirmed].map(|at| Lsn(lsn::end(at)));
 
         if is_behind && self.settings.known().has_strict_subscriber {
             let message = format!(
-                "the subscriber may have lost transactions after {from} that it had confirmed to replication slot \"{name}\""
+                "the subscriber may have lost transactions after {from}, which replication slot \"{name}\" no longer has"
             );
             let hint = format!(
                 "If it was restored, copy the tables again. If not, or to accept the gap, run SELECT pg_replication_slot_advance('{name}', '{confirmed}')."
@@ -49,12 +57,7 @@ impl Session {
     }
 
     /// Whether a PostgreSQL subscriber is copying tables of a database. Its apply worker then skips their transactions.
-    ///
-    /// # Errors
-    /// If the slots cannot be read.
-    pub async fn has_table_copies(&self, database: u32) -> Result<bool> {
-        let is_copy =
-            |slot: &Slot| slot.database == database && slot.is_table_copy() && slot.active_pid.is_some();
-        Ok(self.replication()?.slots().await?.iter().any(is_copy))
+    pub fn has_table_copies(&self, database: u32) -> bool {
+        self.replication().is_ok_and(|replication| replication.has_table_copies(database))
     }
 }
