@@ -1,6 +1,6 @@
 //! Tests of a single node whose disk becomes read-only, and then writable again.
 
-use super::room_tests::{eventually, execute, is_there, put, reasons};
+use super::disk_space_tests::{eventually, execute, is_there, put, reasons};
 use super::{DiskWork, NodeOptions, StorageSource};
 use crate::testing;
 use crate::testing::write;
