@@ -58,7 +58,7 @@ impl NodeContext {
 
         let own_ms = self.clock.now_ms();
         let own = Reading { earliest_ms: own_ms, latest_ms: own_ms + 1 };
-        let readings: Vec<Reading> = peers.into_values().flatten().chain([own]).collect();
+        let readings: Vec<Reading> = peers.into_values().chain([own]).collect();
         let members = self.system_to_reach().members().count().max(voters.len());
         let mut time = **self.cluster_clock.0.load();
         time.observe(self.uptime_ms(), &readings, members);

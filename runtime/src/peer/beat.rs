@@ -123,7 +123,7 @@ fn beat_all(hub: &Hub, gossip: &Gossip) {
         link.beat(
             &Kind::Beat { gossip: body.is_some(), batch },
             body.unwrap_or_default(),
-            hub.timing_for(&link),
+            Some(hub.timing_for(&link)),
         );
         peer.metrics.path(link.relay.is_some(), round_trip);
         slowest = slowest.max(round_trip);

@@ -80,7 +80,7 @@ async fn has_exited(hub: &Hub, peer: &Peer) -> bool {
 /// Whether other members have no link to the peer either. A node that reaches none of them is probably cut off itself.
 async fn is_confirmed(hub: &Hub, peer: &Peer) -> bool {
     let others: Vec<Arc<Peer>> = hub.peers().into_iter().filter(|other| other.id != peer.id).collect();
-    let can_relay = |other: &&Arc<Peer>| other.open_link().is_some_and(|link| relay::can_relay(hub, &link));
+    let can_relay = |other: &&Arc<Peer>| other.open_link().is_some_and(|link| relay::can_relay(&link));
     let witnesses = others.iter().filter(can_relay).take(WITNESSES_MAX);
     let questions: Vec<_> = witnesses.map(|witness| has_no_link(hub, witness, peer)).collect();
     let answers = join_all(questions).await;

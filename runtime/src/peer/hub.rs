@@ -8,7 +8,7 @@ use super::handshake::{Identity, VERSION_MIN, session_cookie};
 use super::link::{Link, Path, Peer, Sender, lock};
 use super::options::{PeerError, PeerOptions, PeerState, Reverted};
 use super::stream::LinkStream;
-use super::{beat, connect, exit, relay, timing};
+use super::{beat, connect, exit, relay};
 use crate::clock::Clock;
 use crate::config::Transport;
 use crate::fault::{Planted, is_planted};
@@ -246,19 +246,9 @@ impl Hub {
         }
     }
 
-    /// The newest protocol version that this node speaks.
-    pub(super) fn version(&self) -> u16 {
-        self.version
-    }
-
-    /// Whether both ends of the link exchange timing messages.
-    pub(super) fn is_timed(&self, link: &Link) -> bool {
-        link.them.version.min(self.version) >= timing::SINCE_VERSION
-    }
-
-    /// The timing message to send on a link now, if its peer understands one.
-    pub(super) fn timing_for(&self, link: &Link) -> Option<Kind> {
-        self.is_timed(link).then(|| Kind::Timing(link.timing().stamp(self.clock.now_ms())))
+    /// The timing message to send on a link now.
+    pub(super) fn timing_for(&self, link: &Link) -> Kind {
+        Kind::Timing(link.timing().stamp(self.clock.now_ms()))
     }
 
     pub(super) fn nonce(&self) -> [u8; 32] {
@@ -446,10 +436,8 @@ impl Hub {
         link.open(port);
         link.heard();
         self.round_trip_us.fetch_max(link.timing().round_trip().as_micros() as u64, Ordering::Relaxed);
-        if let Some(timing) = self.timing_for(&link) {
-            // Timestamps wait for a clock reading, so send one before the first heartbeat. A failed link needs none.
-            let _ = link.send(Path::Direct, &timing, &[]);
-        }
+        // Timestamps wait for a clock reading, so send one before the first heartbeat. A failed link needs none.
+        let _ = link.send(Path::Direct, &self.timing_for(&link), &[]);
         self.complaints.reset(&link.peer.id.to_string());
         link.peer.metrics.up(true);
         self.change_state(link.peer.id, |_| PeerState::Up);

@@ -395,7 +395,7 @@ impl Link {
         if body.len() <= CHUNK_BYTES {
             return self.send(path, &kind, &body).map(|()| None);
         }
-        if self.transport == Transport::Ractor && self.them.version >= parts::SINCE_VERSION {
+        if self.transport == Transport::Ractor {
             return self.send_in_parts(&kind, body).await.map(|()| None);
         }
         let mut lane = self.lane.subscribe();

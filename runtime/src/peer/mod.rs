@@ -170,15 +170,10 @@ impl PeerHub {
         Some(self.hub.peer(node)?.open_link()?.timing().round_trip())
     }
 
-    /// The current clock readings of linked peers. A peer of a release that does not report its clock has no reading; a peer that has not
-    /// reported yet is omitted.
-    pub fn clocks(&self) -> BTreeMap<NodeId, Option<Reading>> {
+    /// The current clock readings of linked peers. A peer that has not reported yet is omitted.
+    pub fn clocks(&self) -> BTreeMap<NodeId, Reading> {
         let links = self.hub.peers().into_iter().filter_map(|peer| peer.open_link());
-        let clocks = links.filter_map(|link| {
-            let reading = link.timing().clock();
-            (reading.is_some() || !self.hub.is_timed(&link)).then_some((link.peer.id, reading))
-        });
-        clocks.collect()
+        links.filter_map(|link| Some((link.peer.id, link.timing().clock()?))).collect()
     }
 
     /// The peers that this node dials through a relay, each with its relay.

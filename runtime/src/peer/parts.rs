@@ -7,9 +7,6 @@ use super::envelope::Kind;
 use super::reassembly::{CHUNK_BYTES, MESSAGE_BYTES_MAX};
 use bytes::Bytes;
 
-/// The first version of the peer protocol with parts. Earlier releases get large messages on the bulk lane.
-pub(super) const SINCE_VERSION: u16 = 6;
-
 /// The largest message with its head. The parts of a longer frame are discarded.
 const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + CHUNK_BYTES;
 

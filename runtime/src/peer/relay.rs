@@ -32,9 +32,6 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 use trandb_cluster::ids::NodeId;
 
-/// The protocol version from which nodes act as relays.
-const SINCE_VERSION: u16 = 6;
-
 /// How long the direct path must have failed before a relay is tried. Shorter interruptions need no relay.
 pub(super) const RELAY_AFTER: Duration = Duration::from_secs(1);
 
@@ -70,8 +67,8 @@ impl Relays {
 }
 
 /// Whether the node at the other end of a link can be asked to relay.
-pub(super) fn can_relay(hub: &Hub, link: &Link) -> bool {
-    link.them.version.min(hub.version()) >= SINCE_VERSION && link.relay.is_none()
+pub(super) fn can_relay(link: &Link) -> bool {
+    link.relay.is_none()
 }
 
 /// Connects to a peer through the relay whose `turn` it is, after a direct attempt that lasted `failed_for`.
@@ -87,8 +84,7 @@ pub(super) async fn dial_any(
 ) -> Option<(Dialed, NodeId)> {
     let links =
         hub.peers().into_iter().filter(|other| other.id != peer.id).filter_map(|other| other.open_link());
-    let relays: Vec<Arc<Link>> =
-        links.filter(|link| can_relay(hub, link) && link.age() > failed_for).collect();
+    let relays: Vec<Arc<Link>> = links.filter(|link| can_relay(link) && link.age() > failed_for).collect();
     if relays.is_empty() || is_planted(Planted::NeverRelay) {
         return None;
     }
@@ -156,7 +152,7 @@ pub(super) async fn forward(hub: &Hub, stream: BoxedStream, [dialer, target]: [A
 }
 
 async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
-    if target.dialer || target.them.version < SINCE_VERSION {
+    if target.dialer {
         return timeout(DIAL_MAX, for_peers(hub.net.dial(&target.peer.addr()))).await.ok()?.ok();
     }
 

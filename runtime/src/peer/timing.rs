@@ -9,9 +9,6 @@ use tokio::time::Instant;
 use trandb_cluster::cluster_time::Reading;
 use trandb_cluster::round_trip::RoundTrip;
 
-/// The protocol version from which nodes exchange [`Stamp`]s.
-pub(super) const SINCE_VERSION: u16 = 6;
-
 /// The timing information that one end of a link sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stamp {

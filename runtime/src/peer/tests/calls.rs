@@ -30,7 +30,7 @@ async fn calls_to_remote_local_and_unknown_targets() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interoperates_with_earlier_release() {
     // Each version takes a turn as the dialer.
-    for versions in [[VERSION, 5], [5, VERSION]] {
+    for versions in [[VERSION, VERSION - 1], [VERSION - 1, VERSION]] {
         let [a, b] = fresh_ids();
         let setup = |version| Setup { version, ..Setup::default() };
         let (a, b) = (start(a, setup(versions[0])).await, start(b, setup(versions[1])).await);
@@ -44,7 +44,7 @@ async fn interoperates_with_earlier_release() {
 
         // They interoperate only until the upgrade is finalized.
         let (new, old) = if versions[0] == VERSION { (&a, &b) } else { (&b, &a) };
-        let version = trandb_cluster::version::ClusterVersion::V2;
+        let version = trandb_cluster::version::ClusterVersion::CURRENT;
         assert!(!new.hub.all_support(version));
         new.hub.require(version);
         new.sees(old, |state| !state.is_up()).await;
@@ -57,10 +57,12 @@ async fn interoperates_with_earlier_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_of_the_release_with_another_raft_library_are_refused() {
+async fn releases_before_the_previous_one_are_refused() {
     let [a, b] = fresh_ids();
-    let (new, old) =
-        (start(a, Setup::default()).await, start(b, Setup { version: 4, ..Setup::default() }).await);
+    let (new, old) = (
+        start(a, Setup::default()).await,
+        start(b, Setup { version: VERSION - 2, ..Setup::default() }).await,
+    );
     let refused = new.hub.ask(&old.addr, Ask::Discover).await.expect_err("is refused");
     assert!(refused.to_string().contains("too old for a rolling upgrade"), "{refused}");
     assert!(old.hub.ask(&new.addr, Ask::Discover).await.is_err());

@@ -23,7 +23,7 @@ impl Net for Split {
 }
 
 /// Three linked nodes, and the path on which the first dials the second. The third cannot dial the second at all.
-async fn triangle(relay_version: u16) -> (MemNet, [TestNode; 3]) {
+async fn triangle() -> (MemNet, [TestNode; 3]) {
     let net = MemNet::default();
     let path = net.separate_path();
     let split = Arc::new(Split { to_b: path.clone(), rest: net.clone() });
@@ -32,7 +32,7 @@ async fn triangle(relay_version: u16) -> (MemNet, [TestNode; 3]) {
     let nodes = [
         start(a, Setup { net: split, ..on(&net, "a") }).await,
         start(b, on(&net, "b")).await,
-        start(c, Setup { version: relay_version, net: blocked, ..on(&net, "c") }).await,
+        start(c, Setup { net: blocked, ..on(&net, "c") }).await,
     ];
     introduce(&nodes.each_ref());
     sleep(Duration::from_secs(1)).await;
@@ -41,7 +41,7 @@ async fn triangle(relay_version: u16) -> (MemNet, [TestNode; 3]) {
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_link_is_relayed_until_the_direct_path_works_again() {
-    let (path, [a, b, c]) = triangle(VERSION).await;
+    let (path, [a, b, c]) = triangle().await;
     assert!(a.hub.relayed().is_empty());
 
     path.freeze();
@@ -60,16 +60,4 @@ async fn a_broken_link_is_relayed_until_the_direct_path_works_again() {
     assert_eq!(a.call(&b, Request::Echo(vec![1])).await, Ok(Response::Bytes(vec![1])));
     a.stop().await;
     b.stop().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_node_of_the_previous_release_is_not_asked_to_relay() {
-    let (path, [a, b, c]) = triangle(5).await;
-    assert_eq!(a.hub.clocks().get(&c.id), Some(&None), "it does not report its clock");
-    path.freeze();
-    sleep(Duration::from_secs(10)).await;
-    assert_eq!(a.call(&b, Request::Echo(vec![1])).await, Err(RpcError::Unreachable));
-    for node in [a, b, c] {
-        node.stop().await;
-    }
 }
