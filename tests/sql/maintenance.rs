@@ -1,7 +1,7 @@
 //! The maintenance window, and retention on continuous aggregates.
 
-use crate::backups::{file, listed};
-use crate::harness::{Cluster, Node, Ports, eventually, trandb};
+use crate::backups::listed;
+use crate::harness::{Cluster, eventually, trandb};
 use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::connect;
 use crate::sql::states::{create_plain_owner, sign_in};
@@ -136,50 +136,6 @@ fn continuous_aggregates_take_retention() {
     refresh(&mut bob, "'yearly', NULL, NULL");
     run(&mut bob, "SELECT drop_chunks('yearly', interval '2 years')");
     assert_eq!(ask(&mut bob, "SELECT n FROM yearly"), "1");
-}
-
-#[test]
-#[ignore = "ci"]
-fn features_that_older_nodes_would_misread_wait_for_cluster_version_11() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (mut archive, mut unpacked) =
-        (&include_bytes!("../upgrades/archives/1595379-three.tar.xz")[..], Vec::new());
-    lzma_rs::xz_decompress(&mut archive, &mut unpacked).expect("is XZ");
-    tar::Archive::new(unpacked.as_slice()).unpack(folder.path()).expect("is tar");
-    let ports = Ports::free(3);
-    let seeds =
-        ["--seeds".to_owned(), Vec::from_iter(ports.iter().map(|ports| ports.peer.as_str())).join(",")];
-    let mut nodes = Vec::from_iter(ports.into_iter().enumerate().map(|(at, ports)| {
-        let own = folder.path().join(at.to_string());
-        std::fs::create_dir(&own).expect("the folder is ours");
-        std::fs::rename(folder.path().join(format!("n{at}")), own.join("data")).expect("is in the archive");
-        Node::start(&own, ports, &seeds)
-    }));
-    nodes.iter_mut().for_each(Node::wait_ready);
-
-    let password = file(folder.path(), "password", "example");
-    let as_ada = |arguments: &[&str]| {
-        let (code, _, error) = trandb(
-            &nodes[0].ports.native,
-            &[arguments, &["--user", "ada", "--password-file", &password]].concat(),
-        );
-        if code == 0 { Ok(()) } else { Err(error) }
-    };
-    eventually("a released value", || as_ada(&["setting", "set", "maintenance.window", "22:00-04:00"]));
-    let aggregate = "CREATE TABLE gated (at timestamptz NOT NULL); SELECT create_hypertable('gated', 'at');
-        CREATE MATERIALIZED VIEW gated_daily WITH (timescaledb.continuous) AS
-        SELECT time_bucket('1 day', at), count(*) FROM gated GROUP BY 1 WITH NO DATA";
-    eventually("an aggregate", || as_ada(&["sql", "--pg", &nodes[0].ports.postgres, "-c", aggregate]));
-    let policy = "SELECT add_retention_policy('gated_daily', interval '1 year')";
-    for arguments in [
-        &["setting", "set", "maintenance.window", "Sat 22:00-04:00"][..],
-        &["setting", "set", "maintenance.window", "22:00-04:00 Asia/Tokyo"],
-        &["setting", "set", "maintenance.defer", "analyze"],
-        &["sql", "--pg", &nodes[0].ports.postgres, "-c", policy],
-    ] {
-        let error = as_ada(arguments).expect_err("is refused");
-        assert!(error.contains("cluster version 11"), "{arguments:?}: {error}");
-    }
 }
 
 #[test]

@@ -24,7 +24,7 @@ use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 use trandb_memory::Account;
 use trandb_sql::change_log::Place;
-use trandb_sql::kv::{KvTransaction, Transactions};
+use trandb_sql::kv::KvTransaction;
 use trandb_sql::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Once, Page, Put, Range, Reading,
