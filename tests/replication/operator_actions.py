@@ -167,6 +167,10 @@ class Chain:
             server.start()
         self.write_a_little()
         self.settle()
+        if server is self.sink:
+            # Otherwise the slot just sends the lost transactions again.
+            lsn = self.middle.value("SELECT pg_current_wal_lsn()::text")
+            self.middle.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'from_middle'")
         with writer.pause:
             server.kill()
             for folder in folders:
