@@ -7,7 +7,7 @@ use ractor::{ActorCell, ActorId};
 use std::any::TypeId;
 use trandb_cluster::Error;
 
-/// Kills all actors of one kind below the root supervisor. Those that are not `named` are identified by their message type.
+/// Kills all actors of one kind below the root supervisor. An actor that is not `named` is identified by its message type.
 ///
 /// # Errors
 /// `not_found` if there is none; the message lists the kinds that are running.

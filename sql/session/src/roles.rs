@@ -1,7 +1,7 @@
 //! Runs the statements about roles and privileges.
 //!
 //! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and are made just before it commits.
-//! Those that end the session's own credentials run outside of any transaction instead.
+//! A statement that ends the session's own credentials runs outside of any transaction instead.
 //!
 //! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain, and the error says so.
 

@@ -31,7 +31,7 @@ pub enum Test {
     Call(#[serde(deserialize_with = "crate::functions::deserialize")] &'static Function),
 }
 
-/// The kinds of expression. Those that access the database cannot be sent to other nodes.
+/// The kinds of expression. A kind that accesses the database cannot be sent to other nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Kind {
     /// A value.
