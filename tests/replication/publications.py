@@ -308,7 +308,7 @@ def slot_outlasts_history_splits_and_restarts(lab):
     cluster.kill()
 
 
-def _replace(postgres, folder, original):
+def replace_folder(postgres, folder, original):
     postgres.kill()
     shutil.rmtree(folder, ignore_errors=True)
     subprocess.run(["cp", "-a", original, folder], check=True)
@@ -377,13 +377,13 @@ def a_restored_subscriber_stops(lab):
         source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'pg_doubted_sync_eu'")
         return target.value("SELECT array_agg(n ORDER BY n) FROM t")
 
-    _replace(postgres, copy, postgres.data)
+    replace_folder(postgres, copy, postgres.data)
     assert write(1) == [1]
     postgres.kill()
     postgres.start()
     assert write(2) == [1, 2] and "lost transactions" not in postgres.logs()
 
-    _replace(postgres, postgres.data, copy)
+    replace_folder(postgres, postgres.data, copy)
     eventually("the error", lambda: "may have lost transactions" in postgres.logs())
     source.wait_for(re.findall(r"run (SELECT pg_replication_slot_advance.*)\.", postgres.logs())[-1] + " IS NOT NULL")
     assert write(3) == [3]

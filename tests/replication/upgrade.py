@@ -11,7 +11,7 @@ from pathlib import Path
 import psycopg
 import subscribed
 from harness import Cluster, eventually, main
-from publications import Pair, assert_that_a_recovery_loses_slots, changes, create_slot, kinds
+from publications import Pair, assert_that_a_recovery_loses_slots, changes, create_slot, kinds, replace_folder
 
 SCHEMA = "CREATE TABLE accounts (id int PRIMARY KEY, n int); CREATE TABLE history (account int); CREATE TABLE slow (id int PRIMARY KEY, rank int UNIQUE)"
 
@@ -91,6 +91,41 @@ def a_subscription_continues_with_a_backlog(lab):
     cluster.kill()
 
 
+def subscribers_are_checked_after_finalize(lab):
+    cluster, postgres = previous_cluster(lab, 1), lab.new_postgres(wal_retrieve_retry_interval=300)
+    source, target, copy = cluster.create_database("checked"), postgres.admin, postgres.folder / "copy"
+    for database in source, target:
+        database.sql("CREATE TABLE restored (n int)", "CREATE TABLE behind (n int)")
+
+    def subscribe(table):
+        source.sql(f"CREATE PUBLICATION {table} FOR TABLE {table}")
+        target.sql(f"CREATE SUBSCRIPTION {table} CONNECTION '{source.url}' PUBLICATION {table} WITH (copy_data = false, synchronous_commit = on)")
+
+    def write(table):
+        lsn = source.sql(f"INSERT INTO {table} VALUES (0)", "SELECT pg_current_wal_lsn()::text")[0][0]
+        source.wait_for(f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = '{table}'")
+
+    subscribe("restored")
+    subscribe("behind")
+    write("behind")
+    replace_folder(postgres, copy, postgres.data)
+    write("restored")
+    target.sql("ALTER SUBSCRIPTION behind DISABLE")
+    source.wait_for("SELECT active FROM pg_replication_slots WHERE slot_name = 'behind'", [(False,)])
+    source.sql(*(f"INSERT INTO behind VALUES ({n})" for n in range(1, 100)))
+    upgrade_nodes(lab, cluster)
+    source.wait_for("SELECT active FROM pg_replication_slots WHERE slot_name = 'restored'")
+    cluster.trandb("cluster", "upgrade", "finalize", "--yes")
+    source.sql("SELECT pg_sleep(3)")
+
+    replace_folder(postgres, postgres.data, copy)
+    eventually("the error", lambda: 'which replication slot "restored" no longer has' in postgres.logs())
+    target.wait_for("SELECT count(*) FROM behind", [(100,)])
+    assert 'slot "behind" no longer has' not in postgres.logs()
+    postgres.kill()
+    cluster.kill()
+
+
 def a_switchover_before_finalize_invalidates_slots(lab):
     primary, standby = previous_cluster(lab, 3), previous_cluster(lab, 3)
     primary.admin.sql("CREATE TABLE t (id int)", "CREATE PUBLICATION p FOR TABLE t", create_slot("left_behind"))
@@ -118,6 +153,7 @@ if __name__ == "__main__":
         [
             slots_continue_under_load,
             a_subscription_continues_with_a_backlog,
+            subscribers_are_checked_after_finalize,
             a_switchover_before_finalize_invalidates_slots,
             a_recovery_before_finalize_invalidates_slots,
         ]

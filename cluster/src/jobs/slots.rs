@@ -113,6 +113,13 @@ impl Slots {
         own.fold(dropped, |all, slot| all.with(slot.progress, slot.active_owner(now).is_none()))
     }
 
+    /// Sets [`SlotProgress::recorded`] in the used slots of a release that lacks it. Any of their consumers may be a PostgreSQL subscriber.
+    pub(crate) fn record_confirmed(&mut self) {
+        for Slot { progress, .. } in self.by_name.values_mut().filter(|slot| slot.progress.transactions > 0) {
+            progress.recorded = Some(progress.restart);
+        }
+    }
+
     pub(crate) fn remember_dropped(&mut self, slot: &Slot) {
         let all = self.dropped.entry(slot.database).or_default();
         *all = all.with(slot.progress, true);

@@ -11,7 +11,7 @@ use crate::metadata::MetadataChange;
 use crate::partition_map::Territory;
 use crate::placement;
 use crate::timestamp::Timestamp;
-use crate::version::ClusterVersion;
+use crate::version::{ClusterVersion, Feature};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -104,6 +104,9 @@ impl SystemState {
                 Ok(SystemApplied::LocksRevoked(self.revocations.clone()))
             }
             SystemCommand::Finalize { version } => {
+                if version.has(Feature::SlotLineage) && !self.version().has(Feature::SlotLineage) {
+                    self.jobs.slots.record_confirmed();
+                }
                 if version > self.active_version {
                     (self.active_version, self.epoch) = (version, epoch);
                 }

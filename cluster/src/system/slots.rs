@@ -67,7 +67,9 @@ impl SystemState {
                 self.hold_of_slot(name, &slot)?;
                 // A delayed report must not move the slot back.
                 if (slot.progress.confirmed..=self.jobs.now).contains(&progress.confirmed) {
-                    slot.progress = progress;
+                    // An owner from before `Finalize` does not know what that has recorded.
+                    let recorded = progress.recorded.max(slot.progress.recorded);
+                    slot.progress = SlotProgress { recorded, ..progress };
                 }
                 if is_planted(Planted::SlotSkipsUnconfirmed) {
                     slot.progress.confirmed = self.jobs.now;

@@ -4,7 +4,7 @@
 //! changed nothing, or it was restored from a backup. The publisher cannot tell which, so it refuses the subscriber.
 
 use crate::Session;
-use trandb_sql_exec::kv::replication::{Progress, Slot};
+use trandb_sql_exec::kv::replication::{Progress, Slot, is_table_copy};
 use trandb_sql_exec::kv::{Feature, lsn};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
@@ -33,7 +33,7 @@ impl Session {
         let is_behind = consumer == Consumer::ApplyWorker
             && start < restart
             && !is_advanced
-            && (recorded.is_some() || is_recreated);
+            && (recorded.is_some() && !is_table_copy(name) || is_recreated);
         let [from, upto, confirmed] = [start, restart, confirmed].map(|at| Lsn(lsn::end(at)));
 
         if is_behind && self.settings.known().has_strict_subscriber {
