@@ -13,8 +13,7 @@ pub const VALUE_BYTES_MAX: usize = 4 << 20;
 /// Longest keyspace name in bytes; at the limit: `invalid`.
 pub const KEYSPACE_BYTES_MAX: usize = 64;
 
-/// Longest TTL in milliseconds: a hundred years. Beyond it: `invalid`.
-pub const TTL_MS_MAX: u64 = 100 * 366 * 86_400_000;
+pub use trandb_api::TTL_MS_MAX;
 
 /// Bounds of a keyspace's history retention in milliseconds: at least the duration of a normal transaction, at most a year.
 pub const HISTORY_MS_MIN: u64 = 1000;

@@ -10,12 +10,11 @@
 //!
 //! **Caveat:** as in PostgreSQL, a continuous series of overlapping shared locks starves an exclusive waiter.
 
-use super::{LockSpans, Tickets, TxnId};
+use super::{LockMode, LockSpans, Tickets, TxnId};
 use crate::error::Error;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use crate::key_map::KeyMap;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// How long a node may be silent before it loses its locks, in milliseconds.
@@ -23,30 +22,6 @@ pub const LOCK_LEASE_MS: u64 = 3_000;
 
 /// Maximum number of lock waiters in one partition. Further requests fail with `overloaded`.
 pub const LOCK_WAITERS_MAX: usize = 8_192;
-
-/// The strength of a lock. Each mode includes those before it. They are PostgreSQL's four modes for rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum LockMode {
-    /// The key must keep a value. Others may change it.
-    KeyShare,
-    /// The value must not change.
-    Share,
-    /// The holder may change the value.
-    Update,
-    /// The holder may also delete the key.
-    Exclusive,
-}
-
-impl LockMode {
-    fn conflicts_with(self, other: Self) -> bool {
-        match self {
-            Self::KeyShare => other == Self::Exclusive,
-            Self::Share => other >= Self::Update,
-            Self::Update => other >= Self::Share,
-            Self::Exclusive => true,
-        }
-    }
-}
 
 /// An event for a transaction that has requested a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]

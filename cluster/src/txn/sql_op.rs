@@ -1,21 +1,10 @@
 //! Operations of an open transaction that only SQL needs: for row locks, foreign keys, savepoints and schema changes.
 
-use super::{LockMode, TxnId, TxnKey};
+use super::{Keep, LockMode, TxnId, TxnKey};
 use crate::ids::KeyspaceId;
 use crate::timestamp::Timestamp;
 use crate::wire::ScanRequest;
 use serde::{Deserialize, Serialize};
-
-/// Which keys stay locked once their values are known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Keep {
-    /// All of them.
-    All,
-    /// Those with a value.
-    Present,
-    /// Those without.
-    Absent,
-}
 
 /// An operation that only SQL needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,19 @@
+//! The types that the SQL engine, the node and the client share.
+//!
+//! Nearly every crate imports this one, so it is small and compiles no message codec.
+//!
+//! - Identifiers, [`Timestamp`]s and the [`Lifetime`] of values.
+//! - [`Error`], the failure of any request.
+//! - [`txn`], the interface of transactions.
+
+pub mod error;
+mod ids;
+mod lifetime;
+pub mod timestamp;
+pub mod txn;
+
+pub use error::{Error, ErrorCode};
+pub use ids::{ClusterId, Epoch, InstanceId, NodeId, PartitionId};
+pub use lifetime::{Lifetime, TTL_MS_MAX};
+pub use timestamp::Timestamp;
+pub use txn::TxnId;
