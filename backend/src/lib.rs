@@ -3,14 +3,13 @@
 //! The node implements [`Backend`], which protocols and SQL call. SQL implements [`SqlService`], which the node calls.
 //!
 //! Read `traits/mod.rs` first: it composes [`Backend`] from one trait per concern. Requests carry a [`RequestContext`], SQL sessions use a
-//! [`SessionTransaction`], and [`Startup`] is the backend of a node that does not serve yet. [`rules`] has the shared request checks.
+//! [`Transaction`](trandb_api::txn::Transaction), and [`Startup`] is the backend of a node that does not serve yet. [`rules`] has the shared request checks.
 
 mod catalog_lease;
 mod forwarding;
 mod probed;
 mod request;
 pub mod rules;
-mod session_transaction;
 mod sql_catalog;
 mod sql_service;
 mod startup;
@@ -20,11 +19,7 @@ mod traits;
 pub use catalog_lease::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX, CatalogLease};
 pub use forwarding::{ForwardedStatement, Leader, Origin};
 pub use probed::Probed;
-pub use request::{LARGE_BYTES, RequestContext};
-pub use session_transaction::{
-    BeginSession, IN_KEYSPACE, KeyLocks, KeyReading, LockWait, RecordWrite, SessionOp, SessionReply,
-    SessionTransaction, SessionWrite,
-};
+pub use request::{LARGE_BYTES, REQUEST_MAX, RETRY_PAUSE, RequestContext};
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };

@@ -8,7 +8,10 @@ use trandb_cluster::limits::{TXN_OPS_MAX, VALUE_BYTES_MAX};
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{Blocker, SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::wire::{KeyResult, Response};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, KeyspaceId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, Timestamp};
+
+pub use trandb_coordinator::batch::{condition_key, in_batch};
+pub use trandb_coordinator::native::condition_failed;
 
 /// Checks and encodes a key.
 #[inline]
@@ -125,34 +128,6 @@ pub fn txn_is_write(request: &TxnRequest) -> bool {
             | TxnRequest::Batch(_)
             | TxnRequest::Op { op: TxnOp::Write(_) | TxnOp::Writes(_), .. }
     )
-}
-
-/// The client error for a failed condition. Within a transaction, version 0 denotes its own write.
-pub fn condition_failed(current: Option<Timestamp>) -> Error {
-    Error::condition_failed(match current {
-        Some(Timestamp::ZERO) => "the transaction itself has written the key".to_owned(),
-        Some(version) => format!("the key's version is {version}"),
-        None => "the key has no value".to_owned(),
-    })
-}
-
-/// The key of a conditional write.
-pub fn condition_key(op: &TxnOp) -> Option<Bytes> {
-    match op {
-        TxnOp::Write(write) if write.condition != Condition::Any => Some(write.key.key.clone()),
-        _ => None,
-    }
-}
-
-/// Prefixes an error with the operation's zero-based index in its batch, and with its key if its condition failed.
-pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
-    let message = match key {
-        Some(key) if error.code == ErrorCode::ConditionFailed => {
-            format!("operation {index}, key {:?}: {}", String::from_utf8_lossy(key), error.message)
-        }
-        _ => format!("operation {index}: {}", error.message),
-    };
-    Error { message, ..error }
 }
 
 /// The error for a write that a transaction blocks. It is rare, because the key's partition waits for the transaction to end.

@@ -1,9 +1,7 @@
 //! The backend of a node that does not serve yet. It refuses requests with the reason.
 
-use crate::catalog_lease::CatalogLease;
 use crate::forwarding::{ForwardedStatement, Leader};
 use crate::request::RequestContext;
-use crate::session_transaction::{BeginSession, SessionTransaction};
 use crate::traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
     Endpoint, FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod,
@@ -14,6 +12,7 @@ use futures_util::future::{BoxFuture, ready};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::broadcast;
+use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_cluster::access::{
     AccessRequest, AccessResponse, AclChange, Credentials, Login, Rules, SignedIn, UserId,
 };
@@ -104,9 +103,9 @@ impl KeyValue for Startup {
 
     fn begin_session(
         &self,
-        _begin: BeginSession,
+        _begin: BeginOptions,
         _context: RequestContext,
-    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
+    ) -> BoxFuture<'_, Result<Box<dyn Transaction>, Error>> {
         self.refuse()
     }
 
@@ -388,8 +387,6 @@ impl CatalogLeases for Startup {
     fn needs_catalog_leases(&self) -> bool {
         false
     }
-
-    fn set_catalog_lease(&self, _txn: TxnId, _lease: CatalogLease) {}
 
     fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
         Box::pin(async {})

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
-use trandb_backend::{KeyLocks, SessionOp, SessionReply};
+use trandb_api::txn::{CommitCondition, LockRequest, Mutation, Range};
 use trandb_cluster::access::{Need, Rules, UserId};
 use trandb_cluster::feed::FeedChange;
 use trandb_cluster::ingest::SortedBatch;
@@ -17,6 +17,7 @@ use trandb_cluster::system::DEFAULT_KEYSPACE;
 use trandb_cluster::txn::{LockMode, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
+use trandb_coordinator::scan_request;
 
 /// A key operation, reduced to the fields that rate limits and the audit log need.
 struct RequestedOp {
@@ -38,6 +39,17 @@ impl RequestedOp {
         let key = op.key();
         Self { keyspace: key.keyspace(), action, key: key.user_key(), bytes: op.weight() }
     }
+}
+
+/// The data that an operation of an SQL session accesses.
+#[derive(Clone, Copy)]
+pub(super) enum SqlAccess<'a> {
+    Nothing,
+    Read(&'a str, &'a [Bytes]),
+    Scan(&'a Range),
+    Lock(LockRequest<'a>),
+    Write(&'a [Mutation]),
+    Condition(CommitCondition<'a>),
 }
 
 /// An operation of an SQL session that was counted against limits, and may have to be audited.
@@ -318,7 +330,7 @@ impl Database {
     /// The checks of [`Self::txn_allowed`] that precede an operation of an SQL session. None if no rule applies.
     pub(super) fn admit_session_op(
         &self,
-        op: &SessionOp<'_>,
+        op: SqlAccess<'_>,
         context: &RequestContext,
     ) -> Result<Option<Admitted>, Error> {
         self.context.check_caught_up()?;
@@ -327,9 +339,11 @@ impl Database {
         }
         let rules = self.rules();
         let user = self.user(&rules, context);
-        let only_reads = matches!(
+        let only_reads = !matches!(
             op,
-            SessionOp::Get { .. } | SessionOp::CheckRanges { .. } | SessionOp::Snapshot | SessionOp::Other(_)
+            SqlAccess::Lock(_)
+                | SqlAccess::Write(_)
+                | SqlAccess::Condition(CommitCondition::NoReferences { .. })
         );
         let allowed = rules
             .check(user, &Need::SignedIn)
@@ -341,28 +355,23 @@ impl Database {
         Ok(Some(Admitted { rules, user, requested }))
     }
 
-    /// Charges the result of an admitted session operation to the rate limits, and audits it.
+    /// Charges the size of the result of an admitted session operation to the rate limits, and audits it.
     pub(super) fn finish_session_op(
         &self,
         Admitted { rules, user, requested }: &Admitted,
-        result: &Result<SessionReply, Error>,
+        result: Result<usize, &Error>,
         context: &RequestContext,
     ) {
-        let bytes = match result {
-            Ok(SessionReply::Values(values)) => values.iter().flatten().map(Bytes::len).sum(),
-            Ok(SessionReply::Other(answer)) => response_bytes(answer),
-            _ => 0,
-        };
         if let Some(first) = requested.first() {
-            self.charge_response(rules, *user, first.keyspace, bytes);
+            self.charge_response(rules, *user, first.keyspace, result.unwrap_or(0));
         }
         for requested in requested {
-            self.audit_op(rules, context, requested, result.as_ref().err());
+            self.audit_op(rules, context, requested, result.err());
         }
     }
 
     /// Locks that are acquired in advance are counted only when the statement requests them.
-    fn requested_by_session(&self, op: &SessionOp<'_>) -> Result<Vec<RequestedOp>, Error> {
+    fn requested_by_session(&self, op: SqlAccess<'_>) -> Result<Vec<RequestedOp>, Error> {
         let one = |keyspace: &str, key: &Bytes, action, bytes| {
             Ok(RequestedOp {
                 keyspace: self.keyspace(Some(keyspace))?,
@@ -371,25 +380,25 @@ impl Database {
                 bytes: key.len() + bytes,
             })
         };
-        let locked = |all: &[KeyLocks<'_>]| -> Result<Vec<RequestedOp>, Error> {
-            let mut requested = Vec::new();
-            for &KeyLocks { keyspace, keys, mode, .. } in all {
-                let action = if mode > LockMode::KeyShare { "get for update" } else { "get" };
-                for key in keys {
-                    requested.push(one(keyspace, key, action, 0)?);
-                }
-            }
-            Ok(requested)
+        let locked = |keyspace: &str, key, mode| {
+            one(keyspace, key, if mode > LockMode::KeyShare { "get for update" } else { "get" }, 0)
         };
-        match *op {
-            SessionOp::Get { keyspace, keys, .. } | SessionOp::ForbidReferences { keyspace, keys } => {
+        match op {
+            SqlAccess::Read(keyspace, keys)
+            | SqlAccess::Condition(CommitCondition::NoReferences { keyspace, keys }) => {
                 keys.iter().map(|key| one(keyspace, key, "get", 0)).collect()
             }
-            SessionOp::Lock { locks, .. } | SessionOp::LockRows { locks, tries_latest: true, .. } => {
-                locked(&[locks])
+            SqlAccess::Scan(range) => Ok(vec![self.requested_scan(&scan_request(range))?]),
+            SqlAccess::Lock(LockRequest::Keys { keyspace, keys, lock, .. }) => {
+                keys.iter().map(|key| locked(keyspace, key, lock.parts().0)).collect()
             }
-            SessionOp::LockInOrder { locks, .. } => locked(locks),
-            SessionOp::Write(writes) => {
+            SqlAccess::Lock(LockRequest::Rows { keyspace, keys, mode, tries_latest: true, .. }) => {
+                keys.iter().map(|key| locked(keyspace, key, mode)).collect()
+            }
+            SqlAccess::Lock(LockRequest::InOrder { keys, .. }) => {
+                keys.iter().map(|(keyspace, key, lock)| locked(keyspace, key, lock.parts().0)).collect()
+            }
+            SqlAccess::Write(writes) => {
                 let requested =
                     writes.iter().filter(|write| write.record.is_none()).map(|write| match &write.value {
                         Some(value) => one(&write.keyspace, &write.key, "put", value.len()),
@@ -397,12 +406,12 @@ impl Database {
                     });
                 requested.collect()
             }
-            SessionOp::Other(op) => self.requested_in_txn(op),
-            SessionOp::LockTogether(_)
-            | SessionOp::LockFirstFree(..)
-            | SessionOp::LockRows { .. }
-            | SessionOp::CheckRanges { .. }
-            | SessionOp::Snapshot => Ok(Vec::new()),
+            SqlAccess::Condition(CommitCondition::Close(keyspace)) => {
+                Ok(vec![one(keyspace, &Bytes::new(), "close", 0)?])
+            }
+            SqlAccess::Lock(_)
+            | SqlAccess::Condition(CommitCondition::Unchanged { .. })
+            | SqlAccess::Nothing => Ok(Vec::new()),
         }
     }
 

@@ -4,7 +4,7 @@
 
 use super::feed_reader::ROUND_MAX;
 use super::history::PAGE_BYTES;
-use super::{Database, Range, RequestContext};
+use super::{Database, RequestContext};
 use crate::context::{SortedWindow, Ticket, Wait};
 use bytes::Bytes;
 use futures_util::future::select_all;
@@ -22,6 +22,7 @@ use trandb_cluster::history::{HistoryScan, KeyVersion, ScanPosition};
 use trandb_cluster::settings::FEEDS;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp};
+use trandb_coordinator::KeyRange;
 
 /// The shortest time between two polls of the partitions.
 pub(super) const POLL: Duration = Duration::from_millis(20);
@@ -249,7 +250,8 @@ impl Database {
         };
         allow()?;
         self.check_readable(keyspace, from.resolved()).map_err(start_over)?;
-        let range = Range::of(&ScanRequest { prefix: prefix.clone(), ..ScanRequest::default() }, keyspace)?;
+        let range =
+            KeyRange::of(&ScanRequest { prefix: prefix.clone(), ..ScanRequest::default() }, keyspace)?;
 
         let (versions, position) =
             self.prefix_changes(&range.start, from, (upto, FEED_PAGE_BYTES), context).await?;

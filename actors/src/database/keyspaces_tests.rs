@@ -1,12 +1,12 @@
 //! Commits and reads that are in progress while their keyspace is dropped.
 
 use super::*;
-use crate::database::Range;
 use crate::testing;
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::txn::{Effects, Prepare, TxnPut};
 use trandb_cluster::wire::{KeyOp, ScanRequest};
 use trandb_cluster::{EncodedKey, Timestamp, TxnId};
+use trandb_coordinator::KeyRange;
 use trandb_runtime::disk::SimDisk;
 
 #[tokio::test]
@@ -84,7 +84,8 @@ async fn a_colocated_partition_answers_for_a_keyspace_that_the_map_has_forgotten
         assert!(replies[1].result.is_ok());
     }
     for partition in [None, Some(partition)] {
-        let range = Range::of(&ScanRequest { partition, ..ScanRequest::default() }, key.keyspace()).unwrap();
+        let range =
+            KeyRange::of(&ScanRequest { partition, ..ScanRequest::default() }, key.keyspace()).unwrap();
         assert_eq!(database.scan_range(&range, 10, at, false, &request()).await.err().as_ref(), Some(&error));
     }
     node.shutdown().await;

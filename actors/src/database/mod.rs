@@ -69,7 +69,6 @@ pub(crate) use node_requests::serve_node_request;
 pub(crate) use pushdown::serve_fragment;
 pub(crate) use removal::remove;
 pub(crate) use replication::{STANDBY_POSITION, StandbyPosition};
-pub(crate) use scan::Range;
 pub(crate) use sessions::serve_sessions;
 pub(crate) use txn::ended;
 

@@ -9,14 +9,13 @@ use crate::mailboxes::{PartitionMessage, ScanCall};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use trandb_cluster::compression::{self, Compression};
-use trandb_cluster::cursor::{Cursor, Position};
-use trandb_cluster::key::after_prefix;
+use trandb_cluster::cursor::Position;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
+use trandb_coordinator::KeyRange;
 use trandb_replica::keyspace_dropped;
 
 /// Extra entries requested from each partition, beyond its share and the statistical margin, so that small pages are full too.
@@ -30,7 +29,7 @@ impl Database {
     /// leader.
     pub async fn scan(&self, scan: ScanRequest, context: &RequestContext) -> Result<Page, Error> {
         let keyspace = self.keyspace(scan.keyspace.as_deref())?;
-        let range = Range::of(&scan, keyspace)?;
+        let range = KeyRange::of(&scan, keyspace)?;
         let limit = match scan.limit as usize {
             0 => SCAN_PAGE_ENTRIES_DEFAULT,
             limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
@@ -58,7 +57,7 @@ impl Database {
     /// A page of one partition at a given snapshot, if this node can read it at once. Otherwise [`Self::scan`] waits or reports the error.
     pub(super) fn scan_packed(&self, scan: &ScanRequest, context: &RequestContext) -> Option<PackedPage> {
         let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
-        let range = Range::of(scan, keyspace).ok()?;
+        let range = KeyRange::of(scan, keyspace).ok()?;
         let [partition] = range.partitions(&self.context.routes.borrow().table)[..] else { return None };
         if keyspace.compression() != Compression::None
             || range.is_reverse
@@ -91,7 +90,7 @@ impl Database {
     /// # Errors
     /// See [`Self::scan`].
     pub(super) fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
-        let range = Range::of(scan, self.keyspace(scan.keyspace.as_deref())?)?;
+        let range = KeyRange::of(scan, self.keyspace(scan.keyspace.as_deref())?)?;
         let routes = self.context.routes.borrow().clone();
         if routes.table.is_forgotten(range.start.keyspace()) {
             return Err(keyspace_dropped());
@@ -105,7 +104,7 @@ impl Database {
     /// Callers read other partitions at the page's timestamp. So it must be a new one, even if this partition has not changed.
     fn scan_now(
         &self,
-        range: &Range,
+        range: &KeyRange,
         limit: usize,
         keys_only: bool,
         context: &RequestContext,
@@ -131,7 +130,7 @@ impl Database {
     /// One page of a range as of `at`, which is not in the future.
     pub(crate) async fn scan_range(
         &self,
-        range: &Range,
+        range: &KeyRange,
         limit: usize,
         at: Timestamp,
         keys_only: bool,
@@ -143,7 +142,7 @@ impl Database {
 
     async fn scan_partitions(
         &self,
-        range: &Range,
+        range: &KeyRange,
         limit: usize,
         at: Timestamp,
         keys_only: bool,
@@ -235,103 +234,6 @@ impl Database {
     /// See [`RoutingTable::check_readable`].
     pub(super) fn check_readable(&self, keyspace: KeyspaceId, at: Timestamp) -> Result<(), Error> {
         self.context.routes.borrow().table.check_readable(keyspace, at)
-    }
-}
-
-/// The key range of a scan.
-#[derive(Clone)]
-pub(crate) struct Range {
-    /// The inclusive lower bound.
-    pub(crate) start: EncodedKey,
-    /// The exclusive upper bound.
-    pub(crate) end: EncodedKey,
-    /// The snapshot of the previous pages.
-    pub(crate) at: Option<Timestamp>,
-    /// Only keys of this partition.
-    pub(crate) partition: Option<PartitionId>,
-    /// Keys are returned in descending order.
-    pub(crate) is_reverse: bool,
-}
-
-impl Range {
-    /// The cursor that continues the scan after a key.
-    pub(crate) fn cursor(&self, at: Timestamp, last: &Bytes) -> Bytes {
-        cursor(self.start.keyspace(), at, last, self.is_reverse)
-    }
-
-    /// Splits the range where a page that ends with this key ends: into the part that the page covers, and the rest.
-    pub(crate) fn split_after(&self, last: &[u8]) -> (Self, Self) {
-        let keyspace = self.start.keyspace();
-        let border = match self.is_reverse {
-            true => EncodedKey::from_parts(keyspace, last),
-            false => EncodedKey::after(keyspace, last),
-        };
-        let (low, high) =
-            (Self { end: border.clone(), ..self.clone() }, Self { start: border, ..self.clone() });
-        if self.is_reverse { (high, low) } else { (low, high) }
-    }
-
-    pub(crate) fn of(scan: &ScanRequest, keyspace: KeyspaceId) -> Result<Self, Error> {
-        for (name, bound) in
-            [("prefix", Some(&scan.prefix)), ("start", scan.start.as_ref()), ("end", scan.end.as_ref())]
-        {
-            if let Some(bound) = bound.filter(|bound| !bound.is_empty()) {
-                let checked = keyspace.keys().check(bound);
-                checked.map_err(|error| Error::invalid(format!("{name}: {}", error.message)))?;
-            }
-        }
-        let mut start: Vec<u8> = scan.prefix.to_vec();
-        if let Some(from) = &scan.start
-            && from[..] > start[..]
-        {
-            start = from.to_vec();
-        }
-        let Cursor { is_reverse, position } = Cursor::of(scan)?;
-        let (mut at, mut before) = (None, None);
-        if let Some(cursor) = position {
-            if scan.at.is_some_and(|asked| asked != cursor.at) {
-                return Err(Error::invalid("the cursor belongs to another snapshot"));
-            }
-            if cursor.keyspace.is_some_and(|first| first != keyspace) {
-                return Err(Error::not_found(
-                    "the cursor belongs to another keyspace, or its keyspace was dropped",
-                ));
-            }
-            at = Some(cursor.at);
-            if is_reverse {
-                before = Some(cursor.key.to_vec());
-            } else {
-                // The successor of a key is that key followed by a zero byte.
-                start = start.max([&cursor.key[..], &[0]].concat());
-            }
-        }
-        let ends = [scan.end.as_ref().map(|end| end.to_vec()), after_prefix(&scan.prefix), before];
-        let end = ends.into_iter().flatten().min();
-        let end = match end {
-            Some(end) => EncodedKey::from_parts(keyspace, &end),
-            None => EncodedKey::from_parts(KeyspaceId(keyspace.0 + 1), b""),
-        };
-        Ok(Self {
-            start: EncodedKey::from_parts(keyspace, &start),
-            end,
-            at,
-            partition: scan.partition,
-            is_reverse,
-        })
-    }
-
-    /// The partitions that can have its keys. None in a forgotten keyspace.
-    pub(crate) fn partitions(&self, table: &RoutingTable) -> Vec<PartitionId> {
-        if table.is_forgotten(self.start.keyspace()) {
-            return Vec::new();
-        }
-        // The caller chose that partition from a different partition map.
-        if let Some(only) = self.partition.filter(|only| !table.map().contains(*only)) {
-            return vec![only];
-        }
-        let mut all = table.map().partitions_in(&self.start, &self.end);
-        all.retain(|partition| self.partition.is_none_or(|only| *partition == only));
-        all
     }
 }
 
@@ -441,7 +343,7 @@ mod tests {
                 ..ScanRequest::default()
             };
         let bounds = |scan| {
-            let range = Range::of(&scan, KeyspaceId::DEFAULT).expect("valid");
+            let range = KeyRange::of(&scan, KeyspaceId::DEFAULT).expect("valid");
             (range.start.user_key(), Some((range.end.as_bytes()[3], range.end.user_key())))
         };
         assert_eq!(bounds(scan("", None, None)), (Bytes::new(), Some((2, Bytes::new()))));
@@ -449,7 +351,7 @@ mod tests {
         assert_eq!(bounds(scan("ab", Some("abx"), Some("b"))), ("abx".into(), Some((1, "ac".into()))));
         assert_eq!(bounds(scan("a", Some("Z"), Some("a5"))), ("a".into(), Some((1, "a5".into()))));
         let error =
-            Range::of(&ScanRequest { cursor: Some("?".into()), ..ScanRequest::default() }, KeyspaceId(1));
+            KeyRange::of(&ScanRequest { cursor: Some("?".into()), ..ScanRequest::default() }, KeyspaceId(1));
         assert_eq!(error.err().expect("refused").message, "the cursor was not issued by this database");
     }
 

@@ -12,7 +12,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{BeginSession, LARGE_BYTES, rules};
+use trandb_api::txn::BeginOptions;
+use trandb_backend::{LARGE_BYTES, rules};
 use trandb_cluster::txn::{
     Conflict, Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
 };
@@ -75,13 +76,14 @@ impl Database {
         let txn = match request {
             TxnRequest::Begin { isolation, read_only, at, idle_timeout_ms, run } => {
                 count_run("transaction", *run);
-                let options = BeginSession {
+                let options = BeginOptions {
                     id: None,
                     isolation: *isolation,
                     read_only: *read_only,
                     at: *at,
                     is_lock_holder: false,
                     account: None,
+                    is_cancelled: || false,
                 };
                 let idle = self.idle_timeout(*idle_timeout_ms);
                 let begun = Box::pin(begin(self, options, false, idle, context)).await?;

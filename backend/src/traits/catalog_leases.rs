@@ -1,8 +1,7 @@
 //! Orders SQL commits and schema changes across nodes.
 
-use crate::catalog_lease::CatalogLease;
 use futures_util::future::BoxFuture;
-use trandb_cluster::{Timestamp, TxnId};
+use trandb_cluster::Timestamp;
 
 /// Orders SQL commits and schema changes across nodes.
 pub trait CatalogLeases {
@@ -22,9 +21,6 @@ pub trait CatalogLeases {
 
     /// Whether a schema change may run on another node.
     fn needs_catalog_leases(&self) -> bool;
-
-    /// Limits the time in which a transaction that is open on this node may commit.
-    fn set_catalog_lease(&self, txn: TxnId, lease: CatalogLease);
 
     /// Expires the catalog copies of all nodes, and waits until no SQL commit that follows an expired copy can succeed.
     fn wait_for_commits(&self) -> BoxFuture<'static, ()>;

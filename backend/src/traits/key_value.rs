@@ -1,10 +1,10 @@
 //! Reads, writes and transactions.
 
 use crate::request::RequestContext;
-use crate::session_transaction::{BeginSession, SessionTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
+use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
@@ -76,9 +76,9 @@ pub trait KeyValue {
     /// Begins the transaction of an SQL session.
     fn begin_session(
         &self,
-        begin: BeginSession,
+        begin: BeginOptions,
         context: RequestContext,
-    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>>;
+    ) -> BoxFuture<'_, Result<Box<dyn Transaction>, Error>>;
 
     /// Applies batches with distinct keys, outside of any transaction. Returns whether a key that had to be new was not. Only for SQL,
     /// from cluster version 10 on.

@@ -1,6 +1,6 @@
 //! Operations of an open transaction that the leader of its keys executes in one round trip. Sent from cluster version 9 on.
 
-use crate::txn::{LockReply, LockRequest};
+use crate::txn::{KeyLockRequest, LockReply};
 use crate::wire::{Page, TraceContext, Versioned};
 use crate::{EncodedKey, Error, PartitionId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ crate::messages!(Result<LockReply, Error>, Result<SnapshotRead, Error>);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LockAndReadCall {
     /// Shared, because the caller records the grants.
-    pub request: Arc<LockRequest>,
+    pub request: Arc<KeyLockRequest>,
     /// How long the caller waits.
     pub within_ms: u64,
     /// The caller's trace span.

@@ -59,7 +59,7 @@ pub struct RowCondition {
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockRequest {
+pub struct KeyLockRequest {
     /// The transaction.
     pub txn: TxnId,
     /// A timestamp that was issued before the request. No [`LockedValue::since`] is earlier.
@@ -99,7 +99,7 @@ pub struct SeenRows {
     pub values: Vec<Option<Versioned>>,
 }
 
-/// The response to a [`LockRequest`].
+/// The response to a [`KeyLockRequest`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockReply {
     /// One for each key. With [`WhenBusy::Skip`], only for the keys that were tried.

@@ -21,7 +21,7 @@ pub use coordinator::{
 };
 pub use held_locks::{Claim, ClaimCursor, ClaimPage, Grant, HeldLock, HeldLocks, by_precedence};
 pub use lock_request::{
-    KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, WhenBusy,
+    KeyLock, KeyLockRequest, KeyOutcome, LockReply, LockedValue, RowCondition, SeenRows, WhenBusy,
 };
 pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
@@ -29,11 +29,11 @@ pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use sql_op::SqlOp;
-pub use trandb_api::txn::{Isolation, Keep, LockMode, TxnId};
 pub use step::{
     ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied,
     TxnEntry, TxnPut, TxnStep,
 };
+pub use trandb_api::txn::{Isolation, Keep, LockMode, TxnId};
 
 pub use waits::{DEADLOCK, PROBE_MAX, Probe, Probed, Tickets, Waits, describe_cycle};
 

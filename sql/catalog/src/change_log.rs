@@ -3,10 +3,11 @@
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 
 use crate::catalog::{Object, ObjectId, Table};
-use crate::store::Put;
-use bytes::{Buf, Bytes};
+use crate::store::Mutation;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
+pub use trandb_api::txn::RecordHome;
 use trandb_sql_types::error::{Result, SqlError};
 
 /// The keyspace of the puts that write records. It cannot be read.
@@ -39,7 +40,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Whether its record is [exempt](Place::is_exempt). Only a message comes without a write that is checked.
+    /// Whether its record is [exempt](RecordHome::is_exempt). Only a message comes without a write that is checked.
     pub fn is_exempt(&self) -> bool {
         !matches!(self, Self::Message { .. })
     }
@@ -95,36 +96,11 @@ impl ChangeRecord {
     }
 }
 
-/// Where a value of the log is stored.
-pub struct Place<'a> {
-    /// The values of a transaction have ascending numbers, from zero.
-    pub number: u64,
-    /// It does not count toward the limits of its transaction and of the disk.
-    pub is_exempt: bool,
-    /// The keyspace and the key whose partition stores it.
-    pub keyspace: &'a str,
-    pub key: &'a [u8],
-}
-
-impl<'a> Place<'a> {
-    pub fn put(&self, value: Bytes) -> Put {
-        let key = [
-            &self.number.to_be_bytes()[..],
-            &[self.is_exempt.into()],
-            self.keyspace.as_bytes(),
-            &[0],
-            self.key,
-        ]
-        .concat();
-        Put { keyspace: CHANGES.clone(), key: key.into(), value: Some(value), is_new: false }
-    }
-
-    /// None for a put to another keyspace.
-    pub fn of(put: &'a Put) -> Option<Self> {
-        let mut rest = (put.keyspace == *CHANGES).then_some(&put.key[..])?;
-        let (number, is_exempt) = (rest.try_get_u64().ok()?, rest.try_get_u8().ok()? != 0);
-        let (keyspace, key) = rest.split_at(memchr::memchr(0, rest)?);
-        Some(Self { number, is_exempt, keyspace: str::from_utf8(keyspace).ok()?, key: &key[1..] })
+/// The write of a value of the log, in the partition of a key.
+pub fn record_mutation(home: RecordHome, key: &[u8], value: Bytes) -> Mutation {
+    Mutation {
+        record: Some(Box::new(home)),
+        ..Mutation::new(CHANGES.clone(), Bytes::copy_from_slice(key), Some(value), false)
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
-/// The longest value that stays in its row, unless the table sets `toast_tuple_target`. Reading a longer one takes another request.
+/// The longest value that stays in its row, unless the table sets `toast_tuple_target`. ReadMode a longer one takes another request.
 const INLINE_BYTES_MAX: usize = 8 << 10;
 
 /// The least `toast_tuple_target`.
@@ -135,17 +135,15 @@ fn is_unchanged(table: &Table, before: &StoredRow, values: &[Value], id: u32) ->
     }
 }
 
-impl Page {
-    /// Ends a page of rows early if their large values are too many to load at once. Returns whether it did.
-    pub fn limit_values(&mut self, is_reverse: bool, is_wanted: Wanted<'_>) -> Result<bool> {
-        let count = rows_per_page(self.entries.iter().map(|(_, row)| &row[..]), is_wanted)?;
-        if count == self.entries.len() {
-            return Ok(false);
-        }
-        self.next = Some(self.entries[count - usize::from(is_reverse)].0.clone());
-        self.entries.truncate(count);
-        Ok(true)
+/// Ends a page of rows early if their large values are too many to load at once. Returns whether it did.
+pub fn limit_values(page: &mut Page, is_reverse: bool, is_wanted: Wanted<'_>) -> Result<bool> {
+    let count = rows_per_page(page.entries.iter().map(|(_, row)| &row[..]), is_wanted)?;
+    if count == page.entries.len() {
+        return Ok(false);
     }
+    page.next = Some(page.entries[count - usize::from(is_reverse)].0.clone());
+    page.entries.truncate(count);
+    Ok(true)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
     ExtendedStatistics, Object, ObjectId, Sample, StatisticsObject, Table, TableStatistics,
 };
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::statistics_keys;
@@ -32,7 +32,7 @@ pub fn sample_table<'f>(
         let mut sample = Sample::default();
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
-            let (keyspace, how) = (table.rows.keyspace.clone(), Reading::Snapshot);
+            let (keyspace, how) = (table.rows.keyspace.clone(), ReadMode::Snapshot);
             let page = trandb_sql_exec::kv::rows::scan_columns(
                 host.store_mut(),
                 table,

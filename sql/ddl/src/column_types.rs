@@ -9,7 +9,7 @@ use super::references::check_key_types;
 use super::rewrite::Source;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Column, Dependent, ObjectId, Table};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_expr::functions::{CastKind, can_cast};
 use trandb_sql_expr::plan::{Expr, Kind};
@@ -165,7 +165,7 @@ impl Schema<'_> {
             converted.extend(generated.map(|column| column.id));
             self.rewrite_table(&before, &mut table, &sources).await?;
             let unchecked = Table { checks: Vec::new(), indexes: Vec::new(), ..table.clone() };
-            self.check_new_rules(&unchecked, &table, Reading::Checked).await?;
+            self.check_new_rules(&unchecked, &table, ReadMode::Checked).await?;
         }
         self.put_table(table);
         Ok(converted)
@@ -338,7 +338,7 @@ impl Schema<'_> {
                 }
                 check_key_types(&table, key, &self.table_copy(key.to)?)?;
                 if !key.is_not_valid {
-                    self.check_foreign_key(&table, key, Reading::Checked).await?;
+                    self.check_foreign_key(&table, key, ReadMode::Checked).await?;
                 }
             }
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 use trandb_sql_catalog::catalog::{ForeignKey, Index, ObjectId, Table};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_exec::exec::dml::{
     columns, deferrable_key, entry_of, index_of, is_key_of, missing, to_partition,
 };
@@ -29,7 +29,7 @@ const ENTRIES_PER_LOOKUP: usize = 8;
 struct Parents {
     table: Table,
     index: Index,
-    how: Reading,
+    how: ReadMode,
     /// All entries, if the index is not filled yet.
     unindexed: BTreeSet<Bytes>,
     /// The entries to look up next.
@@ -81,7 +81,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         key: &ForeignKey,
-        how: Reading,
+        how: ReadMode,
     ) -> Result<()> {
         let (mut all, mut next) = (BTreeMap::new(), Some(Bytes::new()));
         while let Some(start) = next.clone() {
@@ -106,7 +106,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         key: &ForeignKey,
-        (next, how): (&mut Option<Bytes>, Reading),
+        (next, how): (&mut Option<Bytes>, ReadMode),
         all: &mut BTreeMap<ObjectId, Parents>,
         reports: bool,
     ) -> Result<()> {
@@ -162,9 +162,9 @@ impl Schema<'_> {
                 )
             })?;
         table.check_collation_version()?;
-        let how = self.prepare_scan(&table, LockMode::ShareRowExclusive, Reading::Checked).await?;
+        let how = self.prepare_scan(&table, LockMode::ShareRowExclusive, ReadMode::Checked).await?;
         let (mut unindexed, mut next) = (BTreeSet::new(), index.is_building.then(Bytes::new));
-        while let Some(rows) = self.next_rows(&table, &mut next, Reading::Checked).await? {
+        while let Some(rows) = self.next_rows(&table, &mut next, ReadMode::Checked).await? {
             for row in rows {
                 remember(
                     &mut unindexed,
@@ -210,7 +210,7 @@ impl Schema<'_> {
     }
 
     /// Checks a table's rows against its deferrable unique constraints, whose indexes allow duplicates.
-    pub(super) async fn check_deferrable_keys(&mut self, table: &Table, how: Reading) -> Result<()> {
+    pub(super) async fn check_deferrable_keys(&mut self, table: &Table, how: ReadMode) -> Result<()> {
         let (mut seen, mut next) = (vec![BTreeSet::new(); table.indexes.len()], Some(Bytes::new()));
         while let Some(rows) = self.next_rows(table, &mut next, how).await? {
             for (index, seen) in table.indexes.iter().zip(&mut seen) {

@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
 use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_exec::exec::Host;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
@@ -36,7 +36,7 @@ pub trait SchemaHost: Host {
 pub struct Transaction<'a>(pub &'a mut dyn SchemaHost);
 
 impl Deref for Transaction<'_> {
-    type Target = dyn KvTransaction;
+    type Target = SqlTransaction;
 
     fn deref(&self) -> &Self::Target {
         self.0.store()

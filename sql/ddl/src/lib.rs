@@ -84,7 +84,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{Amendment, KeyspaceHome, Placement, PolicyOptions, temporary_keyspace};
+use trandb_sql_catalog::store::{KeyspaceHome, Placement, PolicyOptions, temporary_keyspace};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
 use trandb_sql_types::parse::ast::{LockMode, TypeName};
@@ -281,7 +281,8 @@ impl Schema<'_> {
         if table.schema == TEMPORARY {
             Ok(())
         } else {
-            self.store.amend(Amendment::Create(keyspace.clone())).await
+            self.store.add_new_keyspace(keyspace.clone());
+            Ok(())
         }
     }
 

@@ -8,7 +8,7 @@ use super::column_definition::refuse_set_functions;
 use super::errors::{fail, invalid_table, mismatch, wrong_object};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{ObjectId, PartitionKey, PartitionStrategy, Table, is_hashable};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_planner::bind::{Stored, columns_in, of_row, partition_constraint_in};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};
@@ -211,7 +211,7 @@ impl Schema<'_> {
             return Ok(());
         };
         let (mut next, environment) = (Some(Bytes::new()), self.environment_for(table));
-        while let Some(rows) = self.next_rows(table, &mut next, Reading::Checked).await? {
+        while let Some(rows) = self.next_rows(table, &mut next, ReadMode::Checked).await? {
             for row in rows {
                 if self.compute(&constraint, &row.values, &environment).await? == Value::Bool(false) {
                     let message = format!(
@@ -247,7 +247,7 @@ impl Schema<'_> {
         self.put_table(child);
 
         for (from, key) in references {
-            self.check_foreign_key(&from, &key, Reading::Checked).await?;
+            self.check_foreign_key(&from, &key, ReadMode::Checked).await?;
         }
         Ok(())
     }

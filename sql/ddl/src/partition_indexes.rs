@@ -4,7 +4,7 @@ use super::Schema;
 use super::errors::{fail, missing_relation};
 use super::keys::multiple_primary_keys;
 use trandb_sql_catalog::catalog::{Column, Index, ObjectId, Table};
-use trandb_sql_catalog::store::{Placement, Reading};
+use trandb_sql_catalog::store::{Placement, ReadMode};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};
 use trandb_sql_types::parse::stored_expression;
@@ -56,7 +56,7 @@ impl Schema<'_> {
         if self.defers_scan(table) {
             Ok(())
         } else {
-            self.check_new_rules(&before, table, Reading::Checked).await
+            self.check_new_rules(&before, table, ReadMode::Checked).await
         }
     }
 

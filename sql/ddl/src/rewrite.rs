@@ -13,7 +13,7 @@ use trandb_sql_catalog::catalog::{LoadState, Object, Sequence, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::large::{Encoded, may_split, split};
 use trandb_sql_catalog::rewritten::RowRewriter;
-use trandb_sql_catalog::store::{Amendment, Page, Range, Reading, Taken};
+use trandb_sql_catalog::store::{DuplicateError, Page, Range, ReadMode};
 use trandb_sql_catalog::stored::build_key;
 use trandb_sql_exec::kv::SortedLoad;
 use trandb_sql_exec::kv::rows::scan_rows;
@@ -124,7 +124,7 @@ impl Schema<'_> {
         if self.is_bulk(&page) {
             load = self.store.begin_load(keyspace, &duplicate);
             if load.is_none() {
-                self.store.amend(Amendment::ExpectBulk).await?;
+                self.store.expect_bulk();
             }
         }
         let mut new_key = KeyBuilder::default();
@@ -184,7 +184,7 @@ impl Schema<'_> {
         }
 
         let duplicate = duplicate.clone();
-        let taken: Taken = Box::new(move || SqlError::clone(&duplicate));
+        let taken: DuplicateError = Box::new(move || SqlError::clone(&duplicate));
         self.store.put(keyspace, key, Some(row), Some(taken)).await?;
         for (key, value) in writes {
             self.store.put(keyspace, key, value, None).await?;
@@ -195,7 +195,7 @@ impl Schema<'_> {
     /// A page of the rows that are rewritten, which must not change before the commit.
     async fn old_rows(&mut self, table: &Table, start: Bytes) -> Result<Page> {
         let is_latest = self.store.has_single_snapshot() && !self.is_own(table);
-        let how = if is_latest { Reading::Current } else { Reading::Checked };
+        let how = if is_latest { ReadMode::Current } else { ReadMode::Checked };
         let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
         let page = scan_rows(&mut *self.store, table, range).await?;
         spend(page.entries.len() * STEP)?;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::Table;
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{RowReader, StoredRow, read_row};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
@@ -64,7 +64,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         next: &mut Option<Bytes>,
-        how: Reading,
+        how: ReadMode,
         is_wanted: impl Fn(u32) -> bool + Send + Sync,
     ) -> Result<Option<Vec<(Bytes, Bytes)>>> {
         let Some(start) = next.take() else { return Ok(None) };
@@ -87,7 +87,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         next: &mut Option<Bytes>,
-        how: Reading,
+        how: ReadMode,
     ) -> Result<Option<Vec<StoredRow>>> {
         let Some(entries) = self.next_entries(table, next, how, |id| !table.has_dropped(id)).await? else {
             return Ok(None);
@@ -97,7 +97,7 @@ impl Schema<'_> {
 
     pub(super) async fn is_empty(&mut self, table: &Table) -> Result<bool> {
         let mut next = Some(Bytes::new());
-        while let Some(rows) = self.next_rows(table, &mut next, Reading::Checked).await? {
+        while let Some(rows) = self.next_rows(table, &mut next, ReadMode::Checked).await? {
             if !rows.is_empty() {
                 return Ok(false);
             }
@@ -109,7 +109,7 @@ impl Schema<'_> {
     pub(super) async fn put_checked(&mut self, table: Table) -> Result<()> {
         let before = self.table_copy(table.id)?;
         if !self.defers_scan(&table) {
-            self.check_new_rules(&before, &table, Reading::Checked).await?;
+            self.check_new_rules(&before, &table, ReadMode::Checked).await?;
         }
         self.put_table(table);
         Ok(())
@@ -120,7 +120,7 @@ impl Schema<'_> {
         &'f mut self,
         before: &'f Table,
         table: &'f Table,
-        how: Reading,
+        how: ReadMode,
     ) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             if table.is_partitioned() {
@@ -162,7 +162,7 @@ impl Schema<'_> {
         before: &Table,
         table: &Table,
         checks: &[(&String, Expr)],
-        how: Reading,
+        how: ReadMode,
         environment: &Environment,
     ) -> Result<()> {
         let is_required = |place: &usize| {

@@ -2,7 +2,7 @@
 
 use super::Schema;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
-use trandb_sql_catalog::store::{Amendment, Reading};
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
 
@@ -59,21 +59,21 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         mode: LockMode,
-        own: Reading,
-    ) -> Result<Reading> {
+        own: ReadMode,
+    ) -> Result<ReadMode> {
         self.exclude_writers(table, mode).await?;
         Ok(match self.store.has_single_snapshot() {
             _ if self.is_own(table) => own,
-            true => Reading::Current,
-            false => Reading::Snapshot,
+            true => ReadMode::Current,
+            false => ReadMode::Snapshot,
         })
     }
 
     /// Precedes a pass that updates all rows in place. The transaction would then see those that are newer than its snapshot.
     pub(super) async fn require_unwritten(&mut self, table: &Table) -> Result<()> {
         let rows = table.rows.keyspace.clone();
-        self.store.amend(Amendment::Observe(rows.clone())).await?;
-        let checked = self.store.amend(Amendment::ForbidWrites { rows, indexes: Vec::new() }).await;
+        self.store.observe(&rows).await?;
+        let checked = self.store.forbid_writes(&rows, &[]).await;
         checked.map_err(|error| match error.is_retryable() {
             true => SqlError::new(
                 state::SERIALIZATION_FAILURE,
@@ -96,11 +96,11 @@ impl Schema<'_> {
         let is_added =
             self.environment.catalog.table(table.id).is_none_or(|old| !old.keeps_to_rules_of(table));
         if is_added || self.is_own(table) {
-            return self.check_new_rules(before, table, Reading::Snapshot).await;
+            return self.check_new_rules(before, table, ReadMode::Snapshot).await;
         }
         self.store.0.await_enforcement().await?;
         let outer = std::mem::replace(&mut self.writers, Writers::Enforcing);
-        let checked = self.check_new_rules(before, table, Reading::Snapshot).await;
+        let checked = self.check_new_rules(before, table, ReadMode::Snapshot).await;
         self.writers = outer;
         checked
     }

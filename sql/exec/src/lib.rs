@@ -6,8 +6,9 @@
 //! | module | contents |
 //! |---|---|
 //! | `lazy` | maps and sets that are created on first use |
-//! | `kv` | the traits of the key-value database |
+//! | `database` | the cluster's services, and a key-value transaction on them |
 //! | `locks` | advisory and table locks |
+//! | `kv` | the SQL transaction, and the stored forms that it reads and writes |
 //! | `row_ids` | keys for tables without a primary key |
 //! | `sequences` | sequences |
 //! | `system` | `pg_catalog` and `information_schema` |
@@ -16,6 +17,7 @@
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
+mod database;
 pub mod exec;
 pub mod explain;
 pub mod kv;

@@ -2,13 +2,14 @@
 
 use crate::forwarding::Workers;
 use crate::kv::sessions::Sessions;
-use crate::kv::store::{Source, TO_2000, User};
+use crate::kv::store::{Source, User};
 use crate::options::SqlOptions;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock};
 use trandb_backend::Backend;
 use trandb_cluster::access::SignedIn;
 use trandb_sql::session::Shared;
+use trandb_sql::store::TO_2000;
 
 /// The SQL state of a node, which the sessions of all protocols share.
 #[derive(Clone)]

@@ -22,9 +22,9 @@ pub mod session;
 mod termination;
 
 pub use engine::SqlEngine;
-pub use kv::errors::translated;
 pub use kv::external::from_sql;
 pub use kv::sessions::Sessions;
 pub use options::SqlOptions;
 pub use service::sql_service;
 pub use trandb_sql::STACK_BYTES;
+pub use trandb_sql::kv::translated;

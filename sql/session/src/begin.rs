@@ -1,15 +1,15 @@
 //! Begins transactions.
 
 use super::channels::ChannelActions;
-use super::ingest::Ingesting;
 use super::modified_rows::UncommittedRows;
 use super::{Open, Session};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
+use trandb_sql_catalog::store::{Begin, Isolation, ReadAt, ReadScope};
 use trandb_sql_ddl::Keyspaces;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::load;
+use trandb_sql_exec::kv::{SessionLink, SqlTransaction};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
@@ -18,7 +18,7 @@ impl Session {
         isolation: Option<Isolation>,
         read_only: Option<bool>,
         is_implicit: bool,
-        once: Option<Once>,
+        once: Option<ReadScope>,
     ) -> Result<()> {
         if !self.is_nested() {
             self.retained_types.get_mut().unwrap_or_else(PoisonError::into_inner).release_dropped();
@@ -61,7 +61,7 @@ impl Session {
         if let (Some(open), Some(before)) = (&mut self.open, before) {
             (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
             open.wanted = before.wanted;
-            KvTransaction::abort(before.store).await;
+            SqlTransaction::abort(before.store).await;
         }
         Ok(())
     }
@@ -80,37 +80,46 @@ impl Session {
         let mut at = begin.at;
         if at.is_none()
             && self.settings.known().staleness.is_some()
-            && matches!(begin.once, Some(Once::Key | Once::More))
+            && matches!(begin.once, Some(ReadScope::Key | ReadScope::More))
         {
             at = Box::pin(self.stale_snapshot(&catalog)).await?;
         }
         let isolation = self.effective_isolation(begin);
-        let mut store = self.shared.database.begin(Begin { at, isolation, ..begin }).await?;
-        store.charge_to(&self.account);
+        let mut store = self.begin_store(Begin { at, isolation, ..begin }).await?;
         if has_past_catalog {
             // An index that was created later has no entries at that time.
             let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut *store, &catalog)).await?));
             catalog =
                 Arc::new(Arc::unwrap_or_clone(past).with_temporary_of(&catalog).with_access_of(&catalog));
         }
-        if begin.once.is_none() || !self.temporary.is_empty() {
-            store = self.temporary.store(store, self.shared.clone());
-        }
-        if begin.once.is_none() && self.shared.database.can_ingest() {
-            store = Box::new(Ingesting::new(
-                store,
-                self.shared.database.clone(),
-                self.shared.statement_bytes_max,
-            ));
-        }
         self.adopt(store, begin, catalog, is_implicit);
         Ok(())
+    }
+
+    /// Begins a transaction with the session's locks, memory account and temporary tables.
+    pub(super) async fn begin_store(&self, begin: Begin) -> Result<Box<SqlTransaction>> {
+        let kv = KvTransaction::begin(self.shared.database.clone(), begin).await?;
+        Ok(self.store_on(kv, begin.once.is_none() || !self.temporary.is_empty()))
+    }
+
+    pub(super) fn store_on(&self, kv: KvTransaction, needs_temporary: bool) -> Box<SqlTransaction> {
+        let link = SessionLink {
+            account: self.account.clone(),
+            is_cancelled: self.is_cancelled.clone(),
+            locks: self.locks.clone(),
+        };
+        SqlTransaction::of_session(
+            kv,
+            link,
+            self.shared.clone(),
+            needs_temporary.then(|| self.temporary.rows.clone()),
+        )
     }
 
     /// Makes a new transaction the session's.
     pub(super) fn adopt(
         &mut self,
-        store: Box<dyn KvTransaction>,
+        store: Box<SqlTransaction>,
         begin: Begin,
         catalog: Arc<Catalog>,
         is_implicit: bool,
@@ -118,7 +127,7 @@ impl Session {
         // A stale snapshot has the current catalog, so its transaction follows later changes as at `REPEATABLE READ`.
         let is_stale = begin.at.is_some() && !catalog.is_past();
         self.open = Some(Open {
-            store: self.recorded(store),
+            store,
             begin,
             validates_reads: begin.isolation == Isolation::Serializable
                 && !begin.read_only

@@ -17,7 +17,7 @@ use std::time::Duration;
 use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Mark, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
 use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, fill_next};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::computed;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -100,7 +100,7 @@ pub(super) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Inde
 }
 
 /// Takes the builders' locks, or keeps them. False if another session has one.
-async fn claim(store: &mut dyn KvTransaction, builds: &[Build]) -> Result<bool> {
+async fn claim(store: &mut SqlTransaction, builds: &[Build]) -> Result<bool> {
     let keys: Vec<Bytes> = builds.iter().map(|(_, index)| format!("building/{index}").into()).collect();
     Ok(store
         .try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO)
@@ -168,7 +168,7 @@ impl Session {
         outcome
     }
 
-    async fn resume_build(&mut self, build: Build, locks: &mut dyn KvTransaction) -> Result<()> {
+    async fn resume_build(&mut self, build: Build, locks: &mut SqlTransaction) -> Result<()> {
         if !claim(locks, &[build]).await? {
             return Ok(());
         }

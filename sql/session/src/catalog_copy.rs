@@ -6,7 +6,7 @@ use futures_util::future::{BoxFuture, select};
 use futures_util::lock::{Mutex, OwnedMutexGuard};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
-use trandb_sql_catalog::store::{Begin, CATALOG, Once, Reading};
+use trandb_sql_catalog::store::{Begin, CATALOG, ReadMode, ReadScope};
 use trandb_sql_exec::kv::catalog::{VERSION, load, read_version};
 use trandb_sql_exec::kv::{CatalogEpoch, Fault, Feature, counter_value};
 use trandb_sql_types::error::Result;
@@ -165,9 +165,11 @@ impl Shared {
         let known = self.copy().catalog.clone();
         keys.push(VERSION.into());
 
-        let mut store =
-            self.database.begin(Begin { read_only: true, once: Some(Once::Key), ..Begin::default() }).await?;
-        let values = store.get_all(&CATALOG.into(), keys, Reading::Snapshot).await;
+        let mut store = self
+            .database
+            .begin(Begin { read_only: true, once: Some(ReadScope::Key), ..Begin::default() })
+            .await?;
+        let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
         store.abort().await;
         let mut numbers =
             values?.iter().map(|value| counter_value(value.as_deref())).collect::<Result<Vec<_>>>()?;
@@ -189,7 +191,7 @@ impl Shared {
         let known = self.copy().catalog.clone();
         let mut store = self
             .database
-            .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
+            .begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() })
             .await?;
         let found = match read_version(&mut *store).await {
             Ok(version) if version == known.version => Ok(known),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::publications::ChangeLog;
 use trandb_sql_catalog::catalog::{AccessData, AccessRecord, Catalog, DatabaseAccess, ObjectId, Table};
-use trandb_sql_catalog::change_log::{Change, ChangeRecord, Place, definition};
+use trandb_sql_catalog::change_log::{Change, ChangeRecord, RecordHome, definition, record_mutation};
 use trandb_sql_catalog::store::{Begin, CATALOG};
 use trandb_sql_exec::exec::dml::log_written_rows;
 use trandb_sql_exec::kv::catalog::VERSION;
@@ -44,7 +44,13 @@ impl Open {
         for value in (ChangeRecord { database: self.catalog.own_database_key(), change }).encode()? {
             let number = self.logged.next;
             self.logged.next += 1;
-            self.store.put_record(Place { number, is_exempt, keyspace, key }.put(value)).await?;
+            self.store
+                .put_record(record_mutation(
+                    RecordHome { keyspace: keyspace.into(), number, is_exempt },
+                    key,
+                    value,
+                ))
+                .await?;
         }
         Ok(())
     }
@@ -123,7 +129,13 @@ impl Session {
         let record = ChangeRecord { database: self.open_catalog()?.own_database_key(), change };
         let mut store = self.shared.database.begin(Begin::default()).await?;
         for (value, number) in record.encode()?.into_iter().zip(0..) {
-            store.write_all(vec![Place { number, is_exempt, keyspace, key }.put(value)]).await?;
+            store
+                .write_all(vec![record_mutation(
+                    RecordHome { keyspace: keyspace.into(), number, is_exempt },
+                    key,
+                    value,
+                )])
+                .await?;
         }
         store.commit().await
     }

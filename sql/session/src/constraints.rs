@@ -1,13 +1,13 @@
 //! `SET CONSTRAINTS`, the deferred checks before a commit, and errors for keys that another transaction has inserted first.
 
 use super::table_locks::Wait;
-use super::write_buffer::Key;
 use super::{Answer, Open, Session, Status};
 use trandb_sql_catalog::catalog::{Catalog, Deferral, Object, ObjectId, Table};
-use trandb_sql_catalog::store::{Begin, Once, Reading, Taken};
+use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
 use trandb_sql_exec::exec::Exec;
 use trandb_sql_exec::exec::dml::check_deferred;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::Key;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 
@@ -126,14 +126,18 @@ impl Session {
     }
 
     /// Converts a commit's conflict into PostgreSQL's unique violation if both transactions have inserted the same key.
-    pub(super) async fn explain_conflict(&self, error: SqlError, new: Vec<(Key, Taken)>) -> SqlError {
+    pub(super) async fn explain_conflict(
+        &self,
+        error: SqlError,
+        new: Vec<(Key, DuplicateError)>,
+    ) -> SqlError {
         if error.state() != state::SERIALIZATION_FAILURE || new.is_empty() {
             return error;
         }
-        let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
+        let begin = Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() };
         let Ok(mut store) = self.shared.database.begin(begin).await else { return error };
         for ((keyspace, key), taken) in new {
-            if let Ok(Some(_)) = store.get(&keyspace, key, Reading::Snapshot).await {
+            if let Ok(Some(_)) = store.get(&keyspace, key, ReadMode::Snapshot).await {
                 return taken();
             }
         }
@@ -142,7 +146,7 @@ impl Session {
 
     async fn check_waiting(&mut self, all: bool) -> Result<()> {
         match &mut self.open {
-            Some(open) if !open.deferred.is_empty() => open.store.begin_statement().await?,
+            Some(open) if !open.deferred.is_empty() => open.store.begin_statement(),
             _ => return Ok(()),
         }
         let catalog = self.statement_catalog().await?;

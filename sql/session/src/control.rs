@@ -153,7 +153,7 @@ impl Session {
         // The commit has succeeded, so the next statement reports it if the new transaction cannot begin.
         if let Err(error) = self.begin(Some(isolation), Some(read_only), false, None).await {
             let begin = Begin { isolation, read_only, ..Begin::default() };
-            let store = self.shared.database.begin(begin).await?;
+            let store = self.begin_store(begin).await?;
             self.adopt(store, begin, self.cached_catalog(), false);
             self.is_failed = true;
             self.notices.push(("WARNING", format!("the next transaction could not begin: {error}")));

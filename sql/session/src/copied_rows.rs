@@ -12,10 +12,10 @@ use trandb_sql_catalog::catalog::{Catalog, Index, Table};
 use trandb_sql_catalog::columnar::{Batch, BatchKey, series_of};
 use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::large::{Encoded, split};
-use trandb_sql_catalog::store::{Begin, Put, Range, Reading};
+use trandb_sql_catalog::store::{Begin, Mutation, Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row, row_key};
 use trandb_sql_ddl::{ROWS_AT_ONCE, SchemaHost, write_entries};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::rows::scan_stored;
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
@@ -44,7 +44,7 @@ struct Source<'a> {
 }
 
 /// The writes of a page, with the table and the index that they belong to, by keyspace.
-type Writes = BTreeMap<Arc<str>, (Arc<Table>, Index, Vec<Put>)>;
+type Writes = BTreeMap<Arc<str>, (Arc<Table>, Index, Vec<Mutation>)>;
 
 /// The expressions of one table, which are bound once per page.
 struct Bound {
@@ -160,7 +160,7 @@ impl Rewriter<'_> {
             let keyspace = index.keyspace.clone();
             let group =
                 writes.entry(keyspace.clone()).or_insert_with(|| (table.clone(), index.clone(), Vec::new()));
-            group.2.push(Put { keyspace, key, value: Some(value), is_new });
+            group.2.push(Mutation::new(keyspace, key, Some(value), is_new));
         };
         let key = row_key(&table, &row.values);
         for index in &table.indexes {
@@ -203,7 +203,7 @@ impl Rewriter<'_> {
         &mut self,
         source: &Source<'_>,
         range: Range,
-        store: &mut dyn KvTransaction,
+        store: &mut SqlTransaction,
     ) -> Result<Option<Bytes>> {
         let page = match source.batches {
             Some(_) => store.scan(range).await?,
@@ -215,8 +215,7 @@ impl Rewriter<'_> {
                 self.row(source, read_row(source.table, key, value)?, &mut writes).await?;
                 continue;
             };
-            let put =
-                |(key, value)| Put { keyspace: keyspace.clone(), key, value: Some(value), is_new: false };
+            let put = |(key, value)| Mutation::new(keyspace.clone(), key, Some(value), false);
             batches.extend(self.batch(source, key, value).await?.into_iter().map(put));
         }
         store.write_all(batches).await?;
@@ -267,7 +266,7 @@ impl Session {
         let (mut next, mut limit, mut attempts) = (Some(Bytes::new()), limit_max, 0);
         while let Some(start) = next.clone() {
             let range =
-                Range { keyspace: source.loaded.clone(), start, end: None, limit, how: Reading::Snapshot };
+                Range { keyspace: source.loaded.clone(), start, end: None, limit, how: ReadMode::Snapshot };
             let result = self.rewrite_page(source, range, catalog).await;
             self.roll_back().await;
 

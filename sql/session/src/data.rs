@@ -6,10 +6,10 @@ use super::{Answer, Planned, Prepared, Receiver, Session};
 use crate::cursors::{CursorQuery, Prefix};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
-use trandb_sql_catalog::store::{Amendment, CATALOG, Once};
+use trandb_sql_catalog::store::{CATALOG, ReadScope};
 use trandb_sql_exec::exec::dml::{Changed, lock_single_row, run};
 use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
@@ -196,7 +196,7 @@ impl Session {
             .filter(|open| open.store.has_single_snapshot() && !open.store.is_single_statement())
         {
             // No read will take the transaction's snapshot.
-            open.store.amend(Amendment::Observe(CATALOG.into())).await?;
+            open.store.observe(&CATALOG.into()).await?;
         }
         let execution = super::advisor::Execution { prepared, plans, params, environment };
         let watched = match plans.watch {
@@ -210,7 +210,7 @@ impl Session {
         if let Planned::Query(query) = &*plans.generic
             && !self.nesting.is_read_only
             && Arc::ptr_eq(&ready.planned, &plans.generic)
-            && *plans.once.get_or_init(|| query.plan.once()) == Some(Once::Key)
+            && *plans.once.get_or_init(|| query.plan.once()) == Some(ReadScope::Key)
         {
             self.transaction().store.views.current.reads_one_key = true;
         }

@@ -11,13 +11,13 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::privileges::Authority;
-use trandb_sql_catalog::store::{Amendment, LockMode};
+use trandb_sql_catalog::store::LockMode;
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{
     Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction, Writers,
     check_field_references, follow_relations, follow_renames, truncated_tables,
 };
-use trandb_sql_exec::kv::{Feature, KvTransaction};
+use trandb_sql_exec::kv::{Feature, SqlTransaction};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::new_built_in;
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
@@ -199,7 +199,7 @@ impl Session {
     /// After a wait: the statement must see the rows that go with its new catalog.
     pub(super) async fn renew_snapshot(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        open.store.begin_statement().await?;
+        open.store.begin_statement();
         let catalog = open.catalog.clone();
         self.without_later_indexes(&catalog);
         Ok(())
@@ -244,7 +244,7 @@ impl Session {
     async fn undo_attempt(&mut self, keyspaces: KeyspacesMark, committed: &Arc<Catalog>) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         for keyspace in &open.keyspaces.made[keyspaces.made..] {
-            open.store.amend(Amendment::Discard(keyspace.as_str().into())).await?;
+            open.store.discard(keyspace).await?;
         }
         open.keyspaces.back_to(keyspaces);
         self.check_cancelled()?;
@@ -288,7 +288,7 @@ impl Session {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         open.keyspaces.append(keyspaces);
         open.own = own;
-        open.store.amend(Amendment::ReadLatest(false)).await?;
+        open.store.read_latest(false).await?;
         if matches!(writers, Writers::Running { needs_lock: true, .. }) {
             return Ok(None);
         }

@@ -6,8 +6,8 @@ use super::table_locks::Wait;
 use super::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_sql_catalog::counters::Event;
-use trandb_sql_catalog::store::{Amendment, Begin, is_temporary, table_of_keyspace};
-use trandb_sql_exec::kv::{Feature, KvTransaction};
+use trandb_sql_catalog::store::{Begin, is_temporary, table_of_keyspace};
+use trandb_sql_exec::kv::{Feature, SqlTransaction};
 use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_types::error::{Result, state};
 
@@ -100,7 +100,7 @@ impl Session {
         // An implicit transaction is retried after a conflict.
         let new = if is_implicit { Vec::new() } else { store.take_new() };
         let done = match settled {
-            Ok(()) => KvTransaction::commit(store).await,
+            Ok(()) => SqlTransaction::commit(store).await,
             Err(error) => {
                 store.abort().await;
                 Err(error)
@@ -120,7 +120,7 @@ impl Session {
             // If the outcome is unknown, the new keyspaces may be in use.
             if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
                 self.drop_keyspaces(keyspaces.made).await;
-            } else if let Some(companion) = tables.companion.take() {
+            } else if let Some(mut companion) = tables.companion.take() {
                 // The commit may still take effect. Its locks stay until it is decided, and their next waiter updates the catalog.
                 companion.abort().await;
             }
@@ -191,14 +191,15 @@ impl Session {
         let Some(open) = &mut self.open else { return };
         if !open.savepoints.is_empty() {
             // If this fails, `ROLLBACK TO` tells the client.
-            drop(open.store.amend(Amendment::RollBack).await);
+            drop(open.store.roll_back_to_savepoint().await);
             self.roll_back_table_locks().await;
-        } else if let Ok(empty) = self.shared.database.begin(Begin { is_failed: true, ..open.begin }).await
-            && let (empty, Some(open)) = (self.recorded(empty), &mut self.open)
+        } else if let begin = (Begin { is_failed: true, ..open.begin })
+            && let Ok(empty) = self.begin_store(begin).await
+            && let Some(open) = &mut self.open
         {
             let (staged, tables) =
                 (std::mem::take(&mut open.staged), std::mem::take(&mut open.store.locks.tables));
-            KvTransaction::abort(std::mem::replace(&mut open.store, empty)).await;
+            SqlTransaction::abort(std::mem::replace(&mut open.store, empty)).await;
             self.clean_up(staged, tables).await;
         }
     }
@@ -209,7 +210,7 @@ impl Session {
             self.is_failed = false;
             let Some(mut open) = self.open.take() else { return };
             let tables = std::mem::take(&mut open.store.locks.tables);
-            KvTransaction::abort(open.store).await;
+            SqlTransaction::abort(open.store).await;
             self.clean_up(open.staged, tables).await;
             self.publish_counts(open.catalog.placement_id(), Event::Rollback);
             self.end_cursors(false);

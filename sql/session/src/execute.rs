@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use trandb_sql_catalog::counters::Event;
-use trandb_sql_catalog::store::Once;
+use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Statement, Transaction};
 use trandb_sql_types::value::Value;
@@ -231,7 +231,7 @@ impl Session {
     }
 
     /// The read scope of an autocommit query, or `None` if the statement does more than read.
-    async fn once(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<Once>> {
+    async fn once(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<ReadScope>> {
         if !matches!(analyzed(statement).unwrap_or(statement), Statement::Query(_)) {
             return Ok(None);
         }

@@ -13,12 +13,12 @@ use super::building::{Claim, PageSize, find, is_transient};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, LoadState, Table};
-use trandb_sql_catalog::store::{Begin, Isolation, Once, Reading};
+use trandb_sql_catalog::store::{Begin, Isolation, ReadMode, ReadScope};
 use trandb_sql_ddl::{
     Backfill, duplicate, has_expressions, indexed_columns, keyspace_name, limit_rows, new_index_keyspace,
     push_entries, rows_from, scan_indexed,
 };
-use trandb_sql_exec::kv::{Database, Fault, KvTransaction, SortedLoad, large};
+use trandb_sql_exec::kv::{Database, Fault, SortedLoad, SqlTransaction, large};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -30,7 +30,7 @@ struct Attempt<'a> {
     table: &'a Table,
     index: &'a Index,
     /// Reads the snapshot, and keeps the history since then.
-    snapshot: Box<dyn KvTransaction>,
+    snapshot: Box<SqlTransaction>,
 }
 
 fn superseded() -> SqlError {
@@ -39,11 +39,8 @@ fn superseded() -> SqlError {
 
 /// Whether a new index of this table is worth loading from a snapshot.
 pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> Result<bool> {
-    if !database.can_load_indexes() {
-        return Ok(false);
-    }
     let mut reader =
-        database.begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() }).await?;
+        database.begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() }).await?;
     let page = reader.scan(rows_from(table, Bytes::new(), database.bulk_rows())).await?;
     Ok(page.next.is_some() || page.entries.len() >= database.bulk_rows())
 }
@@ -158,7 +155,8 @@ impl Session {
         while let Some(start) = next {
             self.continue_load(attempt, claim).await?;
             shared.of_node.builds.all().insert(index.id, (table.id, done));
-            let page = scan_indexed(&mut *attempt.snapshot, table, index, (start, Reading::Snapshot)).await?;
+            let page =
+                scan_indexed(&mut *attempt.snapshot, table, index, (start, ReadMode::Snapshot)).await?;
             push_entries(&page.entries, &mut row, (table, index), &mut load)?;
             (next, done) = (page.next, done + page.entries.len());
             if next.is_none() {
@@ -193,14 +191,14 @@ impl Session {
                     false => Backfill::Keys(keys),
                     true => {
                         let (snapshot, needed) = (&mut *attempt.snapshot, Vec::from_iter(index.needs()));
-                        let mut values = snapshot.get_all(&rows, keys.clone(), Reading::Snapshot).await?;
+                        let mut values = snapshot.get_all(&rows, keys.clone(), ReadMode::Snapshot).await?;
                         later = limit_rows(&mut keys, &mut values, &needed)?.or(later);
                         let is_wanted = |_: usize, column: u32| needed.contains(&column);
                         large::load(
                             snapshot,
                             &rows,
                             (&keys[..], &mut values[..]),
-                            Reading::Snapshot,
+                            ReadMode::Snapshot,
                             &is_wanted,
                         )
                         .await?;

@@ -8,8 +8,8 @@ use super::define::Definition;
 use super::{CopyIn, Session, without_transaction};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
-use trandb_sql_catalog::store::{Amendment, Range, Reading};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_catalog::store::{Range, ReadMode};
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::Result;
 
 /// A `COPY` with less input is never switched, and one with more always is.
@@ -25,18 +25,15 @@ impl Session {
         let (database, keyspace) = (&self.shared.database, copy.change.table.rows.keyspace.clone());
         match copy.load {
             Load::Starting => {
-                open.store.amend(Amendment::ExpectBulk).await?;
+                open.store.expect_bulk();
                 // Queued triggers hold the old definition.
                 let is_plain = copy.change.table.triggers.is_empty() && !copy.change.table.is_partitioned();
-                let may_switch = open.is_implicit
-                    && database.can_ingest()
-                    && copy.change.table.schema != TEMPORARY
-                    && is_plain;
+                let may_switch = open.is_implicit && copy.change.table.schema != TEMPORARY && is_plain;
                 let mut is_empty = may_switch;
                 for keyspace in
                     [&keyspace].into_iter().chain(copy.change.table.batch_keyspace()).filter(|_| may_switch)
                 {
-                    let (keyspace, how) = (keyspace.clone(), Reading::Snapshot);
+                    let (keyspace, how) = (keyspace.clone(), ReadMode::Snapshot);
                     let page = open
                         .store
                         .scan(Range { keyspace, start: Bytes::new(), end: None, limit: 1, how })

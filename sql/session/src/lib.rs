@@ -11,7 +11,6 @@ mod advisor;
 mod analyze;
 mod answer;
 mod authorize;
-mod before_images;
 mod begin;
 mod building;
 mod catalog_changes;
@@ -64,7 +63,6 @@ mod settings;
 mod settings_statements;
 mod shared;
 mod snapshots;
-mod sorted_runs;
 mod stale_reads;
 mod statement_cache;
 mod subscriptions;
@@ -75,8 +73,6 @@ mod temporary;
 mod triggers;
 mod utility;
 mod vacuum;
-mod views;
-mod write_buffer;
 
 pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
@@ -104,6 +100,7 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_ddl::{Keyspaces, OidAllocator};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::lazy::LazySet;
 use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::Given;
@@ -117,7 +114,6 @@ use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::zone::OwnZone;
 use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
-use write_buffer::WriteBuffer;
 
 /// The limit on a session's named prepared statements.
 const PREPARED_MAX: usize = 10_000;
@@ -135,7 +131,7 @@ pub enum Status {
 
 /// An open transaction.
 struct Open {
-    store: Box<WriteBuffer>,
+    store: Box<SqlTransaction>,
     begin: Begin,
     /// Its commit validates its reads, even if it has become read-only since it began.
     validates_reads: bool,
@@ -517,11 +513,6 @@ impl Session {
             self.is_failed = true;
         }
         result.map_err(|error| self.redacted(error))
-    }
-
-    fn recorded(&self, store: Box<dyn KvTransaction>) -> Box<WriteBuffer> {
-        let (shared, account) = (self.shared.clone(), self.account.clone());
-        Box::new(WriteBuffer::new(store, (shared, account), self.is_cancelled.clone(), self.locks.clone()))
     }
 }
 

@@ -8,17 +8,9 @@
 use super::Session;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, TEMPORARY, Table};
-use trandb_sql_catalog::store::Amendment;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
+use trandb_sql_exec::kv::replaced;
 use trandb_sql_types::error::{Result, SqlError, state};
-
-/// The error for a transaction that has used a table that was replaced meanwhile.
-pub(super) fn replaced(table: &str) -> SqlError {
-    let message = format!(
-        "could not serialize access: table \"{table}\" was altered, truncated or rewritten concurrently"
-    );
-    SqlError::new(state::SERIALIZATION_FAILURE, message)
-}
 
 /// Whether `other` lacks a visible column of `table`.
 fn lacks_column(table: &Table, other: &Table) -> bool {
@@ -109,7 +101,7 @@ impl Session {
                         return Err(written_since_read(table));
                     }
                 }
-                let checked = open.store.amend(Amendment::ForbidWrites { rows, indexes }).await;
+                let checked = open.store.forbid_writes(&rows, &indexes).await;
                 checked
                     .map_err(|error| if error.is_retryable() { written_since_read(table) } else { error })?;
             }

@@ -11,7 +11,7 @@ use super::Session;
 use super::advisor::Watch;
 use super::routines::Demand;
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::store::Once;
+use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{AggregateKind, Change, Expr, Kind, Plan, Scan, TargetKind};
 use trandb_sql_planner::bind::routines::add_row_key;
@@ -48,7 +48,7 @@ pub(super) struct Plans {
     /// If set, each execution must call [`Session::begin_watched`].
     pub(super) watch: Option<Watch>,
     /// The result of [`Plan::once`] for the generic plan.
-    pub(super) once: OnceLock<Option<Once>>,
+    pub(super) once: OnceLock<Option<ReadScope>>,
     /// Whether it pays to run the generic plan at its leader.
     pub(super) is_worth_forwarding: OnceLock<bool>,
     pub(super) summary: Summary,

@@ -6,8 +6,8 @@
 use super::Session;
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::Table;
-use trandb_sql_catalog::store::{Range, Reading};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_catalog::store::{Range, ReadMode};
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::error::{Result, SqlError};
@@ -76,7 +76,7 @@ impl Session {
         while let Some(start) = next {
             self.check_cancelled()?;
             let keyspace = view.rows.keyspace.clone();
-            let range = Range { keyspace, start, end: None, limit: PAGE_ROWS, how: Reading::Checked };
+            let range = Range { keyspace, start, end: None, limit: PAGE_ROWS, how: ReadMode::Checked };
             next = self.transaction().store.scan(range).await?.next;
         }
         Ok(())

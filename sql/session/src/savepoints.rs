@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
-use trandb_sql_catalog::store::Amendment;
 use trandb_sql_ddl::KeyspacesMark;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The memory of a savepoint. It is charged for several at once, so that a few cost nothing.
@@ -79,7 +78,7 @@ impl Session {
             + if is_shared { 0 } else { 2 * self.settings_bytes() };
         let _charge = (bytes > 0).then(|| self.charge(Kind::Settings, bytes)).transpose()?;
         let open = self.transaction();
-        open.store.amend(Amendment::Savepoints(open.savepoints.len() + 1)).await?;
+        open.store.set_savepoints(open.savepoints.len() + 1).await?;
         open.savepoints.push(Savepoint {
             name,
             cursors_opened,
@@ -101,7 +100,7 @@ impl Session {
 
     pub(super) async fn release_savepoint(&mut self, at: usize) -> Result<()> {
         let open = self.transaction();
-        open.store.amend(Amendment::Savepoints(at)).await?;
+        open.store.set_savepoints(at).await?;
         open.begin.read_only = open.savepoints[at].read_only;
         open.savepoints.truncate(at);
         Ok(())
@@ -113,10 +112,10 @@ impl Session {
     }
 
     async fn roll_back_to(&mut self, at: usize) -> Result<()> {
-        self.transaction().store.amend(Amendment::RollBack).await?;
+        self.transaction().store.roll_back_to_savepoint().await?;
         if at + 1 < self.transaction().savepoints.len() {
-            self.transaction().store.amend(Amendment::Savepoints(at + 1)).await?;
-            self.transaction().store.amend(Amendment::RollBack).await?;
+            self.transaction().store.set_savepoints(at + 1).await?;
+            self.transaction().store.roll_back_to_savepoint().await?;
         }
         self.roll_back_table_locks().await;
 

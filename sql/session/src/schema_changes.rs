@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use trandb_sql_catalog::index::markers;
-use trandb_sql_catalog::store::{Begin, Lease, Put};
+use trandb_sql_catalog::store::{Begin, Lease, Mutation};
 use trandb_sql_exec::exec::dml::catch_up;
-use trandb_sql_exec::kv::{Database, KvTransaction, repeat_if_unknown};
+use trandb_sql_exec::kv::{Database, SqlTransaction, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::LockMode;
 
@@ -81,7 +81,7 @@ async fn abandon_missed_indexes(
     let mut puts = Vec::new();
     for table in then.tables_in(written) {
         let indexes = now.table(table.id).into_iter().flat_map(|later| later.automatic_indexes());
-        puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Put {
+        puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Mutation {
             keyspace: index.keyspace.clone(),
             key: markers::of_transaction(database.random()),
             value: Some(Bytes::new()),

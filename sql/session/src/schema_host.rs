@@ -4,9 +4,8 @@ use super::Session;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
-use trandb_sql_catalog::store::Amendment;
 use trandb_sql_ddl::SchemaHost;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::{Result, SqlError};
@@ -17,7 +16,7 @@ impl Session {
     /// Lets a transaction with one snapshot read newer rows, until the end of its statement's attempt.
     async fn read_latest(&mut self) -> Result<()> {
         let store = &mut self.transaction().store;
-        if store.has_single_snapshot() { store.amend(Amendment::ReadLatest(true)).await } else { Ok(()) }
+        if store.has_single_snapshot() { store.read_latest(true).await } else { Ok(()) }
     }
 }
 

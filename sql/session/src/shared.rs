@@ -1,12 +1,15 @@
 //! The SQL state of a node, and a session's handles to it.
 
 use super::catalog_copy::CatalogCopy;
+use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
+use trandb_sql_types::error::Result;
 
 /// The state that all sessions of a node share.
 #[derive(Default)]
@@ -62,6 +65,20 @@ impl Shared {
 
     pub(super) fn copy(&self) -> MutexGuard<'_, CatalogCopy> {
         self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl trandb_sql_exec::kv::SessionResources for Shared {
+    fn database(&self) -> &dyn Database {
+        &*self.database
+    }
+
+    fn statement_bytes_max(&self) -> usize {
+        self.statement_bytes_max
+    }
+
+    fn node_catalog(&self, is_checked: bool) -> BoxFuture<'_, Result<Arc<Catalog>>> {
+        Box::pin(self.catalog(is_checked))
     }
 }
 

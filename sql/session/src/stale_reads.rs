@@ -6,8 +6,8 @@ use super::planning::{Planned, Plans};
 use super::{Prepared, Session};
 use std::sync::PoisonError;
 use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_catalog::store::{Begin, Isolation, ReadAt, ReadScope};
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::catalog::read_version;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
@@ -26,8 +26,9 @@ impl Session {
             return Ok(at);
         }
 
-        let mut store =
-            database.begin(Begin { read_only: true, once: Some(Once::Key), at, ..Begin::default() }).await?;
+        let mut store = database
+            .begin(Begin { read_only: true, once: Some(ReadScope::Key), at, ..Begin::default() })
+            .await?;
         let version = read_version(&mut *store).await;
         store.abort().await;
         if version? != catalog.version {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, TransactionList};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
 use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -83,7 +83,7 @@ impl Session {
     /// Locks a key before the version, as every schema change does. Returns the catalog, which no other transaction can then change.
     async fn lock_for_step(
         &self,
-        store: &mut dyn KvTransaction,
+        store: &mut SqlTransaction,
         lock: Option<(Bytes, LockMode)>,
         patience: Patience,
     ) -> Result<Arc<Catalog>> {
@@ -105,7 +105,7 @@ impl Session {
     }
 
     /// Begins the transaction of a step. At this level, its lock on the version succeeds after other schema changes.
-    pub(super) async fn begin_step(&self) -> Result<Box<dyn KvTransaction>> {
+    pub(super) async fn begin_step(&self) -> Result<Box<SqlTransaction>> {
         let begin = Begin { isolation: Isolation::ReadCommitted, ..Begin::default() };
         let mut store = self.shared.database.begin(begin).await?;
         match store.begin_statement().await {
@@ -121,7 +121,7 @@ impl Session {
     ///
     /// # Errors
     /// `40001` if the lock on the version was lost.
-    pub(super) async fn catalog_before_bump(&self, store: &mut dyn KvTransaction) -> Result<Arc<Catalog>> {
+    pub(super) async fn catalog_before_bump(&self, store: &mut SqlTransaction) -> Result<Arc<Catalog>> {
         let version = bump_version(store).await? - 1;
         let mut catalog = self.shared.copy().catalog.clone();
         if catalog.version != version {

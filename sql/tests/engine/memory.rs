@@ -1,31 +1,35 @@
-//! A database in memory for tests: transactions see one moment, and the second of two that write the same key is refused.
+//! The database of these tests: the production coordinator on partitions in memory, with a deterministic clock.
 
+use super::harness::now;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use trandb_api::Timestamp;
+use trandb_api::txn::{BeginOptions, CommitOptions, Isolation, ScanKind, Transaction};
+use trandb_coordinator::memory::{Access, MemoryCluster};
 use trandb_sql::catalog::Object;
 use trandb_sql::encoding::{LARGE_VALUES, Loaded};
 use trandb_sql::kv::{
-    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Feature,
-    GuardedAdd, Keyspaces, KvTransaction, Publishers, Resources, Runtime, Scratch, Transactions,
-    VersionGates,
+    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Database,
+    Feature, GuardedAdd, Keyspaces, Publishers, Resources, Runtime, Scratch, SnapshotReader, Transactions,
+    VersionGates, translated,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{
-    Activity, Amendment, Begin, KeyspaceHome, Lease, Lock, Notification, PackedPuts, Page, Placement, Put,
-    Range, Reading, Values, WeakLock,
+    Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, Range, ReadMode,
+    ReadScope, Snapshot, Values, WeakLock, stored_range,
 };
 use trandb_sql::value::Value;
-use trandb_sql::{Result, SqlError, state};
+use trandb_sql::{Result, SqlError};
 use trandb_sql_catalog::stored::{row_key, row_value};
 
-type Key = (Arc<str>, Bytes);
+/// Small pages, so that what goes on after one is tested as well.
+const PAGE_ENTRIES_MAX: usize = 7;
 
 /// Nodes that have a part of each table, as far as fragments are told.
 const NODES: usize = 3;
@@ -44,21 +48,17 @@ impl Answers for Brought {
 
 #[derive(Default)]
 struct State {
-    values: Arc<BTreeMap<Key, Bytes>>,
-    changed: BTreeMap<Key, u64>,
     numbers: BTreeMap<Bytes, i64>,
     counters_id: u32,
-    version: u64,
     /// Every session is a superuser, as in a cluster without users.
     roles: Roles,
     authority: Option<Arc<Authority>>,
-    /// Runs during the next commit of a session, whose lease then expires.
-    during_commit: Option<Box<dyn FnOnce() + Send>>,
 }
 
 /// See the module.
 #[derive(Clone)]
 pub(crate) struct Memory {
+    cluster: MemoryCluster,
     state: Arc<Mutex<State>>,
     time: Arc<AtomicU64>,
     /// The number of random numbers so far.
@@ -75,7 +75,8 @@ pub(crate) struct Memory {
 impl Default for Memory {
     fn default() -> Self {
         trandb_sql::register_extensions();
-        Self {
+        let memory = Self {
+            cluster: MemoryCluster::default(),
             state: Arc::default(),
             time: Arc::default(),
             drawn: Arc::default(),
@@ -83,18 +84,27 @@ impl Default for Memory {
             large_accesses: Arc::default(),
             catalog_scans: Arc::default(),
             version: 12,
-        }
+        };
+        let (large, scans) = (memory.large_accesses.clone(), memory.catalog_scans.clone());
+        memory.cluster.limit_pages(PAGE_ENTRIES_MAX);
+        memory.cluster.on_access(move |access, keyspace, key| {
+            let (counter, counts) = match access {
+                Access::Get => (&large[0], key.starts_with(LARGE_VALUES)),
+                Access::Put => (&large[1], key.starts_with(LARGE_VALUES)),
+                Access::Scan => (&*scans, keyspace == CATALOG),
+            };
+            counter.fetch_add(counts.into(), Ordering::Relaxed);
+        });
+        memory
     }
 }
 
 impl Memory {
     /// Rewrites the catalog's records as an earlier release would have written them. Only new nodes see that.
     pub(crate) fn age_records(&self, age: impl Fn(Object) -> Object) {
-        let mut state = self.state();
-        for record in Arc::make_mut(&mut state.values).values_mut() {
-            if let Ok(object) = Object::decode(record) {
-                *record = age(object).encode().expect("was decoded").into();
-            }
+        for (key, record) in self.catalog_entries() {
+            let object = Object::decode(&record).expect("is an object");
+            self.put(CATALOG, key, Some(age(object).encode().expect("was decoded").into()));
         }
     }
 
@@ -111,32 +121,27 @@ impl Memory {
     }
 
     /// Stores a row as release 1595379 did: without a version, and with its large values inline.
-    #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn put_old_row(&self, table: &str, values: &[Value]) {
         let named =
             |record: &Bytes| Object::decode(record).ok()?.as_table().filter(|own| own.name == table).cloned();
         let table = self.catalog_entries().values().find_map(named).expect("the table exists");
         let (key, row) = (row_key(&table, values), row_value(&table, values, &[]).expect("can be stored"));
-        Arc::make_mut(&mut self.state().values).insert((table.rows.keyspace.clone(), key), row);
+        self.put(&table.rows.keyspace, key, Some(row));
     }
 
     /// Deletes the catalog's log of changes, which release 1595379 did not write.
-    #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn forget_catalog_log(&self) {
-        Arc::make_mut(&mut self.state().values).retain(|(_, key), _| !key.starts_with(b"change/"));
+        for (key, _) in self.entries(CATALOG, None).into_iter().filter(|(key, _)| key.starts_with(b"change/"))
+        {
+            self.put(CATALOG, key, None);
+        }
     }
 
     /// The object records of the catalog, as a backup has them.
-    #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn catalog_entries(&self) -> BTreeMap<Bytes, Bytes> {
-        let values = self.state().values.clone();
-        let is_record = |(keyspace, key): &Key| {
-            &**keyspace == trandb_sql::store::CATALOG && key.starts_with(trandb_sql::kv::catalog::OBJECTS)
-        };
-        values
-            .iter()
-            .filter(|(key, _)| is_record(key))
-            .map(|((_, key), record)| (key.clone(), record.clone()))
+        self.entries(CATALOG, None)
+            .into_iter()
+            .filter(|(key, _)| key.starts_with(trandb_sql::kv::catalog::OBJECTS))
             .collect()
     }
 
@@ -148,30 +153,74 @@ impl Memory {
     }
 
     /// The same data in a cluster of version 11.
-    #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn at_version_11(&self) -> Self {
         Self { version: 11, ..self.clone() }
     }
 
-    fn count_write(&self, key: &[u8]) {
-        self.large_accesses[1].fetch_add(key.starts_with(LARGE_VALUES).into(), Ordering::Relaxed);
+    fn transaction(&self, read_only: bool, at: Option<Timestamp>) -> Box<dyn Transaction> {
+        let (isolation, is_cancelled) = (Isolation::Snapshot, || false);
+        self.cluster.begin(&BeginOptions {
+            id: None,
+            isolation,
+            read_only,
+            at,
+            is_lock_holder: false,
+            account: None,
+            is_cancelled,
+        })
+    }
+
+    /// Commits each write whose condition holds. Returns the position of the first other one, or their number.
+    fn write(&self, mutations: &[Mutation]) -> Result<usize> {
+        let (mut transaction, mut first_refused, mut done) =
+            (self.transaction(false, None), mutations.len(), 0);
+        while done < mutations.len() {
+            done += now(transaction.write(&mutations[done..])).map_err(translated)?;
+            (first_refused, done) = (first_refused.min(done), done + 1);
+        }
+        now(transaction.commit(CommitOptions::default())).map_err(translated)?;
+        Ok(first_refused)
+    }
+
+    fn put(&self, keyspace: &str, key: Bytes, value: Option<Bytes>) {
+        self.write(&[Mutation::new(keyspace.into(), key, value, false)]).expect("commits");
+    }
+
+    /// The entries of a keyspace, with its large values.
+    fn entries(&self, keyspace: &str, at: Option<Timestamp>) -> Vec<(Bytes, Bytes)> {
+        let all = Range {
+            keyspace: keyspace.into(),
+            start: Bytes::new(),
+            end: None,
+            limit: usize::MAX,
+            how: ReadMode::Snapshot,
+        };
+        match self.keyspace_id(keyspace) {
+            Some(_) => Reader { memory: self.clone(), at }.stored_page(all).entries,
+            None => Vec::new(),
+        }
+    }
+
+    fn all_entries(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        self.cluster.keyspaces().into_iter().flat_map(|keyspace| self.entries(&keyspace, None))
     }
 
     /// The number of values that are stored out of line.
     pub(crate) fn large_values(&self) -> usize {
-        self.state().values.keys().filter(|(_, key)| key.starts_with(LARGE_VALUES)).count()
+        self.all_entries().filter(|(key, _)| key.starts_with(LARGE_VALUES)).count()
     }
 
     /// The number of stored records that contain this text.
-    #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn records_with(&self, text: &str) -> usize {
-        self.state().values.values().filter(|value| String::from_utf8_lossy(value).contains(text)).count()
+        self.all_entries().filter(|(_, value)| String::from_utf8_lossy(value).contains(text)).count()
     }
 
     /// Delays the next commit of a session until `action` has run.
-    #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn during_next_commit(&self, action: impl FnOnce() + Send + 'static) {
-        self.state().during_commit = Some(Box::new(action));
+        self.cluster.delay_next_commit(|| {
+            let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
+            thread.spawn(action).expect("starts").join().expect("passes");
+        });
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -179,29 +228,37 @@ impl Memory {
     }
 }
 
-struct Txn {
+struct Reader {
     memory: Memory,
-    begin: Begin,
-    snapshot: Arc<BTreeMap<Key, Bytes>>,
-    /// The snapshots of the other nesting levels, and those of cursors.
-    levels: BTreeMap<usize, Arc<BTreeMap<Key, Bytes>>>,
-    level: usize,
-    saved: BTreeMap<usize, Arc<BTreeMap<Key, Bytes>>>,
-    since: u64,
-    written: BTreeMap<Key, Option<Bytes>>,
-    checked: BTreeSet<Key>,
-    /// The version at which each key was locked, from which on it must not change.
-    locked: BTreeMap<Key, u64>,
-    savepoints: Vec<BTreeMap<Key, Option<Bytes>>>,
-    lease: Option<Lease>,
+    at: Option<Timestamp>,
 }
 
-impl Txn {
+impl Reader {
+    fn timestamp(&mut self) -> Timestamp {
+        *self.at.get_or_insert_with(|| self.memory.cluster.tick())
+    }
+
+    fn transaction(&self) -> Box<dyn Transaction> {
+        self.memory.transaction(true, self.at)
+    }
+
+    /// The first entries of a range, up to its limit, from as many of the cluster's pages as it takes.
+    fn stored_page(&self, range: Range) -> Page {
+        let (mut transaction, mut page) =
+            (self.transaction(), Page { entries: Vec::new(), next: Some(range.start.clone()) });
+        while let Some(start) = page.next.clone().filter(|_| page.entries.len() < range.limit) {
+            let limit = PAGE_ENTRIES_MAX.min(range.limit - page.entries.len());
+            let (part, _) =
+                now(transaction.scan(&Range { start, limit, ..range.clone() }, ScanKind::Forward))
+                    .expect("is read");
+            page.entries.extend(part.entries);
+            page.next = part.next;
+        }
+        page
+    }
+
     fn page(&self, range: &Range, limit: usize) -> Page {
-        let mut entries = self.entries(range, limit + 1, false);
-        let next = entries.get(limit).map(|(key, _)| key.clone());
-        entries.truncate(limit);
-        Page { entries, next }
+        self.stored_page(stored_range(Range { limit, ..range.clone() }))
     }
 
     /// A page with the large values that a fragment needs.
@@ -214,123 +271,44 @@ impl Txn {
     ) -> Result<PackedPage> {
         let page = PackedPage::from(page);
         let Some(incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
-        let keys = incomplete.pointers.iter().map(|pointer| pointer.key.clone());
+        let keys = Vec::from_iter(incomplete.pointers.iter().map(|pointer| pointer.key.clone()));
+        let values = now(self.transaction().read(keyspace, &keys, ReadMode::Snapshot)).map_err(translated)?;
         let loaded: Loaded =
-            keys.filter_map(|key| Some((key.clone(), self.read(&(keyspace.clone(), key))?))).collect();
+            keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
         incomplete.complete(&loaded)
     }
-
-    fn read(&self, key: &Key) -> Option<Bytes> {
-        self.memory.large_accesses[0].fetch_add(key.1.starts_with(LARGE_VALUES).into(), Ordering::Relaxed);
-        self.written.get(key).cloned().unwrap_or_else(|| self.snapshot.get(key).cloned())
-    }
-
-    /// The first or the last entries of a range.
-    fn entries(&self, range: &Range, limit: usize, is_reverse: bool) -> Vec<(Bytes, Bytes)> {
-        let start = (range.keyspace.clone(), range.start.clone());
-        let end = match &range.stored_end() {
-            Some(end) => (range.keyspace.clone(), end.clone()).max(start.clone()),
-            None => (format!("{}\0", range.keyspace).into(), Bytes::new()),
-        };
-        let committed = self.snapshot.range(&start..&end).filter(|(key, _)| !self.written.contains_key(key));
-        let own = self.written.range(&start..&end).filter_map(|(key, value)| Some((key, value.as_ref()?)));
-        let mut all: Vec<_> = match is_reverse {
-            true => committed.rev().take(limit).chain(own.rev().take(limit)).collect(),
-            false => committed.take(limit).chain(own.take(limit)).collect(),
-        };
-        all.sort_by(|left, right| if is_reverse { right.0.cmp(left.0) } else { left.0.cmp(right.0) });
-        all.into_iter().take(limit).map(|(key, value)| (key.1.clone(), value.clone())).collect()
-    }
 }
 
-fn ready<T: Send + 'static>(value: T) -> BoxFuture<'static, T> {
-    Box::pin(async move { value })
-}
-
-impl KvTransaction for Txn {
-    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.levels.retain(|level, _| *level < self.level);
-        if !self.begin.isolation.has_single_snapshot() {
-            self.snapshot = self.memory.state().values.clone();
-        }
-        ready(Ok(()))
+impl SnapshotReader for Reader {
+    fn read_at(&self) -> Option<Timestamp> {
+        self.at
     }
 
-    fn has_single_snapshot(&self) -> bool {
-        self.begin.isolation.has_single_snapshot()
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>> {
+        ready(Ok(self.timestamp()))
     }
 
-    fn get<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        how: Reading,
-    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        let key = (keyspace.clone(), key);
-        if matches!(how, Reading::Current | Reading::Checked) {
-            self.checked.insert(key.clone());
-        }
-        ready(Ok(self.read(&key)))
+    fn get<'a>(&'a mut self, keyspace: &'a str, key: Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        Box::pin(async move { Ok(self.get_all(keyspace, &[key]).await?.pop().flatten()) })
     }
 
-    fn try_lock<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: &'a [Bytes],
-        _: Lock,
-        _: Duration,
-    ) -> BoxFuture<'a, Result<Option<Values>>> {
-        let newest = |key: &Bytes| {
-            let key = (keyspace.clone(), key.clone());
-            self.locked.entry(key.clone()).or_insert(self.memory.state().version);
-            self.written.get(&key).cloned().unwrap_or_else(|| self.memory.state().values.get(&key).cloned())
-        };
-        ready(Ok(Some(keys.iter().map(newest).collect())))
+    fn get_all<'a>(&'a mut self, keyspace: &'a str, keys: &'a [Bytes]) -> BoxFuture<'a, Result<Values>> {
+        self.timestamp();
+        ready(now(self.transaction().read(keyspace, keys, ReadMode::Snapshot)).map_err(translated))
     }
 
-    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
-        match amendment {
-            Amendment::Savepoints(count) => self.savepoints.resize(count, self.written.clone()),
-            Amendment::RollBack => self.written = self.savepoints.last().expect("there is one").clone(),
-            Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
-            Amendment::Snapshot(level) => {
-                self.levels.insert(std::mem::replace(&mut self.level, level), self.snapshot.clone());
-                self.snapshot = self.levels.remove(&level).unwrap_or_else(|| self.snapshot.clone());
-            }
-            Amendment::SaveSnapshot(slot) => _ = self.saved.insert(slot, self.snapshot.clone()),
-            Amendment::RestoreSnapshot(slot) => self.snapshot = self.saved[&slot].clone(),
-            Amendment::Create(_)
-            | Amendment::Observe(_)
-            | Amendment::ReadLatest(_)
-            | Amendment::ExpectBulk
-            | Amendment::DoubleLimits
-            | Amendment::ForbidReferences(..)
-            | Amendment::Guard(..)
-            | Amendment::ForbidWrites { .. } => {}
-        }
-        ready(Ok(()))
+    fn scan(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
+        self.timestamp();
+        let kind = if is_reverse { ScanKind::Reverse } else { ScanKind::Forward };
+        ready(
+            now(self.transaction().scan(&stored_range(range), kind))
+                .map(|(page, _)| page)
+                .map_err(translated),
+        )
     }
 
-    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        let keys =
-            self.written.keys().filter(|key| key.0 == range.keyspace && !key.1.starts_with(LARGE_VALUES));
-        ready(Ok(Page { entries: keys.map(|key| (key.1.clone(), Bytes::new())).collect(), next: None }))
-    }
-
-    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        self.memory
-            .catalog_scans
-            .fetch_add((*range.keyspace == *trandb_sql::store::CATALOG).into(), Ordering::Relaxed);
-        // Small pages, so that what goes on after one is tested as well.
-        ready(Ok(self.page(&range, range.limit.min(7))))
-    }
-
-    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        let limit = range.limit.min(7);
-        let mut entries = self.entries(&range, limit + 1, true);
-        let next = entries.get(limit).map(|_| entries[limit - 1].0.clone());
-        entries.truncate(limit);
-        ready(Ok(Page { entries, next }))
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        ready(ranges.into_iter().map(|range| now(self.scan(range, false))).collect())
     }
 
     /// Every fourth fragment is refused. A refused aggregate is followed by its scan's fragment, so alternating would refuse all aggregates.
@@ -342,7 +320,8 @@ impl KvTransaction for Txn {
         if self.memory.fragments.fetch_add(1, Ordering::Relaxed) % 4 == 3 {
             return ready(Ok(None));
         }
-        let entries = self.entries(&range, usize::MAX, false);
+        self.timestamp();
+        let entries = self.page(&range, usize::MAX).entries;
         let run = |node: usize| {
             let fragment = Fragment::from_bytes(&fragment.to_bytes()?)?;
             let mut run = Run::new(Arc::new(fragment));
@@ -374,87 +353,13 @@ impl KvTransaction for Txn {
         let brought: Result<Vec<_>> = (0..NODES).rev().map(run).collect();
         ready(brought.map(|brought| Some(Box::new(Brought(brought)) as Box<dyn Answers>)))
     }
-
-    fn get_all<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: Vec<Bytes>,
-        how: Reading,
-    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
-        Box::pin(async move {
-            let mut values = Vec::new();
-            for key in keys {
-                values.push(self.get(keyspace, key, how).await?);
-            }
-            Ok(values)
-        })
-    }
-
-    fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
-        let count = puts.len();
-        for (done, put) in puts.into_iter().enumerate() {
-            let key = (put.keyspace, put.key);
-            if put.is_new {
-                self.checked.insert(key.clone());
-                if self.read(&key).is_some() {
-                    return ready(Ok(done));
-                }
-            }
-            if put.value.is_some() {
-                self.memory.count_write(&key.1);
-            }
-            self.written.insert(key, put.value);
-        }
-        ready(Ok(count))
-    }
-
-    fn set_lease(&mut self, lease: Lease) {
-        self.lease = Some(lease);
-    }
-
-    fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
-        let delayed =
-            self.lease.take().and_then(|lease| Some((lease, self.memory.state().during_commit.take()?)));
-        if let Some((lease, action)) = delayed {
-            let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
-            std::thread::scope(|scope| thread.spawn_scoped(scope, action).expect("starts").join())
-                .expect("passes");
-            return Box::pin(async move {
-                (lease.renew)()
-                    .await?
-                    .ok_or_else(|| SqlError::new(state::SERIALIZATION_FAILURE, "the lease has expired"))?;
-                self.commit().await
-            });
-        }
-        self.snapshot = Arc::default();
-        let mut state = self.memory.state();
-        let since =
-            |key: &Key| self.locked.get(key).filter(|_| !self.checked.contains(key)).unwrap_or(&self.since);
-        let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| at > since(key));
-        if self.begin.isolation.has_single_snapshot()
-            && self.written.keys().chain(&self.checked).chain(self.locked.keys()).any(is_stale)
-        {
-            return ready(Err(SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access")));
-        }
-        state.version += 1;
-        let version = state.version;
-        for (key, value) in &self.written {
-            state.changed.insert(key.clone(), version);
-            match value {
-                Some(value) => drop(Arc::make_mut(&mut state.values).insert(key.clone(), value.clone())),
-                None => drop(Arc::make_mut(&mut state.values).remove(key)),
-            }
-        }
-        drop(state);
-        ready(Ok(()))
-    }
-
-    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
-        ready(())
-    }
 }
 
-/// What is kept elsewhere stands in a list.
+fn ready<T: Send + 'static>(value: T) -> BoxFuture<'static, T> {
+    Box::pin(async move { value })
+}
+
+/// Spilled blocks, in a list.
 #[derive(Default)]
 struct Elsewhere(Vec<Vec<u8>>);
 
@@ -470,75 +375,85 @@ impl Scratch for Elsewhere {
 }
 
 impl Transactions for Memory {
-    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
-        let (snapshot, since) = {
-            let state = self.state();
-            (state.values.clone(), state.version)
-        };
-        let txn = Txn {
-            memory: self.clone(),
-            begin,
-            snapshot,
-            levels: BTreeMap::new(),
-            level: 0,
-            saved: BTreeMap::new(),
-            since,
-            written: BTreeMap::new(),
-            checked: BTreeSet::new(),
-            locked: BTreeMap::new(),
-            savepoints: Vec::new(),
-            lease: None,
-        };
-        ready(Ok(Box::new(txn) as Box<dyn KvTransaction>))
+    fn to_shared(&self) -> Arc<dyn Database> {
+        Arc::new(self.clone())
     }
 
-    fn can_ingest(&self) -> bool {
+    fn begin_transaction(&self, options: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>> {
+        ready(Ok(self.cluster.begin(&options)))
+    }
+
+    fn reader(&self, _: ReadScope, at: Option<Timestamp>) -> Result<Box<dyn SnapshotReader>> {
+        Ok(Box::new(Reader { memory: self.clone(), at }))
+    }
+
+    fn write_one(&self, _: Mutation, _: Option<Timestamp>) -> BoxFuture<'_, Result<Option<bool>>> {
+        ready(Ok(None))
+    }
+
+    fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>> {
+        ready(Ok(self.cluster.tick()))
+    }
+
+    fn skip_timestamps(&self, count: u64) -> BoxFuture<'_, Result<()>> {
+        (0..count).for_each(|_| _ = self.cluster.tick());
+        ready(Ok(()))
+    }
+
+    fn needs_leases(&self) -> bool {
         true
     }
 
-    fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
-        let mut state = self.state();
-        let (values, mut first_refused) = (Arc::make_mut(&mut state.values), puts.len());
-        for (place, Put { keyspace, key, value, is_new }) in puts.into_iter().enumerate() {
-            if value.is_some() {
-                self.count_write(&key);
-            }
-            match ((keyspace, key), value) {
-                (key, _) if is_new && values.contains_key(&key) => first_refused = first_refused.min(place),
-                (key, Some(value)) => drop(values.insert(key, value)),
-                (key, None) => drop(values.remove(&key)),
-            }
-        }
-        ready(Ok(first_refused))
-    }
-
-    fn can_ingest_sorted(&self) -> bool {
-        true
+    fn ingest(&self, mutations: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
+        ready(self.write(&mutations))
     }
 
     fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
         assert!(puts.iter().map(|(_, put)| put.key).is_sorted_by(|one, other| one < other));
-        let (mut state, keyspace) = (self.state(), Arc::<str>::from(keyspace));
-        let (values, mut has_duplicates) = (Arc::make_mut(&mut state.values), false);
-        for (_, put) in puts.iter() {
-            self.count_write(put.key);
-            let key = (keyspace.clone(), Bytes::copy_from_slice(put.key));
-            match put.is_new && values.contains_key(&key) {
-                true => has_duplicates = true,
-                false => drop(values.insert(key, Bytes::copy_from_slice(put.value))),
-            }
-        }
-        Box::pin(std::future::ready(Ok(has_duplicates)))
+        let copy = Bytes::copy_from_slice;
+        let mutations = Vec::from_iter(puts.iter().map(|(_, put)| {
+            Mutation::new(keyspace.into(), copy(put.key), Some(copy(put.value)), put.is_new)
+        }));
+        Box::pin(std::future::ready(self.write(&mutations).map(|written| written < mutations.len())))
+    }
+
+    /// It misses a key that was written with its old value.
+    fn changed_keys<'a>(
+        &'a self,
+        keyspace: &'a str,
+        start: Bytes,
+        since: Snapshot,
+    ) -> BoxFuture<'a, Result<Page>> {
+        let [then, now] =
+            [Some(Timestamp(since.0)), None].map(|at| BTreeSet::from_iter(self.entries(keyspace, at)));
+        let keys = BTreeSet::from_iter(then.symmetric_difference(&now).map(|(key, _)| key.clone()));
+        let keys = keys.into_iter().filter(|key| *key >= start && !key.starts_with(LARGE_VALUES));
+        ready(Ok(Page { entries: keys.map(|key| (key, Bytes::new())).collect(), next: None }))
     }
 }
 
 impl Keyspaces for Memory {
-    fn create_keyspace(&self, _: &str, _: Placement, _: KeyspaceHome<'_>) -> BoxFuture<'static, Result<()>> {
+    fn keyspace_id(&self, name: &str) -> Option<u32> {
+        self.cluster.keyspace_id(name).map(|id| id.0)
+    }
+
+    fn create_catalog(&self) -> BoxFuture<'_, Result<()>> {
+        self.cluster.create_keyspace(CATALOG);
+        ready(Ok(()))
+    }
+
+    fn create_keyspace(
+        &self,
+        name: &str,
+        _: Placement,
+        _: KeyspaceHome<'_>,
+    ) -> BoxFuture<'static, Result<()>> {
+        self.cluster.create_keyspace(name);
         ready(Ok(()))
     }
 
     fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>> {
-        Arc::make_mut(&mut self.state().values).retain(|(keyspace, _), _| **keyspace != *name);
+        self.cluster.drop_keyspace(name);
         ready(Ok(()))
     }
 }
@@ -577,7 +492,7 @@ impl CatalogInvalidation for Memory {
     }
 
     fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>> {
-        ready(Ok(self.state().version))
+        ready(Ok(self.cluster.tick().0))
     }
 
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {

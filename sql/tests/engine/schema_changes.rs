@@ -9,7 +9,7 @@ use trandb_sql::catalog::{FIRST_ID, Object};
 use trandb_sql::external::CatalogSnapshot;
 use trandb_sql::kv::Transactions;
 use trandb_sql::session::{Session, Shared};
-use trandb_sql::store::{Begin, CATALOG, Range, Reading};
+use trandb_sql::store::{Begin, CATALOG, Range, ReadMode};
 
 const BASIC_OBJECTS: &[&str] = &[
     "CREATE SCHEMA s",
@@ -60,10 +60,10 @@ fn run_all(session: &mut Session, statements: &[&str]) {
 }
 
 fn catalog_entries(memory: &Memory) -> BTreeMap<Bytes, Bytes> {
-    let mut store = now(memory.begin(Begin::default())).expect("begins");
+    let mut store = now(memory.to_shared().begin(Begin::default())).expect("begins");
     let (mut entries, mut next) = (BTreeMap::new(), Some(Bytes::new()));
     while let Some(start) = next {
-        let range = Range { keyspace: CATALOG.into(), start, end: None, limit: 100, how: Reading::Snapshot };
+        let range = Range { keyspace: CATALOG.into(), start, end: None, limit: 100, how: ReadMode::Snapshot };
         let page = now(store.scan(range)).expect("is read");
         entries.extend(page.entries);
         next = page.next;

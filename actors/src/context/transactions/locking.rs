@@ -9,7 +9,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use trandb_cluster::txn::{
-    Claim, HeldLock, HeldLocks, LOCK_LEASE_MS, LockRequest, Probed, Waits, by_precedence, describe_cycle,
+    Claim, HeldLock, HeldLocks, KeyLockRequest, LOCK_LEASE_MS, Probed, Waits, by_precedence, describe_cycle,
 };
 use trandb_cluster::{NodeId, PartitionId, TxnId};
 
@@ -24,7 +24,7 @@ pub(crate) const GATHER_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct Locking {
     pub(crate) waits: Waits,
     /// The requests that may be waiting, each with the channel that notifies it if it becomes a deadlock victim.
-    victims: BTreeMap<TxnId, (Arc<LockRequest>, oneshot::Sender<String>)>,
+    victims: BTreeMap<TxnId, (Arc<KeyLockRequest>, oneshot::Sender<String>)>,
     /// The partitions in which the transactions hold locks or wait for them.
     pub(crate) held: HeldLocks,
 }
@@ -34,14 +34,14 @@ impl Transactions {
         self.locking.lock().expect("no holder of the lock panics")
     }
 
-    pub(crate) fn begin_wait(&self, request: &Arc<LockRequest>) -> oneshot::Receiver<String> {
+    pub(crate) fn begin_wait(&self, request: &Arc<KeyLockRequest>) -> oneshot::Receiver<String> {
         let (sender, receiver) = oneshot::channel();
         self.locking().victims.insert(request.txn, (request.clone(), sender));
         receiver
     }
 
     /// The request with which a transaction may be waiting.
-    pub(crate) fn waiting_request(&self, txn: TxnId) -> Option<Arc<LockRequest>> {
+    pub(crate) fn waiting_request(&self, txn: TxnId) -> Option<Arc<KeyLockRequest>> {
         self.locking().victims.get(&txn).map(|(request, _)| request.clone())
     }
 

@@ -3,8 +3,8 @@
 use crate::context::RunningCommit;
 use crate::database::Database;
 use futures_util::future::BoxFuture;
-use trandb_backend::{CatalogLease, CatalogLeases};
-use trandb_cluster::{Timestamp, TxnId};
+use trandb_backend::CatalogLeases;
+use trandb_cluster::Timestamp;
 
 impl CatalogLeases for Database {
     /// Needs no right: it only counts, and the commit itself is checked.
@@ -31,11 +31,6 @@ impl CatalogLeases for Database {
 
     fn needs_catalog_leases(&self) -> bool {
         self.has_other_nodes()
-    }
-
-    /// Needs no right: it only restricts the commit, which is checked.
-    fn set_catalog_lease(&self, txn: TxnId, lease: CatalogLease) {
-        self.context.transactions.set_catalog_lease(txn, lease);
     }
 
     /// Needs no right: it only waits.

@@ -4,7 +4,8 @@ use crate::database::Database;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
-use trandb_backend::{BeginSession, ChangedKeys, KeyValue, OpReply, RequestContext, SessionTransaction};
+use trandb_api::txn::{BeginOptions, Transaction};
+use trandb_backend::{ChangedKeys, KeyValue, OpReply, RequestContext};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
@@ -66,9 +67,9 @@ impl KeyValue for Database {
 
     fn begin_session(
         &self,
-        begin: BeginSession,
+        begin: BeginOptions,
         context: RequestContext,
-    ) -> BoxFuture<'_, Result<Box<dyn SessionTransaction>, Error>> {
+    ) -> BoxFuture<'_, Result<Box<dyn Transaction>, Error>> {
         Box::pin(async move { self.begin_for_session(begin, &context).await })
     }
 

@@ -13,7 +13,8 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use trandb_backend::{BeginSession, Resources as _};
+use trandb_api::txn::BeginOptions;
+use trandb_backend::Resources as _;
 use trandb_cluster::txn::{Coordinator, TxnOutcome};
 use trandb_cluster::{Error, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
@@ -109,7 +110,7 @@ impl Drop for Reservation<'_> {
 /// `overloaded` when too many are open, `unavailable` without a timestamp.
 pub(crate) async fn begin(
     database: &Database,
-    BeginSession { id, isolation, read_only, at, is_lock_holder, account }: BeginSession,
+    BeginOptions { id, isolation, read_only, at, is_lock_holder, account, .. }: BeginOptions,
     defers_snapshot: bool,
     idle_timeout: Duration,
     request: &RequestContext,

@@ -7,10 +7,10 @@
 //! An ID is valid for less than the minimum retention of outcomes. Otherwise a resent batch could find no record of its first run, and take
 //! effect twice.
 
+use super::commit;
 use super::forward::only_writes;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::trace::phase;
-use super::{batch_ops, commit};
 use crate::context::NodeContext;
 use crate::context::OpenSnapshot;
 use crate::database::{Database, RequestContext, ended};
@@ -239,7 +239,7 @@ impl Database {
         let mut keyspaces = SnapshotKeyspaces::new(self, core);
         let mut storage = ClusterStorage { database: self, request, keyspaces: &mut keyspaces };
         let origin = origin.filter(|origin| origin.txn().is_some() && !only_writes(&batch.ops));
-        let results = batch_ops::run_all(&mut storage, core, batch.ops).await?;
+        let results = trandb_coordinator::batch::run_all(&mut storage, core, batch.ops).await?;
         let logged = match origin {
             Some(origin) => origin.secure_result(wire::encode(&results).into()).await?,
             None => None,

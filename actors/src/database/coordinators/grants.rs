@@ -1,4 +1,4 @@
-//! Executes a [`LockRequest`]: evaluates its condition, takes its locks and reads their keys.
+//! Executes a [`KeyLockRequest`]: evaluates its condition, takes its locks and reads their keys.
 //!
 //! It runs on the node that leads the keys, where each of these steps is local. On any other node it is still correct, and takes a round
 //! trip for each step. It records nothing about the transaction: that is for the coordinator's node (`locks.rs`).
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{
-    Grant, KeyLock, KeyOutcome, LockReply, LockRequest, LockedValue, RowCondition, SeenRows, Tickets,
+    Grant, KeyLock, KeyLockRequest, KeyOutcome, LockReply, LockedValue, RowCondition, SeenRows, Tickets,
     WhenBusy,
 };
 use trandb_cluster::wire::Versioned;
@@ -43,7 +43,7 @@ impl Database {
     /// Those of reads, and `unavailable` if [`WhenBusy::Queue`] reaches the deadline.
     pub(super) async fn grant_locks(
         &self,
-        request: &LockRequest,
+        request: &KeyLockRequest,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         match &request.condition {
@@ -54,7 +54,7 @@ impl Database {
 
     async fn lock_rows(
         &self,
-        request: &LockRequest,
+        request: &KeyLockRequest,
         RowCondition { snapshot, tries_latest, filter }: &RowCondition,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
@@ -113,7 +113,7 @@ impl Database {
     /// Takes locks in order, and then reads the keys that did not come with a value.
     async fn lock_and_read(
         &self,
-        request: &LockRequest,
+        request: &KeyLockRequest,
         locks: &[KeyLock],
         when_busy: WhenBusy,
         context: &RequestContext,

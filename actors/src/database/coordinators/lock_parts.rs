@@ -5,13 +5,13 @@ use crate::database::{Database, RequestContext};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
-use trandb_cluster::txn::{KeyLock, KeyOutcome, LockReply, LockRequest, RowCondition, SeenRows, WhenBusy};
+use trandb_cluster::txn::{KeyLock, KeyLockRequest, KeyOutcome, LockReply, RowCondition, SeenRows, WhenBusy};
 use trandb_cluster::{Error, PartitionId};
 
 /// Some keys of a request, by their positions in it.
-fn part_of(request: &LockRequest, positions: &[usize], when_busy: WhenBusy) -> LockRequest {
+fn part_of(request: &KeyLockRequest, positions: &[usize], when_busy: WhenBusy) -> KeyLockRequest {
     let keys = positions.iter().map(|&position| request.keys[position].clone()).collect();
-    LockRequest { txn: request.txn, floor: request.floor, keys, when_busy, condition: None }
+    KeyLockRequest { txn: request.txn, floor: request.floor, keys, when_busy, condition: None }
 }
 
 impl Database {
@@ -19,7 +19,7 @@ impl Database {
     /// partitions, so that two statements on the same keys do not deadlock.
     pub(super) async fn lock_in_parts(
         &self,
-        request: &LockRequest,
+        request: &KeyLockRequest,
         places: &[(PartitionId, Executor)],
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
@@ -59,7 +59,7 @@ impl Database {
     /// Has each leader read its rows at one snapshot and lock the free ones that pass. The statement asks again for the busy ones.
     pub(super) async fn lock_rows_in_parts(
         &self,
-        request: &LockRequest,
+        request: &KeyLockRequest,
         condition: &RowCondition,
         places: &[(PartitionId, Executor)],
         context: &RequestContext,
@@ -78,7 +78,7 @@ impl Database {
     /// Takes the free locks that precede the first busy one in `order`.
     async fn try_in_parallel(
         &self,
-        request: &LockRequest,
+        request: &KeyLockRequest,
         condition: Option<RowCondition>,
         (order, places): (&[usize], &[(PartitionId, Executor)]),
         context: &RequestContext,
@@ -88,8 +88,10 @@ impl Database {
         let parts: Vec<&[usize]> = by_executor.values().flat_map(|all| all.chunks(KEYS_MAX)).collect();
         let mut requests = Vec::with_capacity(parts.len());
         for positions in &parts {
-            let part =
-                LockRequest { condition: condition.clone(), ..part_of(request, positions, WhenBusy::Stop) };
+            let part = KeyLockRequest {
+                condition: condition.clone(),
+                ..part_of(request, positions, WhenBusy::Stop)
+            };
             requests.push(self.request_locks(places[positions[0]].1, part, context));
         }
 

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::txn::{KeyLock, LOCK_LEASE_MS, LockMode, LockReply, LockRequest, LockSpans, WhenBusy};
+use trandb_cluster::txn::{KeyLock, KeyLockRequest, LOCK_LEASE_MS, LockMode, LockReply, LockSpans, WhenBusy};
 use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
@@ -128,7 +128,7 @@ impl Database {
     /// Those of reads. `unavailable` if [`WhenBusy::Queue`] reaches the deadline, `conflict` if waiting has closed a cycle.
     pub(super) async fn lock_keys(
         &self,
-        request: LockRequest,
+        request: KeyLockRequest,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         let (_span, context) = phase("txn lock wait", self.node(), Some(request.txn), context);
@@ -139,8 +139,8 @@ impl Database {
     }
 
     /// The usual case: this node leads the one partition of the keys, and none is busy.
-    fn lock_here(&self, request: &LockRequest) -> Option<LockReply> {
-        let LockRequest { txn, floor, keys, when_busy, condition } = request;
+    fn lock_here(&self, request: &KeyLockRequest) -> Option<LockReply> {
+        let KeyLockRequest { txn, floor, keys, when_busy, condition } = request;
         let keys = match when_busy {
             WhenBusy::Skip(count) => keys.get(..*count)?,
             _ => keys,
@@ -177,7 +177,7 @@ impl Database {
 
     async fn lock_at_leaders(
         &self,
-        mut request: LockRequest,
+        mut request: KeyLockRequest,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         let routes = self.context.routes.borrow().clone();
@@ -211,7 +211,7 @@ impl Database {
     pub(super) async fn request_locks(
         &self,
         mut executor: Executor,
-        request: LockRequest,
+        request: KeyLockRequest,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         let (node, request) = (self.context(), Arc::new(request));
@@ -257,7 +257,7 @@ impl Database {
     async fn execute_locks(
         &self,
         executor: Executor,
-        request: &Arc<LockRequest>,
+        request: &Arc<KeyLockRequest>,
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         if let Some(node) = executor {
@@ -294,7 +294,7 @@ impl Database {
     }
 
     /// Leaves the queues that a failed request may be in. Its locks stay.
-    fn give_up_waits(&self, request: &LockRequest) {
+    fn give_up_waits(&self, request: &KeyLockRequest) {
         self.forget_blockers(request.txn);
         let keys = request.keys.iter().map(|lock| (lock.key.clone(), Some(LockMode::Exclusive)));
         for (partition, keys) in self.by_partition(keys) {

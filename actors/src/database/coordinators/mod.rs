@@ -7,31 +7,23 @@
 
 mod actor;
 mod batch;
-mod batch_ops;
 mod catalog_leases;
 mod commit;
 mod commit_locks;
 mod disconnects;
 mod forward;
 mod grants;
-#[cfg(test)]
-mod isolation_tests;
 mod lock_holders;
-mod lock_ops;
 mod lock_parts;
 mod locks;
-mod ops;
 mod outcome;
 mod peers;
 mod queued_lock;
 mod reads;
 mod revoke;
-mod scan;
 mod session;
 mod session_handle;
-mod session_ops;
 mod spill;
-mod sql_ops;
 mod staging;
 mod storage;
 mod trace;

@@ -8,7 +8,7 @@ use crate::database::{Database, RequestContext};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use trandb_cluster::txn::{Coordinator, Keep, KeyLock, LockMode, LockRequest, WhenBusy};
+use trandb_cluster::txn::{Coordinator, Keep, KeyLock, KeyLockRequest, LockMode, WhenBusy};
 use trandb_cluster::{EncodedKey, Error, ErrorCode};
 
 /// See the [module](self).
@@ -24,7 +24,7 @@ impl QueuedLock {
         let (database, txn, held) = (database.clone(), core.txn(), core.lock_of(&key));
         let (stop, mut stopped) = oneshot::channel();
         let wanted = key.clone();
-        let locks = LockRequest {
+        let locks = KeyLockRequest {
             txn,
             floor: core.checks_at(),
             keys: vec![KeyLock { key: key.clone(), mode: LockMode::Exclusive, keep: Keep::All, held }],

@@ -3,12 +3,13 @@
 //! A read that needs a new snapshot would wait for the oracle and then for the leader. If one other node is both, it does both in one round
 //! trip.
 
-use crate::database::{Database, Range, RequestContext};
+use crate::database::{Database, RequestContext};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
 use tokio::time::Instant;
 use trandb_cluster::calls::{ReadTarget, SnapshotRead, SnapshotReadCall};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, Versioned};
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
+use trandb_coordinator::KeyRange;
 
 /// Keys of a read that travels with the request for its snapshot. This bounds the size of the response.
 const KEYS_MAX: usize = 256;
@@ -56,13 +57,13 @@ impl Database {
     /// Takes a new snapshot, and reads the first page of a range at it.
     pub(super) async fn scan_at_new_snapshot(
         &self,
-        range: &Range,
+        range: &KeyRange,
         limit: usize,
         keys_only: bool,
         context: &RequestContext,
     ) -> Result<Page, Error> {
         if let Some(node) = self.oracle_that_leads(|| range.partitions(&self.context.routes.borrow().table)) {
-            let Range { start, end, partition, is_reverse, .. } = range.clone();
+            let KeyRange { start, end, partition, is_reverse, .. } = range.clone();
             let target = ReadTarget::Range { start, end, partition, is_reverse, limit, keys_only };
             if let Some(SnapshotRead::Page(page)) = Box::pin(self.read_at_oracle(node, target, context)).await
             {
@@ -112,7 +113,7 @@ impl Database {
                 Ok(SnapshotRead::Values(at, values.await?))
             }
             ReadTarget::Range { start, end, partition, is_reverse, limit, keys_only } => {
-                let range = Range { start, end, at: None, partition, is_reverse };
+                let range = KeyRange { start, end, at: None, partition, is_reverse };
                 self.scan_range(&range, limit, at, keys_only, context).await.map(SnapshotRead::Page)
             }
         }

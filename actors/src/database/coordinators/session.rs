@@ -1,27 +1,24 @@
 //! The state of an open transaction in its coordinator. Executes its operations sequentially, and commits or aborts it.
 
+use super::commit;
 use super::commit::Origin;
 use super::locks::{Releases, Siblings};
 use super::queued_lock::QueuedLock;
 use super::spill::Spiller;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
-use super::{commit, ops, session_ops};
 use crate::context::{CoordinatorRef, Idle, NodeContext, OpenSnapshot, Over};
 use crate::database::{Database, RequestContext};
 use bytes::Bytes;
 use std::sync::Arc;
-use trandb_backend::{SessionOp, SessionReply};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::txn::{Conflict, Coordinator, DEADLOCK, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
 use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
+use trandb_coordinator::native;
 use trandb_memory::{Charge, Exhausted};
 
 /// The reason that is recorded for an abort by the client.
 pub(super) const ABORTED_BY_CLIENT: &str = "its client aborted it";
-
-/// The weight of a write besides its key and value, as in [`TxnWrite::weight`].
-const WRITE_OVERHEAD_BYTES: usize = 128;
 
 /// See the [module](self).
 pub(super) struct Session {
@@ -45,7 +42,7 @@ pub(super) struct Session {
     lost: Option<String>,
     /// Its memory. None if it belongs to a job.
     memory: Option<Charge>,
-    /// See [`SessionTransaction::commit`](trandb_backend::SessionTransaction::commit).
+    /// See [`CommitOptions::result`](trandb_api::txn::CommitOptions::result).
     pub(super) logged_result: Option<Bytes>,
     /// The transactions whose locks its commit relies on too.
     pub(super) siblings: Vec<TxnId>,
@@ -137,7 +134,7 @@ impl Session {
         let mut storage =
             ClusterStorage { database: &self.database, request, keyspaces: &mut self.keyspaces };
         let wanted = match &op {
-            TxnOp::Lock(key) | TxnOp::GetForUpdate(key) => ops::encode(&mut storage, key).ok(),
+            TxnOp::Lock(key) | TxnOp::GetForUpdate(key) => native::encode(&mut storage, key).ok(),
             _ => None,
         };
         if let Some(key) = queued.filter(|key| wanted.as_ref() != Some(key)) {
@@ -151,7 +148,7 @@ impl Session {
         self.is_running = true;
         let result = tokio::select! {
             biased;
-            result = ops::run(&mut storage, &mut self.core, op) => result,
+            result = native::run(&mut storage, &mut self.core, op) => result,
             () = self.idle.aborted.notified() => {
                 metrics::counter!("trandb_txn_aborts_total", "cause" => "client").increment(1);
                 return Err(Error::conflict(ABORTED_BY_CLIENT));
@@ -172,49 +169,38 @@ impl Session {
         }
     }
 
-    /// Executes an operation of an SQL session.
-    pub(super) async fn run_for_session(
+    /// Precedes an operation of an SQL session, which adds so many bytes if it is a write. Returns whether an earlier one was cancelled.
+    pub(super) async fn prepare_sql(
         &mut self,
-        op: SessionOp<'_>,
+        may_spill: bool,
+        adds: Option<usize>,
         request: &RequestContext,
-    ) -> Result<SessionReply, Error> {
+    ) -> Result<bool, Error> {
         self.idle.asked(self.context().uptime_ms());
         self.survives_deadlock = true;
-        // A rollback must work on a full disk.
-        if !matches!(op, SessionOp::Other(TxnOp::Sql(SqlOp::RollBack | SqlOp::Savepoints(_)))) {
+        if may_spill {
             self.spill(request).await?;
         }
-        let wait = match op {
-            SessionOp::Lock { wait, .. } | SessionOp::LockRows { wait, .. } => Some(wait),
-            SessionOp::Write(writes) => {
-                let bytes = writes
-                    .iter()
-                    .map(|write| write.key.len() + write.value.as_ref().map_or(0, |value| value.len()));
-                self.check_memory_limit(|| bytes.sum::<usize>() + WRITE_OVERHEAD_BYTES * writes.len())?;
-                None
-            }
-            _ => None,
-        };
-        let result = {
-            let (txn, database) = (self.core.txn(), &self.database);
-            let _siblings = wait.and_then(|wait| Siblings::of(&database.context, txn, wait.siblings));
-            let interrupt = async move {
-                match wait.filter(|wait| !wait.limit.is_zero()) {
-                    Some(wait) => database.interrupt_wait(txn, wait.is_cancelled).await,
-                    None => std::future::pending().await,
-                }
-            };
-            let mut storage =
-                ClusterStorage { database: &self.database, request, keyspaces: &mut self.keyspaces };
-            let was_cancelled = std::mem::replace(&mut self.is_running, true);
-            let result = tokio::select! {
-                biased;
-                result = session_ops::run(&mut storage, &mut self.core, op) => result,
-                never = interrupt => match never {},
-            };
-            self.is_running = was_cancelled;
-            result
-        };
+        adds.map_or(Ok(()), |bytes| self.check_memory_limit(|| bytes))?;
+        Ok(std::mem::replace(&mut self.is_running, true))
+    }
+
+    /// What an operation works on.
+    pub(super) fn parts<'a>(
+        &'a mut self,
+        request: &'a RequestContext,
+    ) -> (ClusterStorage<'a>, &'a mut Coordinator) {
+        (ClusterStorage { database: &self.database, request, keyspaces: &mut self.keyspaces }, &mut self.core)
+    }
+
+    /// Follows an operation of an SQL session.
+    pub(super) async fn finish_sql<T>(
+        &mut self,
+        result: Result<T, Error>,
+        was_cancelled: bool,
+        request: &RequestContext,
+    ) -> Result<T, Error> {
+        self.is_running = was_cancelled;
         self.announce_locks(request).await;
         self.answered(result)
     }

@@ -1,51 +1,169 @@
-//! An SQL session's access to its transaction's coordinator.
+//! The [`Transaction`] of an SQL session. It runs each operation on the state of the transaction's coordinator, in the session's task.
 
 use super::actor::{Begun, Slot, begin};
+use super::locks::Siblings;
 use super::session::Session;
 use crate::context::{Handle, Known};
+use crate::database::admission::SqlAccess;
 use crate::database::{Database, RequestContext};
 use crate::mailboxes::{SessionMessage, SessionRequest};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_backend::{BeginSession, SessionOp, SessionReply, SessionTransaction};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::MutexGuard;
+use tokio::time::{Instant, sleep};
+use trandb_api::txn::{
+    BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
+    Pending, Range, ReadMode, ScanKind, Transaction, Values,
+};
+use trandb_backend::{REQUEST_MAX, RETRY_PAUSE};
 use trandb_cluster::txn::{TxnOutcome, TxnRequest};
-use trandb_cluster::{Error, TxnId};
+use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
+use trandb_coordinator::sql;
+use trandb_runtime::telemetry::current_trace_context;
+
+/// How much longer a commit may take for each row or entry of an index that was written.
+const COMMIT_MAX_EACH: Duration = Duration::from_micros(100);
+
+/// The weight of a write besides its key and value, as in [`TxnWrite::weight`](trandb_cluster::txn::TxnWrite::weight).
+const WRITE_OVERHEAD_BYTES: usize = 128;
 
 struct SessionHandle {
     database: Database,
     txn: TxnId,
     handle: Handle,
     slot: Arc<Slot>,
+    /// The request that began it. Later ones have its user.
+    first_request: RequestContext,
+    is_cancelled: fn() -> bool,
+    /// The number of writes, counting repeated writes of a key.
+    written: u32,
     /// A statement has begun since the last operation.
-    is_new_statement: bool,
-    has_reused_values: bool,
+    is_new_statement: AtomicBool,
+    has_reused_values: AtomicBool,
 }
 
 impl Database {
     /// See [`KeyValue::begin_session`](trandb_backend::KeyValue::begin_session).
     pub(crate) async fn begin_for_session(
         &self,
-        options: BeginSession,
+        options: BeginOptions,
         context: &RequestContext,
-    ) -> Result<Box<dyn SessionTransaction>, Error> {
+    ) -> Result<Box<dyn Transaction>, Error> {
         self.allow_session(context)?;
+        let is_cancelled = options.is_cancelled;
         // It needs no idle timeout, because it ends when its handle is dropped.
-        let Begun { txn, handle, slot, .. } =
-            begin(self, options, true, std::time::Duration::MAX, context).await?;
-        let database = self.clone();
+        let Begun { txn, handle, slot, .. } = begin(self, options, true, Duration::MAX, context).await?;
         Ok(Box::new(SessionHandle {
-            database,
+            database: self.clone(),
             txn,
             handle,
             slot,
-            is_new_statement: false,
-            has_reused_values: false,
+            first_request: *context,
+            is_cancelled,
+            written: 0,
+            is_new_statement: AtomicBool::new(false),
+            has_reused_values: AtomicBool::new(false),
         }))
     }
 }
 
+/// The size of a result, for the rate limits.
+trait ResultSize {
+    fn size(&self) -> usize {
+        0
+    }
+}
+
+impl ResultSize for () {}
+impl ResultSize for usize {}
+impl ResultSize for Timestamp {}
+
+impl ResultSize for Values {
+    fn size(&self) -> usize {
+        self.iter().flatten().map(Bytes::len).sum()
+    }
+}
+
+impl ResultSize for (Page, Timestamp) {
+    fn size(&self) -> usize {
+        self.0.entries.iter().map(|(key, value)| key.len() + value.len()).sum()
+    }
+}
+
+impl ResultSize for LockResult {
+    fn size(&self) -> usize {
+        match self {
+            Self::Values(values) => values.size(),
+            Self::Latest { value: Some(value), is_locked: true } => value.len(),
+            _ => 0,
+        }
+    }
+}
+
+/// Admits an operation, runs it on the coordinator's state, and repeats it while a partition has no leader.
+///
+/// It is a macro because the future of an async closure cannot be required to be `Send`.
+macro_rules! run {
+    ($this:ident, $access:expr, may_spill: $may_spill:expr, |$storage:ident, $core:ident| $operation:expr) => {
+        Box::pin(async move {
+            let (access, mut context) = ($access, $this.context(REQUEST_MAX));
+            loop {
+                let attempt = async {
+                    let admitted = $this.database.admit_session_op(access, &context)?;
+                    let result = async {
+                        let mut slot = $this.lock_slot().await?;
+                        let result = async {
+                            let session = slot.as_mut().ok_or_else(|| $this.ended())?;
+                            let was_cancelled =
+                                session.prepare_sql($may_spill, added_bytes(access), &context).await?;
+                            let (mut storage, $core) = session.parts(&context);
+                            let $storage = &mut storage;
+                            let result = $operation.await;
+                            session.finish_sql(result, was_cancelled, &context).await
+                        }
+                        .await;
+                        $this.unlock_slot(slot).await;
+                        result
+                    }
+                    .await;
+                    if let Some(admitted) = admitted {
+                        $this.database.finish_session_op(
+                            &admitted,
+                            result.as_ref().map(ResultSize::size),
+                            &context,
+                        );
+                    }
+                    result
+                };
+                let result = attempt.await;
+                match result {
+                    Err(error) if context.may_retry(&error, $this.is_cancelled) => {
+                        Box::pin(sleep(RETRY_PAUSE)).await
+                    }
+                    result => return result,
+                }
+            }
+        })
+    };
+}
+
+/// The memory that an operation adds to its transaction, if it is a write.
+fn added_bytes(access: SqlAccess<'_>) -> Option<usize> {
+    let SqlAccess::Write(mutations) = access else { return None };
+    Some(mutations.iter().map(|mutation| mutation.bytes() + WRITE_OVERHEAD_BYTES).sum())
+}
+
 impl SessionHandle {
+    fn context(&self, within: Duration) -> RequestContext {
+        RequestContext {
+            deadline: Instant::now() + within,
+            trace: current_trace_context(),
+            ..self.first_request
+        }
+    }
+
     fn is_open(&self) -> bool {
         !self.handle.idle.has_ended() && !self.handle.is_dead()
     }
@@ -59,19 +177,25 @@ impl SessionHandle {
         Error::conflict(format!("transaction {} was aborted: {why}", self.txn))
     }
 
-    async fn execute(&mut self, op: SessionOp<'_>, context: &RequestContext) -> Result<SessionReply, Error> {
+    /// Takes the coordinator's state for one operation.
+    async fn lock_slot(&self) -> Result<MutexGuard<'_, Option<Session>>, Error> {
         if !self.is_open() {
             return Err(self.ended());
         }
         let mut slot = self.slot.lock().await;
-        let Some(session) = slot.as_mut().filter(|session| session.txn() == self.txn) else {
-            return Err(self.ended());
-        };
-        if std::mem::take(&mut self.is_new_statement) {
+        let session =
+            slot.as_mut().filter(|session| session.txn() == self.txn).ok_or_else(|| self.ended())?;
+        if self.is_new_statement.load(Ordering::Relaxed) {
+            self.is_new_statement.store(false, Ordering::Relaxed);
             session.begin_statement();
         }
-        let result = session.run_for_session(op, context).await;
-        self.has_reused_values = session.core.has_reused_values();
+        Ok(slot)
+    }
+
+    /// Ends the transaction if the operation has lost a conflict.
+    async fn unlock_slot(&self, mut slot: MutexGuard<'_, Option<Session>>) {
+        let has_reused_values = slot.as_ref().is_some_and(|session| session.core.has_reused_values());
+        self.has_reused_values.store(has_reused_values, Ordering::Relaxed);
         let releases = Session::end_if_lost(&mut slot).await;
         if self.handle.is_dead() {
             // Its supervisor may have released its locks before this operation took one.
@@ -79,39 +203,148 @@ impl SessionHandle {
         }
         drop(slot);
         releases.wait().await;
-        result
+    }
+
+    /// Ends the transaction's lock wait once its statement is cancelled.
+    async fn interrupt(&self, wait: Duration) -> std::convert::Infallible {
+        match wait.is_zero() {
+            true => std::future::pending().await,
+            false => self.database.interrupt_wait(self.txn, self.is_cancelled).await,
+        }
+    }
+
+    async fn try_verify_locks(&self, asks_oracle: bool, context: &RequestContext) -> Result<(), Error> {
+        let since = self.database.context.transactions.locking().held.locked_since(self.txn);
+        if !self.is_open() {
+            return Err(self.ended());
+        }
+        self.database.verify_locks(self.txn, since, asks_oracle, context).await
+    }
+
+    async fn try_commit(&self, context: &RequestContext) -> Result<(), Error> {
+        self.database.allow_session(context)?;
+        self.database.txn_here(&TxnRequest::Commit { txn: self.txn }, context).await.map(drop)
     }
 }
 
-impl SessionTransaction for SessionHandle {
+impl Transaction for SessionHandle {
     fn id(&self) -> TxnId {
         self.txn
     }
 
     fn begin_statement(&mut self) {
-        self.is_new_statement = true;
+        *self.is_new_statement.get_mut() = true;
     }
 
-    fn has_reused_values(&self) -> bool {
-        self.has_reused_values
+    fn snapshot(&mut self) -> Pending<'_, Result<Timestamp, Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: true, |storage, core| sql::snapshot(storage, core))
     }
 
-    fn run<'a>(
+    fn read<'a>(
         &'a mut self,
-        op: SessionOp<'a>,
-        context: RequestContext,
-    ) -> BoxFuture<'a, Result<SessionReply, Error>> {
-        Box::pin(async move {
-            let admitted = self.database.admit_session_op(&op, &context)?;
-            let result = self.execute(op, &context).await;
-            if let Some(admitted) = admitted {
-                self.database.finish_session_op(&admitted, &result, &context);
+        keyspace: &'a str,
+        keys: &'a [Bytes],
+        mode: ReadMode,
+    ) -> Pending<'a, Result<Values, Error>> {
+        let access = SqlAccess::Read(keyspace, keys);
+        run!(self, access, may_spill: true, |storage, core| sql::read(storage, core, (keyspace, keys), mode))
+    }
+
+    fn scan<'a>(
+        &'a mut self,
+        range: &'a Range,
+        kind: ScanKind,
+    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
+        run!(self, SqlAccess::Scan(range), may_spill: true, |storage, core| sql::scan(storage, core, range, kind))
+    }
+
+    fn lock<'a>(
+        &'a mut self,
+        request: LockRequest<'a>,
+        siblings: &'a [TxnId],
+    ) -> Pending<'a, Result<LockResult, Error>> {
+        run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
+            let _siblings = Siblings::of(&self.database.context, self.txn, siblings);
+            tokio::select! {
+                biased;
+                result = sql::lock(storage, core, request) => result,
+                never = self.interrupt(request.wait()) => match never {},
             }
-            result
         })
     }
 
-    fn abort(&mut self) -> BoxFuture<'_, ()> {
+    fn unlock<'a>(
+        &'a mut self,
+        keyspace: &'a str,
+        locks: &'a [(Bytes, Option<LockMode>)],
+    ) -> Pending<'a, Result<(), Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: true, |storage, core| sql::unlock(storage, core, keyspace, locks))
+    }
+
+    fn verify_locks(&self, asks_oracle: bool) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let mut context = self.context(REQUEST_MAX);
+            loop {
+                let result = self.try_verify_locks(asks_oracle, &context).await;
+                match result {
+                    Err(error) if context.may_retry(&error, self.is_cancelled) => sleep(RETRY_PAUSE).await,
+                    result => return result,
+                }
+            }
+        })
+    }
+
+    fn has_reused_values(&self) -> bool {
+        self.has_reused_values.load(Ordering::Relaxed)
+    }
+
+    fn write<'a>(&'a mut self, mutations: &'a [Mutation]) -> Pending<'a, Result<usize, Error>> {
+        self.written = self.written.saturating_add(mutations.len() as u32);
+        run!(self, SqlAccess::Write(mutations), may_spill: true, |storage, core| sql::write(storage, core, mutations))
+    }
+
+    fn require<'a>(&'a mut self, condition: CommitCondition<'a>) -> Pending<'a, Result<(), Error>> {
+        let access = SqlAccess::Condition(condition);
+        run!(self, access, may_spill: true, |storage, core| sql::require(storage, core, condition))
+    }
+
+    fn control(&mut self, control: Control) -> Pending<'_, Result<(), Error>> {
+        // A rollback must work on a full disk.
+        let may_spill = !matches!(control, Control::RollBack | Control::Savepoints(_));
+        run!(self, SqlAccess::Nothing, may_spill: may_spill, |storage, core| sql::control(storage, core, control))
+    }
+
+    fn commit(
+        &mut self,
+        CommitOptions { result, siblings, lease }: CommitOptions,
+    ) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            if let Some(lease) = lease {
+                self.database.context.transactions.set_catalog_lease(self.txn, lease);
+            }
+            if (result.is_some() || !siblings.is_empty())
+                && let Some(session) =
+                    self.slot.lock().await.as_mut().filter(|session| session.txn() == self.txn)
+            {
+                (session.logged_result, session.siblings) = (result, siblings);
+            }
+            // A commit is idempotent: a retry returns the outcome of the first attempt.
+            let context = self.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
+            loop {
+                match self.try_commit(&context).await {
+                    Err(error)
+                        if error.code == ErrorCode::Unavailable
+                            && Instant::now() + RETRY_PAUSE < context.deadline =>
+                    {
+                        Box::pin(sleep(RETRY_PAUSE)).await;
+                    }
+                    result => return result,
+                }
+            }
+        })
+    }
+
+    fn abort(&mut self) -> Pending<'_, ()> {
         Box::pin(async move {
             if self.handle.idle.has_ended() {
                 return;
@@ -123,34 +356,6 @@ impl SessionTransaction for SessionHandle {
                 drop(slot);
                 releases.wait().await;
             }
-        })
-    }
-
-    fn verify_locks(&self, asks_oracle: bool, context: RequestContext) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move {
-            let since = self.database.context.transactions.locking().held.locked_since(self.txn);
-            if !self.is_open() {
-                return Err(self.ended());
-            }
-            self.database.verify_locks(self.txn, since, asks_oracle, &context).await
-        })
-    }
-
-    fn commit(
-        &mut self,
-        result: Option<Bytes>,
-        siblings: Vec<TxnId>,
-        context: RequestContext,
-    ) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move {
-            self.database.allow_session(&context)?;
-            if (result.is_some() || !siblings.is_empty())
-                && let Some(session) =
-                    self.slot.lock().await.as_mut().filter(|session| session.txn() == self.txn)
-            {
-                (session.logged_result, session.siblings) = (result, siblings);
-            }
-            self.database.txn_here(&TxnRequest::Commit { txn: self.txn }, &context).await.map(drop)
         })
     }
 }

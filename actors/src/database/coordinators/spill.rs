@@ -1,16 +1,15 @@
 //! Writes, merges and reads the files of a transaction that [spills](trandb_cluster::txn::Spill).
 
-use super::storage::Storage;
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
+use trandb_cluster::Error;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::run::Tier;
 use trandb_cluster::txn::{Bounds, Coordinator, SpillFile, SpillJob, SpillPage, SpillRead};
-use trandb_cluster::{EncodedKey, Error};
 use trandb_memory::Charge;
 use trandb_runtime::config::TxnConfig;
 use trandb_runtime::pool::Pool;
@@ -48,21 +47,6 @@ pub(super) fn lifted(bounds: Bounds, config: &TxnConfig) -> Bounds {
 
 fn storage_error(error: &io::Error) -> Error {
     Error::unavailable(format!("a temporary file of the transaction failed: {error}"))
-}
-
-/// Loads the spilled state of the keys of an operation.
-pub(super) async fn load<T>(
-    storage: &mut impl Storage,
-    core: &mut Coordinator,
-    items: &[T],
-    key_of: fn(&T) -> &EncodedKey,
-) -> Result<(), Error> {
-    let read = core.load_of(items.iter().map(key_of));
-    if let Some(read) = read {
-        let page = Box::pin(storage.read_spilled(read)).await?;
-        core.set_loaded(page);
-    }
-    Ok(())
 }
 
 impl Database {

@@ -14,7 +14,7 @@ use trandb_cluster::limits::TXN_STAGED_LEASE_MS;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{
-    Commit, Conflict, Coordinator, Effects, Keep, KeyLock, LockMode, LockRequest, SPILL_PAGE_BYTES,
+    Commit, Conflict, Coordinator, Effects, Keep, KeyLock, KeyLockRequest, LockMode, SPILL_PAGE_BYTES,
     TxnApplied, TxnStep, WhenBusy,
 };
 use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp, TxnId};
@@ -81,7 +81,7 @@ impl Database {
             while self.context.routes.borrow().table.has_keyspace(keyspace) {
                 let when_busy = WhenBusy::Wait { ms: TURN_WAIT_MS, is_resumed: false };
                 let (txn, floor, keys) = (core.txn(), core.checks_at(), vec![lock.clone()]);
-                let wanted = LockRequest { txn, floor, keys, when_busy, condition: None };
+                let wanted = KeyLockRequest { txn, floor, keys, when_busy, condition: None };
                 if !self.lock_keys(wanted, &request()).await.is_ok_and(|reply| reply.has_timed_out) {
                     break;
                 }

@@ -1,57 +1,15 @@
-//! The database as the operations of a transaction use it. Tests run the same operations on partitions in memory.
+//! The cluster's implementation of [`Storage`].
 
-use crate::database::{Database, Range, RequestContext};
+use crate::database::{Database, RequestContext};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Coordinator, DEADLOCK, LockMode, LockReply, LockRequest, SpillPage, SpillRead};
+use trandb_cluster::txn::{Coordinator, DEADLOCK, KeyLockRequest, LockMode, LockReply, SpillPage, SpillRead};
 use trandb_cluster::wire::{Page, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
-
-/// Committed data, timestamps and locks.
-pub(super) trait Storage {
-    /// Resolves a keyspace's name. None is `default`.
-    fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error>;
-
-    /// Checks that memory and the keyspace's limits allow a put. A spilled transaction takes no further memory before its commit.
-    async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error>;
-
-    /// The default TTL of the key's keyspace.
-    fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime>;
-
-    /// A timestamp above all that were issued before.
-    async fn timestamp(&mut self) -> Result<Timestamp, Error>;
-
-    /// Reads each key at its own timestamp.
-    async fn read(&mut self, keys: Vec<(EncodedKey, Timestamp)>) -> Result<Vec<Option<Versioned>>, Error>;
-
-    /// Reads the latest version of each key.
-    async fn read_latest(&mut self, keys: Vec<EncodedKey>) -> Result<Vec<Option<Versioned>>, Error>;
-
-    /// Reads keys at a new timestamp, and returns that too.
-    async fn read_now(&mut self, keys: Vec<EncodedKey>)
-    -> Result<(Timestamp, Vec<Option<Versioned>>), Error>;
-
-    /// Reads the first page of a range. Without a timestamp, it takes a new one.
-    async fn scan(
-        &mut self,
-        range: &Range,
-        limit: usize,
-        at: Option<Timestamp>,
-        keys_only: bool,
-    ) -> Result<Page, Error>;
-
-    /// Reads from the files of a spilled transaction.
-    async fn read_spilled(&mut self, read: SpillRead) -> Result<SpillPage, Error>;
-
-    /// See [`Database::lock_keys`].
-    async fn lock(&mut self, request: LockRequest) -> Result<LockReply, Error>;
-
-    /// See [`Database::lower_locks`].
-    async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>);
-}
+use trandb_coordinator::{KeyRange, Storage};
 
 /// The keyspaces of a transaction's snapshot. A keyspace that was dropped and created again has the same name but other contents, so
 /// the transaction must not read it.
@@ -150,7 +108,7 @@ impl Storage for ClusterStorage<'_> {
 
     async fn scan(
         &mut self,
-        range: &Range,
+        range: &KeyRange,
         limit: usize,
         at: Option<Timestamp>,
         keys_only: bool,
@@ -166,7 +124,7 @@ impl Storage for ClusterStorage<'_> {
         self.database.read_spilled(read).await
     }
 
-    async fn lock(&mut self, mut request: LockRequest) -> Result<LockReply, Error> {
+    async fn lock(&mut self, mut request: KeyLockRequest) -> Result<LockReply, Error> {
         // In an idle partition, a long transaction would otherwise be validated from its start.
         let context = self.database.context();
         request.floor = request.floor.max(context.granted.recent(context.uptime_ms()).unwrap_or_default());

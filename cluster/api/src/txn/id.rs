@@ -60,4 +60,3 @@ impl Error {
         self.message.strip_prefix(UNKNOWN_OUTCOME)?.split(' ').next()?.parse().ok()
     }
 }
-

@@ -1,9 +1,10 @@
 //! The sessions of the cluster, as `pg_stat_activity` shows them.
 
-use super::lock::{AdvisoryMode, Lock, LockMode as RowMode};
+use super::lock::AdvisoryMode;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
+use trandb_api::txn::{Lock, LockMode as RowMode};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// The state of a session.
@@ -204,11 +205,7 @@ impl LockTarget {
     /// None unless the keyspace belongs to a table. The modes are those of PostgreSQL's tuple locks.
     pub fn row(keyspace: &str, lock: Lock) -> Option<Self> {
         let table = super::table_of_keyspace(keyspace)?;
-        let mode = match lock {
-            Lock::Present(mode) | Lock::Any(mode) => mode,
-            Lock::Absent => RowMode::Update,
-        };
-        let name = match mode {
+        let name = match lock.parts().0 {
             RowMode::KeyShare => "AccessShareLock",
             RowMode::Share => "RowShareLock",
             RowMode::Update => "ExclusiveLock",

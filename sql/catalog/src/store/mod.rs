@@ -15,11 +15,12 @@ pub use activity::{
 };
 pub use automatic::{AutomaticWrites, TransactionSize};
 pub use lease::{Lease, Renew};
-pub use lock::{AdvisoryMode, Lock, LockAhead, LockMode, LockTimeout, LockedAhead};
+pub use lock::{AdvisoryMode, LockTimeout};
 pub use notification::{Notification, check_notification};
 pub use packed::{PackedPut, PackedPuts};
 pub use policy::{KeyspaceHome, POLICY_OPTIONS, PolicyOptions};
-pub use snapshot::{ReadAt, Snapshot};
+pub use snapshot::{ReadAt, Snapshot, TO_2000};
+pub use trandb_api::txn::{Lock, LockMode, LockRequest, LockResult, Mutation, Page, Range, ReadMode, Values};
 
 use crate::encoding::LARGE_VALUES;
 use trandb_sql_types::error::SqlError;
@@ -28,137 +29,26 @@ use bytes::Bytes;
 
 use std::sync::Arc;
 
-/// How a key or a range is read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reading {
-    /// As the statement's snapshot shows it.
-    Snapshot,
-    /// The same for a statement that reads nothing but this key. It may get the latest version, and then needs no snapshot.
-    Latest,
-    /// As the snapshot, but with the commits that the statement has waited for: for constraints.
-    Current,
-    /// Like `Current`, and validated at commit, whatever the isolation level.
-    Checked,
+/// The end of a range. Without one, it ends before the large values of its table. The catalog has none.
+pub fn stored_end(range: &Range) -> Option<Bytes> {
+    range.end.clone().or_else(|| (&*range.keyspace != CATALOG).then_some(Bytes::from_static(LARGE_VALUES)))
 }
 
-/// A key range to read.
-#[derive(Debug, Clone)]
-pub struct Range {
-    /// The keyspace.
-    pub keyspace: Arc<str>,
-    /// The inclusive start.
-    pub start: Bytes,
-    /// The exclusive end. `None` reads to the last key, excluding the large values of a table.
-    pub end: Option<Bytes>,
-    /// The maximum number of keys.
-    pub limit: usize,
-    /// The read mode.
-    pub how: Reading,
+/// A range with its [`stored_end`].
+pub fn stored_range(range: Range) -> Range {
+    Range { end: stored_end(&range), ..range }
 }
 
-impl Range {
-    /// The end that a store must use. The catalog has no large values.
-    pub fn stored_end(&self) -> Option<Bytes> {
-        self.end.clone().or_else(|| (&*self.keyspace != CATALOG).then_some(Bytes::from_static(LARGE_VALUES)))
+/// The start and the end of the part of its range that a page covers.
+pub fn page_bounds(page: &Page, range: &Range, is_reverse: bool) -> (Bytes, Option<Bytes>) {
+    match &page.next {
+        Some(next) if is_reverse => (next.clone(), stored_end(range)),
+        next => (range.start.clone(), next.clone().or_else(|| stored_end(range))),
     }
 }
 
-/// A key that is to be written.
-#[derive(Debug, Clone)]
-pub struct Put {
-    /// The keyspace.
-    pub keyspace: Arc<str>,
-    /// The key.
-    pub key: Bytes,
-    /// The new value, or `None` to delete the key.
-    pub value: Option<Bytes>,
-    /// The key must not exist yet.
-    pub is_new: bool,
-}
-
-impl Put {
-    /// The size of its key and value.
-    pub fn bytes(&self) -> usize {
-        self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
-    }
-}
-
-/// Builds the duplicate error for a key that must be new but exists.
-pub type Taken = Box<dyn Fn() -> SqlError + Send + Sync>;
-
-/// The value of each of several keys, if it exists.
-pub type Values = Vec<Option<Bytes>>;
-
-/// Some keys of a range, in order.
-#[derive(Debug, Default)]
-pub struct Page {
-    /// Keys and values.
-    pub entries: Vec<(Bytes, Bytes)>,
-    /// The key at which to continue, or `None` at the end.
-    pub next: Option<Bytes>,
-}
-
-impl Page {
-    /// The start and the end of the part of its range that it covers.
-    pub fn bounds(&self, range: &Range, is_reverse: bool) -> (Bytes, Option<Bytes>) {
-        match &self.next {
-            Some(next) if is_reverse => (next.clone(), range.stored_end()),
-            next => (range.start.clone(), next.clone().or_else(|| range.stored_end())),
-        }
-    }
-
-    /// Sets or removes keys within its bounds.
-    #[must_use]
-    pub fn overlaid(self, changes: impl Iterator<Item = (Bytes, Option<Bytes>)>, is_reverse: bool) -> Self {
-        let mut all: std::collections::BTreeMap<_, _> =
-            self.entries.into_iter().map(|(key, value)| (key, Some(value))).collect();
-        all.extend(changes);
-        let entries = all.into_iter().filter_map(|(key, value)| Some((key, value?)));
-        Self {
-            entries: if is_reverse { entries.rev().collect() } else { entries.collect() },
-            next: self.next,
-        }
-    }
-}
-
-/// See `KvTransaction::amend`.
-#[derive(Debug, Clone)]
-pub enum Amendment {
-    /// Set or release savepoints until there are this many.
-    Savepoints(usize),
-    /// Undo the writes and locks since the last savepoint, which stays.
-    RollBack,
-    /// Read at the statement snapshot of this nesting level. A new statement replaces it and the deeper ones, and keeps the others.
-    Snapshot(usize),
-    /// Keep the statement's snapshot in this slot, for a cursor. It is taken now if the statement has not read yet.
-    SaveSnapshot(usize),
-    /// Make the snapshot in this slot that of the current nesting level.
-    RestoreSnapshot(usize),
-    /// The transaction has created this keyspace, and no other session writes or reads it before the commit.
-    Create(Arc<str>),
-    /// The next batch of writes begins a large load, whatever its own size.
-    ExpectBulk,
-    /// Double the size limits, to make room for automatic indexes. Repeating it has no effect.
-    DoubleLimits,
-    /// Undo all writes to a keyspace, which may have been dropped.
-    Discard(Arc<str>),
-    /// Refuse to commit if another transaction commits a reference to one of these keys that [`Reading::Current`] does not show now. A lock in the mode
-    /// [`LockMode::KeyShare`] counts as a reference.
-    ForbidReferences(Arc<str>, Vec<Bytes>),
-    /// Refuse to commit if another transaction changes what [`Reading::Current`] would now show of these ranges of a keyspace.
-    Guard(Arc<str>, Vec<(Bytes, Option<Bytes>)>),
-    /// While this is set, [`Reading::Current`] shows what is committed now, at every isolation level. Such reads are not validated.
-    ReadLatest(bool),
-    /// Count a keyspace as scanned at the statement's snapshot, for [`Self::ForbidWrites`].
-    Observe(Arc<str>),
-    /// Fail if the transaction has scanned a table, and another one has written to the table since. Writers must be locked out by now.
-    ForbidWrites {
-        /// The keyspace of the table's rows.
-        rows: Arc<str>,
-        /// Those of its indexes.
-        indexes: Vec<Arc<str>>,
-    },
-}
+/// Builds the error for a key that must be new but exists.
+pub type DuplicateError = Box<dyn Fn() -> SqlError + Send + Sync>;
 
 /// The OID of the table that a keyspace of rows or index entries belongs to.
 pub fn table_of_keyspace(keyspace: &str) -> Option<u32> {
@@ -206,7 +96,7 @@ pub struct Begin {
     /// `DEFERRABLE`. A read-only transaction never fails to serialize, so it need not wait.
     pub is_deferrable: bool,
     /// It is a single query, which takes no locks and is not repeated.
-    pub once: Option<Once>,
+    pub once: Option<ReadScope>,
     /// It reads this past state, and writes nothing.
     pub at: Option<ReadAt>,
     /// See [`Self::lock_holder`].
@@ -239,7 +129,7 @@ impl Begin {
 
 /// The read scope of an autocommit query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Once {
+pub enum ReadScope {
     /// It reads no key.
     Nothing,
     /// At most one key, in its latest version.

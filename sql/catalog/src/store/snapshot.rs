@@ -1,6 +1,10 @@
 //! The points in time at which a transaction can read.
 
 use std::fmt;
+use trandb_api::Timestamp;
+
+/// Microseconds from 1970 to 2000.
+pub const TO_2000: i64 = 946_684_800_000_000;
 
 /// A past state of the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -9,6 +13,18 @@ pub enum ReadAt {
     Time(i64),
     /// The snapshot that another transaction has exported.
     Snapshot(Snapshot),
+}
+
+impl ReadAt {
+    /// Its timestamp. For a time, the first one of its millisecond.
+    pub fn timestamp(self) -> Timestamp {
+        match self {
+            Self::Time(micros) => {
+                Timestamp::from_millis(u64::try_from((micros + TO_2000) / 1000).unwrap_or(0))
+            }
+            Self::Snapshot(Snapshot(timestamp)) => Timestamp(timestamp),
+        }
+    }
 }
 
 /// A timestamp of the cluster. Its text has the form of PostgreSQL's snapshot identifiers.

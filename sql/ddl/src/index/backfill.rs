@@ -7,7 +7,7 @@ use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::encoding::rows_per_page;
 use trandb_sql_catalog::index::entries;
-use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Reading, TransactionList};
+use trandb_sql_catalog::store::{Begin, Lock, LockMode, Mutation, ReadMode, TransactionList};
 use trandb_sql_exec::kv::large::load;
 use trandb_sql_exec::kv::{Database, KvTransaction};
 use trandb_sql_expr::functions::Environment;
@@ -39,7 +39,7 @@ fn busy() -> SqlError {
 ///
 /// The builder never waits while it holds a lock, because a client might lose the deadlock. So it waits only for a single row.
 async fn lock_rows(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     table: &Table,
     keys: &[Bytes],
     lock: Lock,
@@ -64,7 +64,7 @@ pub fn limit_rows(
 }
 
 /// Clients lock a unique entry without the lock of its row.
-async fn lock_unique(store: &mut dyn KvTransaction, index: &Index, keys: Vec<Bytes>) -> Result<()> {
+async fn lock_unique(store: &mut SqlTransaction, index: &Index, keys: Vec<Bytes>) -> Result<()> {
     if index.is_unique {
         store
             .try_lock(&index.keyspace, &keys, Lock::Any(LockMode::Update), Duration::ZERO)
@@ -75,7 +75,7 @@ async fn lock_unique(store: &mut dyn KvTransaction, index: &Index, keys: Vec<Byt
 }
 
 async fn remove_entries(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     table: &Table,
     index: &Index,
     rows: Vec<(Bytes, Bytes)>,
@@ -88,16 +88,14 @@ async fn remove_entries(
     let rows: Vec<Bytes> = rows.into_iter().map(|(key, _)| key).collect();
     lock_rows(store, table, &rows, Lock::Any(LockMode::Update)).await?;
     lock_unique(store, index, keys.clone()).await?;
-    let deletes = keys
-        .into_iter()
-        .map(|key| Put { keyspace: index.keyspace.clone(), key, value: None, is_new: false })
-        .collect();
+    let deletes =
+        keys.into_iter().map(|key| Mutation::new(index.keyspace.clone(), key, None, false)).collect();
     store.write_all(deletes).await.map(drop)
 }
 
 /// Returns where the next page begins.
 async fn fill_locked(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     table: &Table,
     index: &Index,
     work: Backfill,
@@ -109,7 +107,7 @@ async fn fill_locked(
     let (mut keys, mut next): (Vec<Bytes>, _) = match work {
         Backfill::Rows(start, limit) | Backfill::Expressions(start, limit) => {
             let mut page = store.scan(rows_from(table, start, limit)).await?;
-            page.limit_values(false, &|column| needed.contains(&column))?;
+            trandb_sql_catalog::large::limit_values(&mut page, false, &|column| needed.contains(&column))?;
             (page.entries.into_iter().map(|(key, _)| key).collect(), page.next)
         }
         Backfill::Keys(keys) => (keys, None),
@@ -118,7 +116,7 @@ async fn fill_locked(
     let mut values = lock_rows(store, table, &keys, Lock::Present(LockMode::Update)).await?;
     next = limit_rows(&mut keys, &mut values, &needed)?.or(next);
     let is_wanted = |_: usize, column: u32| needed.contains(&column);
-    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), Reading::Current, &is_wanted).await?;
+    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), ReadMode::Current, &is_wanted).await?;
 
     let rows = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
     let puts = entries_of(rows, table, adds_entries.then_some(index), environment, functions).await?;

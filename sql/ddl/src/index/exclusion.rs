@@ -10,7 +10,7 @@ use crate::errors::fail;
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{ExclusionOperator, Index, Table};
 use trandb_sql_catalog::index::exclusion::Exclusion;
-use trandb_sql_catalog::store::{Placement, Range, Reading};
+use trandb_sql_catalog::store::{Placement, Range, ReadMode};
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_exec::exec::dml::exclusion_violation;
 use trandb_sql_exec::kv::large::load;
@@ -106,7 +106,7 @@ impl Schema<'_> {
             let (keyspace, end) = (constraint.index.keyspace.clone(), end.clone());
             let page = self
                 .store
-                .scan(Range { keyspace, start, end, limit: BULK_PAGE_ROWS, how: Reading::Current })
+                .scan(Range { keyspace, start, end, limit: BULK_PAGE_ROWS, how: ReadMode::Current })
                 .await?;
             next = page.next;
             for (key, value) in page.entries {
@@ -141,7 +141,7 @@ impl Schema<'_> {
     }
 
     async fn key_values(&mut self, constraint: Exclusion<'_>, key: Bytes) -> Result<Option<Row>> {
-        let (table, how) = (constraint.table, Reading::Current);
+        let (table, how) = (constraint.table, ReadMode::Current);
         let mut rows = [self.store.get(&table.rows.keyspace, key.clone(), how).await?];
         let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
         load(&mut *self.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;

@@ -9,11 +9,11 @@ use trandb_sql_catalog::index::exclusion::Exclusion;
 use trandb_sql_catalog::index::{entries, visit_entries};
 use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::rewritten::SparseRow;
-use trandb_sql_catalog::store::{Page, Put, Range, Reading};
+use trandb_sql_catalog::store::{Mutation, Page, Range, ReadMode};
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_exec::kv::large::puts_of;
 use trandb_sql_exec::kv::rows::scan_stored;
-use trandb_sql_exec::kv::{KvTransaction, SortedLoad};
+use trandb_sql_exec::kv::{SortedLoad, SqlTransaction};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::computed;
@@ -60,7 +60,7 @@ pub(super) async fn entries_of(
     index: Option<&Index>,
     environment: &Environment,
     mut functions: Functions<'_>,
-) -> Result<Vec<Put>> {
+) -> Result<Vec<Mutation>> {
     let mut computed = computed(table, environment)?;
     trandb_sql_planner::optimize::guard_partial_keys(table, &mut computed);
     let mut puts = Vec::with_capacity(rows.len());
@@ -85,9 +85,9 @@ pub(super) async fn entries_of(
         }
         let Some(index) = index else { continue };
         for entry in entries(table, index, &row.values, &row.key) {
-            reserve(size_of::<Put>() + entry.key.len())?;
+            reserve(size_of::<Mutation>() + entry.key.len())?;
             let is_new = entry.is_unique();
-            puts.push(Put {
+            puts.push(Mutation {
                 keyspace: index.keyspace.clone(),
                 key: entry.key,
                 value: Some(entry.value),
@@ -103,8 +103,8 @@ pub(super) async fn entries_of(
 /// # Errors
 /// `23505` if a unique one belongs to another row.
 pub async fn write_entries(
-    store: &mut dyn KvTransaction,
-    puts: Vec<Put>,
+    store: &mut SqlTransaction,
+    puts: Vec<Mutation>,
     table: &Table,
     index: &Index,
 ) -> Result<()> {
@@ -113,10 +113,11 @@ pub async fn write_entries(
     }
     let done = store.write_all(puts.clone()).await?;
     // Existing entries may belong to these same rows, if a client or an earlier builder has written them.
-    let (entries, mut rest): (Vec<Put>, Vec<Put>) = puts.into_iter().skip(done).partition(|put| put.is_new);
+    let (entries, mut rest): (Vec<Mutation>, Vec<Mutation>) =
+        puts.into_iter().skip(done).partition(|put| put.is_new);
     if !entries.is_empty() {
         let keys = entries.iter().map(|put| put.key.clone()).collect();
-        let found = store.get_all(&index.keyspace, keys, Reading::Checked).await?;
+        let found = store.get_all(&index.keyspace, keys, ReadMode::Checked).await?;
         rest.extend(
             entries.into_iter().zip(found).filter(|(put, found)| put.value != *found).map(|(put, _)| put),
         );
@@ -129,7 +130,7 @@ pub async fn write_entries(
 
 /// A page of a table's rows, at the statement's snapshot.
 pub fn rows_from(table: &Table, start: Bytes, limit: usize) -> Range {
-    Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit, how: Reading::Snapshot }
+    Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit, how: ReadMode::Snapshot }
 }
 
 /// Whether an index needs hidden columns, which the rows may not store yet.
@@ -150,10 +151,10 @@ pub fn indexed_columns(table: &Table, index: &Index) -> Result<SparseRow> {
 /// # Errors
 /// Storage errors.
 pub async fn scan_indexed(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     table: &Table,
     index: &Index,
-    (start, how): (Bytes, Reading),
+    (start, how): (Bytes, ReadMode),
 ) -> Result<Page> {
     let needed: Vec<u32> = index.needs().collect();
     let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
@@ -198,8 +199,8 @@ impl Schema<'_> {
         let environment = self.environment_for(table);
         let needed = needed_columns(table, index, &environment)?;
         let is_wanted = |column: u32| needed.contains(&column);
-        let how = self.prepare_scan(table, LockMode::Share, Reading::Snapshot).await?;
-        if how == Reading::Current && has_expressions(table, index) {
+        let how = self.prepare_scan(table, LockMode::Share, ReadMode::Snapshot).await?;
+        if how == ReadMode::Current && has_expressions(table, index) {
             self.require_unwritten(table).await?;
         }
         let range = |start| Range { how, ..rows_from(table, start, rows) };
@@ -215,7 +216,7 @@ impl Schema<'_> {
         loop {
             let entries =
                 entries_of(page.entries, table, Some(index), &environment, Some(&mut *self.store.0)).await?;
-            bytes += entries.iter().map(Put::bytes).sum::<usize>();
+            bytes += entries.iter().map(Mutation::bytes).sum::<usize>();
             puts.extend(entries);
             if page.next.is_none() || puts.len() >= BATCH_ENTRIES || bytes >= BATCH_BYTES {
                 write_entries(&mut *self.store, std::mem::take(&mut puts), table, index).await?;
@@ -231,7 +232,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         index: &Index,
-        (mut page, how): (Page, Reading),
+        (mut page, how): (Page, ReadMode),
         mut load: SortedLoad,
     ) -> Result<()> {
         let mut row = indexed_columns(table, index)?;

@@ -5,7 +5,7 @@ use crate::Schema;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{Domain, DomainCheck, Table, TypeKind, TypeReference, UserType};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_planner::bind::{Binder, Stored, check_domain, domain_condition, kept_default};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
@@ -188,7 +188,7 @@ impl Schema<'_> {
             .column(column)
         };
 
-        let how = self.prepare_scan(table, ast::LockMode::Share, Reading::Snapshot).await?;
+        let how = self.prepare_scan(table, ast::LockMode::Share, ReadMode::Snapshot).await?;
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
             let range =

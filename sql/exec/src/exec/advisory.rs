@@ -5,7 +5,7 @@ use crate::locks::{Level, Numbers, Scope, blocking_pids};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::store::{AdvisoryMode, CATALOG, LockMode, LockTarget, LockTimeout, Reading};
+use trandb_sql_catalog::store::{AdvisoryMode, CATALOG, LockMode, LockTarget, LockTimeout, ReadMode};
 use trandb_sql_expr::plan::{LockFunction, LockWait};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Value};
@@ -85,7 +85,7 @@ impl Exec<'_> {
         self.locks.reserve(self.store.0.account()).await?;
         // As in PostgreSQL, a transaction's snapshot precedes the wait.
         if self.store.has_single_snapshot() {
-            self.store.get(&CATALOG.into(), scope.queue(&request.numbers), Reading::Snapshot).await?;
+            self.store.get(&CATALOG.into(), scope.queue(&request.numbers), ReadMode::Snapshot).await?;
         }
         if self.try_advisory(&request).await? {
             return Ok(true);

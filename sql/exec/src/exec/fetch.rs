@@ -11,7 +11,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::encoding::{KeyBuilder, has_pointers, wanted_pointers, without_values};
 use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
 use trandb_sql_expr::eval::is_rejected;
 use trandb_sql_expr::plan::{Access, Direction, Expr, Kind, Scan};
@@ -41,7 +41,7 @@ pub(super) struct Matches<'p> {
 pub(super) async fn get(
     index: &Index,
     mut keys: Vec<Bytes>,
-    how: Reading,
+    how: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<Bytes>>> {
     match keys.len() {
@@ -68,7 +68,7 @@ pub(super) async fn load_and_decode(
     scan: &Scan,
     keys: Vec<Bytes>,
     mut rows: Vec<Option<Bytes>>,
-    how: Reading,
+    how: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<StoredRow>>> {
     // `EXPLAIN ANALYZE` counts the rows that the filter removes.
@@ -97,7 +97,7 @@ pub(super) async fn rows_of(
     scan: &Scan,
     access: &Access,
     entries: Entries,
-    how: Reading,
+    how: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<StoredRow>>> {
     let (table, index) = (&scan.table, access.index_of(&scan.table));
@@ -154,7 +154,7 @@ pub(super) async fn look_up_all<'p>(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Matches<'p>>> {
-    let (index, how) = (access.index_of(&scan.table), Reading::Snapshot);
+    let (index, how) = (access.index_of(&scan.table), ReadMode::Snapshot);
     let at_once = if access.is_whole_key(&scan.table) { KEYS_AT_ONCE } else { RANGES_AT_ONCE };
     let (mut wanted, mut numbers): (Vec<Vec<usize>>, BTreeMap<Keys, usize>) = Default::default();
     for left in lefts.iter().take(at_once) {
@@ -242,7 +242,7 @@ pub(crate) async fn find_unique(
     table: &Arc<Table>,
     index: &Index,
     values: &[Value],
-    how: Reading,
+    how: ReadMode,
 ) -> Result<Option<StoredRow>> {
     if !is_alone(table, index, values) {
         return Ok(None);
@@ -297,7 +297,7 @@ fn equals(column: Expr, value: &Value) -> Vec<Expr> {
     }
 }
 
-/// The rows that have these values, as of [`Reading::Current`]. Of their large values, only those of key columns are loaded.
+/// The rows that have these values, as of [`ReadMode::Current`]. Of their large values, only those of key columns are loaded.
 pub(crate) async fn rows_with(
     exec: &mut Exec<'_>,
     table: &Arc<Table>,
@@ -318,7 +318,7 @@ pub(crate) async fn rows_with(
     };
     Optimizer::new(exec.environment, Options::default()).scan(&mut scan);
     let mut state = ScanState::new(&scan, Arc::from([]));
-    state.how = Reading::Current;
+    state.how = ReadMode::Current;
     // New keys are locked first: a lock taken between two pages would move the time that they show.
     exec.store.flush_inserts().await?;
     let mut all = Vec::new();

@@ -1,32 +1,16 @@
 //! A statement's memory. Two limits apply: `postgres.statement_bytes_max`, and what the session's account leaves.
 
 use super::Exec;
-use crate::kv::Database;
+pub use crate::kv::{out_of_memory, spill_bytes};
 use trandb_memory::{Charge, Exhausted};
 use trandb_sql_types::budget::{Allowance, TURN, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
-
-/// A holder spills at the latest when it uses this fraction of the node's memory, most of which is a cache.
-const NODE_SHARE: u64 = 8;
 
 /// A page in transit is in memory in three forms: as stored entries, as rows, and as messages.
 const PAGE_COPIES: usize = 3;
 
 /// The memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 64;
-
-/// The size from which a holder with this limit spills. Half of its limit is left for what cannot be spilled.
-pub fn spill_bytes(memory_max: usize, charge: &Charge, database: &dyn Database) -> usize {
-    let share = database.memory_limit().map_or(u64::MAX, |limit| limit / NODE_SHARE);
-    (share.min(memory_max as u64 / 2) as usize).min(charge.spill_bytes())
-}
-
-/// The error of a holder that its account refuses.
-pub fn out_of_memory(exhausted: Exhausted) -> SqlError {
-    SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-        .detail(format!("The session holds too much memory: {exhausted}."))
-        .hint("The view trandb_memory shows what holds it.")
-}
 
 impl Exec<'_> {
     /// Charges memory to the statement.

@@ -1,7 +1,7 @@
 //! Calls of user-defined functions. Their statements re-enter the session, which is the executor's [`Host`].
 
 use super::Exec;
-use crate::kv::KvTransaction;
+use crate::kv::SqlTransaction;
 use crate::locks::TransactionLocks;
 use crate::sequences::Given;
 use futures_util::future::BoxFuture;
@@ -55,9 +55,9 @@ impl<'a> Invocation<'a> {
 
 /// The session in which a statement runs.
 pub trait Host: Send + Sync {
-    fn store(&self) -> &(dyn KvTransaction + 'static);
+    fn store(&self) -> &SqlTransaction;
 
-    fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static);
+    fn store_mut(&mut self) -> &mut SqlTransaction;
 
     /// The account that its memory is charged to.
     fn account(&self) -> &Account;
@@ -122,7 +122,7 @@ pub trait Host: Send + Sync {
 pub struct HostStore<'a>(pub(super) &'a mut dyn Host);
 
 impl Deref for HostStore<'_> {
-    type Target = dyn KvTransaction;
+    type Target = SqlTransaction;
 
     fn deref(&self) -> &Self::Target {
         self.0.store()

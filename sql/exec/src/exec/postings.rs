@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::index::{TokenQuery, row_key_of};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_expr::functions::trigram::threshold;
 use trandb_sql_expr::plan::Access;
 use trandb_sql_types::budget::{STEP, spend};
@@ -195,7 +195,7 @@ impl Postings {
     }
 
     fn range(&self, start: Bytes, end: Option<Bytes>, limit: usize) -> Range {
-        Range { keyspace: self.keyspace.clone(), start, end, limit, how: Reading::Snapshot }
+        Range { keyspace: self.keyspace.clone(), start, end, limit, how: ReadMode::Snapshot }
     }
 
     /// The entries of several tokens are not in row order, so they are all read and sorted. None if they exceed the budget.

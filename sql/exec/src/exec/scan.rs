@@ -12,7 +12,7 @@ use crate::exec::pushdown::is_long;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use trandb_sql_catalog::index::RowKeys;
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Access, Direction, Expr, KeyValues, Scan};
 use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
@@ -58,7 +58,7 @@ pub(crate) struct ScanState<'p> {
     pages: usize,
     /// The scan's filter with its constant parts evaluated, once there are many rows.
     filter: Option<Expr>,
-    pub(super) how: Reading,
+    pub(super) how: ReadMode,
     /// Of a union: the keys of the rows returned so far.
     returned: Option<BTreeSet<Bytes>>,
     /// Of an intersection: the row keys of each other path.
@@ -83,7 +83,7 @@ impl<'p> ScanState<'p> {
             page_size: scan.first_page.map_or(PAGE_MIN, |rows| rows.clamp(1, PAGE_MAX)),
             pages: 0,
             filter: None,
-            how: Reading::Snapshot,
+            how: ReadMode::Snapshot,
             returned: None,
             required: Vec::new(),
             sent: None,
@@ -240,7 +240,7 @@ impl<'p> ScanState<'p> {
         let is_point = matches!(first, Keys::One(_));
         let at_once = match is_point {
             true => limit.clamp(PAGE_MIN, KEYS_AT_ONCE),
-            false if self.scan.order.is_none() && how == Reading::Snapshot => RANGES_AT_ONCE,
+            false if self.scan.order.is_none() && how == ReadMode::Snapshot => RANGES_AT_ONCE,
             false => 1,
         };
         let is_alike = |(other, keys): &&(&Access, Keys)| {
@@ -274,7 +274,8 @@ impl<'p> ScanState<'p> {
         };
         let scan = self.scan;
         for page in pages.iter_mut().filter(|_| access.index.is_none()) {
-            if page.limit_values(is_backward, &|column| scan.loads(column))? {
+            if trandb_sql_catalog::large::limit_values(&mut page, is_backward, &|column| scan.loads(column))?
+            {
                 self.page_size = page.entries.len();
             }
         }
@@ -376,7 +377,9 @@ impl<'p> ScanState<'p> {
     /// Pushes the rest of a long range down to the partitions.
     async fn push_down(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Some((access, Keys::Range(start, end))) = self.unread.front() else { return Ok(()) };
-        if self.how != Reading::Snapshot || self.unread.len() > 1 || !std::ptr::eq(*access, &self.scan.access)
+        if self.how != ReadMode::Snapshot
+            || self.unread.len() > 1
+            || !std::ptr::eq(*access, &self.scan.access)
         {
             return Ok(());
         }

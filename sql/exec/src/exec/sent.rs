@@ -8,7 +8,7 @@ use crate::kv::large::{fetch, fetch_newer};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use std::sync::Arc;
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_expr::pushdown::{Answers, Count, Found, Fragment, PackedPage, Run, Step};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
@@ -96,7 +96,7 @@ impl<'p> Sent<'p> {
             start,
             end,
             limit: if is_short { SHORT_RANGE_KEYS } else { PAGE },
-            how: Reading::Snapshot,
+            how: ReadMode::Snapshot,
         };
         let answers = if is_short { None } else { exec.store.send(range.clone(), fragment.clone()).await? };
         exec.note(place_of(scan), |scan| {
@@ -171,7 +171,7 @@ async fn read_page(
     let page: PackedPage = exec.store.scan(range).await?.into();
     let Some(mut incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
     let pointers = std::mem::take(&mut incomplete.pointers);
-    let mut loaded = fetch(&mut *exec.store, &keyspace, pointers.clone(), Reading::Snapshot).await?;
+    let mut loaded = fetch(&mut *exec.store, &keyspace, pointers.clone(), ReadMode::Snapshot).await?;
     fetch_newer(&mut *exec.store, &keyspace, pointers, &mut loaded).await?;
     incomplete.complete(&loaded)
 }

@@ -3,7 +3,7 @@
 use super::fetch::{decode, key_of, load_and_decode};
 use super::{Exec, NO_OUTER, Outer};
 use trandb_sql_catalog::encoding::has_pointers;
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::plan::{Expr, Plan, Scan, returns_sets};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, weight};
@@ -62,11 +62,12 @@ impl<'p> SingleRowQuery<'p> {
 async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Row>> {
     exec.count_scans(&scan.table, &scan.access, 1);
     let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
-    let Some(value) = exec.store.get(&scan.table.rows.keyspace, key.clone(), Reading::Snapshot).await? else {
+    let Some(value) = exec.store.get(&scan.table.rows.keyspace, key.clone(), ReadMode::Snapshot).await?
+    else {
         return Ok(None);
     };
     let row = if has_pointers(&value) {
-        let loading = load_and_decode(scan, vec![key], vec![Some(value)], Reading::Snapshot, exec);
+        let loading = load_and_decode(scan, vec![key], vec![Some(value)], ReadMode::Snapshot, exec);
         let Some(row) = Box::pin(loading).await?.pop().flatten() else { return Ok(None) };
         row.values
     } else {

@@ -1,6 +1,6 @@
 //! Reads and writes the records of the catalog.
 
-use super::KvTransaction;
+use super::SqlTransaction;
 use super::catalog_log::changes_since;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -10,7 +10,7 @@ use trandb_sql_catalog::catalog::{
     AccessData, AccessRecord, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, Resource,
     Schema,
 };
-use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, Range, Reading};
+use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, Range, ReadMode};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The key of the catalog's version.
@@ -43,7 +43,7 @@ pub fn corrupt(what: impl std::fmt::Display) -> SqlError {
 /// # Errors
 /// The write failed.
 pub fn write_object<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     id: ObjectId,
     object: Option<&'f Object>,
 ) -> BoxFuture<'f, Result<()>> {
@@ -60,9 +60,9 @@ pub fn write_object<'f>(
 ///
 /// # Errors
 /// The read failed.
-pub fn read_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>> {
+pub fn read_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
-        version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
+        version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), ReadMode::Snapshot).await?)
     })
 }
 
@@ -70,7 +70,7 @@ pub fn read_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>>
 ///
 /// # Errors
 /// The lock could not be acquired.
-pub fn lock_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>> {
+pub fn lock_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
         version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
@@ -91,7 +91,7 @@ fn version_of(value: Option<Bytes>) -> Result<i64> {
 ///
 /// # Errors
 /// The lock could not be acquired, or the write failed.
-pub fn bump_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>> {
+pub fn bump_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         let version = lock_version(store).await? + 1;
         let value = Bytes::from(version.to_string());
@@ -105,7 +105,7 @@ pub fn bump_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>>
 ///
 /// # Errors
 /// `XX001` for a damaged record, or the read failed.
-pub fn load<'f>(store: &'f mut dyn KvTransaction, earlier: &'f Catalog) -> BoxFuture<'f, Result<Catalog>> {
+pub fn load<'f>(store: &'f mut SqlTransaction, earlier: &'f Catalog) -> BoxFuture<'f, Result<Catalog>> {
     Box::pin(async move {
         let version = read_version(store).await?;
         let (tag, changed) = changes_since(store, earlier, version).await?;
@@ -118,7 +118,7 @@ pub fn load<'f>(store: &'f mut dyn KvTransaction, earlier: &'f Catalog) -> BoxFu
     })
 }
 
-async fn read_all(store: &mut dyn KvTransaction, mut catalog: Catalog) -> Result<Catalog> {
+async fn read_all(store: &mut SqlTransaction, mut catalog: Catalog) -> Result<Catalog> {
     let mut start = Some(Bytes::from_static(OBJECTS));
     while let Some(next) = start {
         let range = Range {
@@ -126,7 +126,7 @@ async fn read_all(store: &mut dyn KvTransaction, mut catalog: Catalog) -> Result
             start: next,
             end: Some(Bytes::from_static(b"object0")),
             limit: 1000,
-            how: Reading::Snapshot,
+            how: ReadMode::Snapshot,
         };
         let page = store.scan(range).await?;
         for (_, record) in page.entries {
@@ -140,7 +140,7 @@ async fn read_all(store: &mut dyn KvTransaction, mut catalog: Catalog) -> Result
 }
 
 async fn read_changed(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     mut catalog: Catalog,
     changed: Vec<ObjectId>,
 ) -> Result<Catalog> {
@@ -148,7 +148,7 @@ async fn read_changed(
     const AT_ONCE: usize = 128;
     for ids in changed.chunks(AT_ONCE) {
         let keys: Vec<Bytes> = ids.iter().copied().map(key_of).collect();
-        let records = store.get_all(&Arc::from(CATALOG), keys, Reading::Snapshot).await?;
+        let records = store.get_all(&Arc::from(CATALOG), keys, ReadMode::Snapshot).await?;
         for (&id, record) in ids.iter().zip(records) {
             match record {
                 Some(record) => catalog.put(Object::decode(&record).map_err(corrupt)?),

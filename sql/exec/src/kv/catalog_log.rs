@@ -4,12 +4,12 @@
 //! a restore or a standby can continue the version numbers with another history. The log is only a hint: if an entry is missing, the node reads
 //! the whole catalog.
 
-use super::{Database, Fault, KvTransaction};
+use super::{Database, Fault, SqlTransaction};
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
-use trandb_sql_catalog::store::{CATALOG, Reading};
+use trandb_sql_catalog::store::{CATALOG, ReadMode};
 use trandb_sql_types::error::Result;
 
 /// Entries of the log. A copy that is further behind is read again.
@@ -53,7 +53,7 @@ fn key_of(version: i64) -> Bytes {
 /// # Errors
 /// The write failed.
 pub fn log_change<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     database: &dyn Database,
     base: &Catalog,
     mut changed: Vec<ObjectId>,
@@ -76,14 +76,14 @@ pub fn log_change<'f>(
 
 /// Returns the tag of the transaction's version, and the records that have changed since an earlier catalog if the log has all of them.
 pub(super) async fn changes_since(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     earlier: &Catalog,
     version: i64,
 ) -> Result<(Option<u64>, Option<BTreeSet<ObjectId>>)> {
     let known = earlier.tag().filter(|_| (0..ENTRIES - 1).contains(&(version - earlier.version)));
     let first = if known.is_some() { earlier.version } else { version };
     let keys: Vec<Bytes> = (first..=version + 1).map(key_of).collect();
-    let values = store.get_all(&CATALOG.into(), keys, Reading::Snapshot).await?;
+    let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await?;
     Ok(follow(known, first, values.into_iter().map(|value| Entry::decode(value?)).collect()))
 }
 

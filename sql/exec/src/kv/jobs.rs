@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_catalog::catalog::jobs::Timing;
-use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, Once, Reading};
+use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, ReadMode, ReadScope};
 use trandb_sql_types::error::Result;
 
 /// The first byte of a stored state.
@@ -114,8 +114,8 @@ impl JobState {
 /// Reads keys of the catalog's keyspace outside of any transaction.
 pub(super) async fn read_committed(database: &dyn Database, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>> {
     let mut store =
-        database.begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() }).await?;
-    let values = store.get_all(&CATALOG.into(), keys, Reading::Snapshot).await;
+        database.begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() }).await?;
+    let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
     store.abort().await;
     values
 }
@@ -141,7 +141,7 @@ pub fn update_state<'f>(
             database.begin(Begin { isolation: Isolation::ReadCommitted, ..Begin::default() }).await?;
         let written = async {
             let (keyspace, lock) = (CATALOG.into(), Lock::Any(LockMode::Exclusive));
-            store.begin_statement().await?;
+            store.begin_statement();
             let old = JobState::decode(
                 store.lock(&keyspace, std::slice::from_ref(key), lock).await?.pop().flatten(),
             )?;

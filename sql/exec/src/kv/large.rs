@@ -1,6 +1,6 @@
 //! Loads and writes the large values of rows. `trandb_sql_catalog::large` decides which values these are.
 
-use super::KvTransaction;
+use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use trandb_sql_catalog::encoding::{
     Loaded, Pointer, Wanted, has_pointers, missing_value, requests, resolve, wanted_pointers,
 };
 use trandb_sql_catalog::large::Encoded;
-use trandb_sql_catalog::store::{Page, Put, Reading};
+use trandb_sql_catalog::store::{Mutation, Page, ReadMode};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Selects the large values to load, by the position of their row and the number of their column.
@@ -21,9 +21,10 @@ pub fn puts_of(
     key: Bytes,
     encoded: Encoded,
     is_new: bool,
-) -> impl Iterator<Item = Put> + use<> {
-    let put = |key, value, is_new| Put { keyspace: table.rows.keyspace.clone(), key, value, is_new };
-    let values: Vec<Put> = encoded.writes.into_iter().map(|(key, value)| put(key, value, false)).collect();
+) -> impl Iterator<Item = Mutation> + use<> {
+    let put = |key, value, is_new| Mutation::new(table.rows.keyspace.clone(), key, value, is_new);
+    let values: Vec<Mutation> =
+        encoded.writes.into_iter().map(|(key, value)| put(key, value, false)).collect();
     std::iter::once(put(key, Some(encoded.row), is_new)).chain(values)
 }
 
@@ -32,10 +33,10 @@ pub fn puts_of(
 /// # Errors
 /// Storage errors.
 pub fn fetch<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     keyspace: &'f Arc<str>,
     pointers: Vec<Pointer>,
-    how: Reading,
+    how: ReadMode,
 ) -> BoxFuture<'f, Result<Loaded>> {
     Box::pin(async move {
         let mut loaded = Loaded::new();
@@ -53,19 +54,19 @@ pub fn fetch<'f>(
 /// Adds the values that the statement's snapshot lacks. The transaction's own version of a row may have kept one from a commit that the
 /// statement has waited for.
 pub(crate) async fn fetch_newer(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     keyspace: &Arc<str>,
     mut pointers: Vec<Pointer>,
     loaded: &mut Loaded,
 ) -> Result<()> {
     pointers.retain(|pointer| !loaded.contains_key(&pointer.key));
     if !store.has_single_snapshot() {
-        loaded.append(&mut fetch(store, keyspace, pointers, Reading::Current).await?);
+        loaded.append(&mut fetch(store, keyspace, pointers, ReadMode::Current).await?);
     }
     Ok(())
 }
 
-/// Makes stored rows decodable. `how` is the way they were read, and [`Reading::Current`] for those that a lock has returned.
+/// Makes stored rows decodable. `how` is the way they were read, and [`ReadMode::Current`] for those that a lock has returned.
 ///
 /// A row that was read without a snapshot may have been replaced since, together with its values. It is then read again.
 ///
@@ -73,10 +74,10 @@ pub(crate) async fn fetch_newer(
 /// `40001` if a lock has returned a version that the transaction's snapshot does not show, and storage errors.
 #[inline]
 pub async fn load(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     keyspace: &Arc<str>,
     (keys, rows): (&[Bytes], &mut [Option<Bytes>]),
-    how: Reading,
+    how: ReadMode,
     is_wanted: WantedInRows<'_>,
 ) -> Result<()> {
     if !rows.iter().flatten().any(|row| has_pointers(row)) {
@@ -86,16 +87,16 @@ pub async fn load(
 }
 
 fn follow_pointers<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     keyspace: &'f Arc<str>,
     keys: &'f [Bytes],
     rows: &'f mut [Option<Bytes>],
-    how: Reading,
+    how: ReadMode,
     is_wanted: WantedInRows<'f>,
 ) -> BoxFuture<'f, Result<()>> {
     Box::pin(async move {
         // A value does not change without its row, so it needs no check of its own.
-        let how = if how == Reading::Checked { Reading::Current } else { how };
+        let how = if how == ReadMode::Checked { ReadMode::Current } else { how };
         let mut pointers = Vec::new();
         for (position, row) in rows.iter().enumerate() {
             let Some(row) = row else { continue };
@@ -117,16 +118,16 @@ fn follow_pointers<'f>(
 
 /// Reads a row and its values at one time.
 async fn read_again(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     keyspace: &Arc<str>,
     key: &Bytes,
-    how: Reading,
+    how: ReadMode,
     is_wanted: Wanted<'_>,
 ) -> Result<Option<Bytes>> {
     let changed =
         || SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update");
     match how {
-        Reading::Snapshot => _ = store.snapshot().await?,
+        ReadMode::Snapshot => _ = store.snapshot().await?,
         _ if store.has_single_snapshot() => return Err(changed()),
         _ => {}
     }
@@ -141,11 +142,11 @@ async fn read_again(
         let values = store.get_all(keyspace, keys.clone(), how).await?;
         loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
     }
-    if how == Reading::Snapshot {
+    if how == ReadMode::Snapshot {
         fetch_newer(store, keyspace, wanted_pointers(&row, is_wanted)?, &mut loaded).await?;
     }
     let resolved = resolve(&row, is_wanted, &loaded)?;
-    resolved.map(Some).ok_or_else(|| if how == Reading::Snapshot { missing_value() } else { changed() })
+    resolved.map(Some).ok_or_else(|| if how == ReadMode::Snapshot { missing_value() } else { changed() })
 }
 
 /// [`load`] for a page of a forward scan, which may then end earlier.
@@ -153,17 +154,17 @@ async fn read_again(
 /// # Errors
 /// The same.
 pub fn load_page<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     keyspace: &'f Arc<str>,
     mut page: Page,
-    how: Reading,
+    how: ReadMode,
     is_wanted: Wanted<'f>,
 ) -> BoxFuture<'f, Result<Page>> {
     Box::pin(async move {
         if !page.entries.iter().any(|(_, row)| has_pointers(row)) {
             return Ok(page);
         }
-        page.limit_values(false, is_wanted)?;
+        trandb_sql_catalog::large::limit_values(&mut page, false, is_wanted)?;
         let (keys, mut rows): (Vec<Bytes>, Vec<Option<Bytes>>) =
             page.entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
         follow_pointers(store, keyspace, &keys, &mut rows, how, &|_, column| is_wanted(column)).await?;

@@ -1,6 +1,6 @@
 //! Reads all rows of a table without an executor, including the compressed ones.
 
-use super::KvTransaction;
+use super::SqlTransaction;
 use super::large::load_page;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -19,7 +19,7 @@ const IN_BATCHES: &[u8] = &[u8::MAX];
 
 /// [`KvTransaction::scan`] for an unbounded range of a table's rows. The compressed rows follow the others, in no order.
 pub fn scan_rows<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     table: &'f Table,
     range: Range,
 ) -> BoxFuture<'f, Result<Page>> {
@@ -28,7 +28,7 @@ pub fn scan_rows<'f>(
 
 /// [`KvTransaction::scan`] for rows that are stored under their keys. Loads the wanted ones among their large values.
 pub fn scan_stored<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     range: Range,
     is_wanted: Wanted<'f>,
 ) -> BoxFuture<'f, Result<Page>> {
@@ -44,7 +44,7 @@ pub fn scan_stored<'f>(
 
 /// [`scan_rows`] with the large values of some columns only.
 pub fn scan_columns<'f>(
-    store: &'f mut dyn KvTransaction,
+    store: &'f mut SqlTransaction,
     table: &'f Table,
     range: Range,
     is_wanted: Wanted<'f>,

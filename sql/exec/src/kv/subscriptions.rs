@@ -142,7 +142,7 @@ impl Progress {
     }
 
     /// Locks it and returns its newest value, which the commit validates. None if the subscription does not exist.
-    pub fn lock(store: &mut dyn KvTransaction, id: ObjectId) -> BoxFuture<'_, Result<Option<Self>>> {
+    pub fn lock(store: &mut SqlTransaction, id: ObjectId) -> BoxFuture<'_, Result<Option<Self>>> {
         Box::pin(async move {
             let mut values =
                 store.lock(&CATALOG.into(), &[progress_key(id)], Lock::Any(LockMode::Exclusive)).await?;
@@ -150,7 +150,7 @@ impl Progress {
         })
     }
 
-    pub fn write<'f>(&'f self, store: &'f mut dyn KvTransaction, id: ObjectId) -> BoxFuture<'f, Result<()>> {
+    pub fn write<'f>(&'f self, store: &'f mut SqlTransaction, id: ObjectId) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             let mut value = vec![FORMAT];
             rmp_serde::encode::write_named(&mut value, self).map_err(corrupt)?;

@@ -10,7 +10,7 @@
 //! taken one and released it.
 
 use super::advisory_keys::{Numbers, Scope};
-use crate::kv::{CatalogEpoch, Database, Feature, KvTransaction, lost_locks};
+use crate::database::{CatalogEpoch, Database, Feature, KvTransaction, lost_locks};
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ fn lowered(numbers: &[i64], scope: Scope, to: Option<AdvisoryMode>) -> Lowered {
 
 #[derive(Default)]
 struct State {
-    holder: Option<Box<dyn KvTransaction>>,
+    holder: Option<Box<KvTransaction>>,
     held: BTreeMap<Numbers, Held>,
     /// The epoch in which all locks were last taken again, below cluster version 12.
     verified: CatalogEpoch,
@@ -121,11 +121,11 @@ impl State {
         if let Some(holder) = &mut self.holder {
             for keys in keys.chunks(KEYS_AT_ONCE) {
                 // It fails if the holder has ended, and then its locks are gone.
-                drop(holder.unlock(CATALOG, keys.to_vec()).await);
+                drop(holder.unlock(CATALOG, keys).await);
             }
         }
         if self.held.values().all(|held| held.modes.is_empty())
-            && let Some(holder) = self.holder.take()
+            && let Some(mut holder) = self.holder.take()
         {
             holder.abort().await;
         }
@@ -202,10 +202,7 @@ fn lost(numbers: &[i64]) -> SqlError {
 }
 
 /// The locks that cannot be taken again. Only below cluster version 12.
-async fn missing_locks(
-    holder: &mut dyn KvTransaction,
-    locks: &BTreeMap<Numbers, Held>,
-) -> Result<Vec<Numbers>> {
+async fn missing_locks(holder: &mut KvTransaction, locks: &BTreeMap<Numbers, Held>) -> Result<Vec<Numbers>> {
     let all = locks.iter().flat_map(|(numbers, held)| held.keys(numbers)).collect();
     let mut missing = Vec::new();
     if !are_held(holder, all).await? {
@@ -219,7 +216,7 @@ async fn missing_locks(
 }
 
 /// Takes locks again without waiting, which only cluster versions below 12 need. False if another transaction holds one, or if this one has ended.
-pub(super) async fn are_held(store: &mut dyn KvTransaction, locks: Vec<(Bytes, LockMode)>) -> Result<bool> {
+pub(super) async fn are_held(store: &mut KvTransaction, locks: Vec<(Bytes, LockMode)>) -> Result<bool> {
     let mut by_mode: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
     locks.into_iter().for_each(|(key, mode)| by_mode.entry(mode).or_default().push(key));
     for (mode, keys) in by_mode {
@@ -266,7 +263,8 @@ impl Locks {
             Some(holder) => holder,
             none => {
                 all.verified = database.catalog_epoch();
-                let mut holder = database.begin(Begin::lock_holder()).await?;
+                let mut holder =
+                    Box::new(KvTransaction::begin(database.to_shared(), Begin::lock_holder()).await?);
                 holder.join_session(&self.transactions);
                 none.insert(holder)
             }

@@ -1,7 +1,7 @@
 //! Finds the sessions that block a session. Each session reports its transactions, the transactions that it waits for, and its weak table locks.
 
 use super::transaction::row_checksum;
-use crate::kv::Database;
+use crate::database::Database;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Excluded, ObjectId};
 use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState, WeakLock};

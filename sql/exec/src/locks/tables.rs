@@ -3,7 +3,7 @@
 //! A *use* is the weak lock of a statement, which only the session's own list records. A *grant* is a lock that was requested by
 //! `LOCK TABLE` or a schema change. Its keys are locked by a companion transaction, so that it neither takes the snapshot nor ends with the commit.
 
-use crate::kv::KvTransaction;
+use crate::database::KvTransaction;
 use crate::lazy::LazySet;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -93,7 +93,7 @@ pub struct HeldTables {
     grants: Vec<(usize, Grant)>,
     granted: LazySet<(ObjectId, TableRequest)>,
     savepoints: usize,
-    pub companion: Option<Box<dyn KvTransaction>>,
+    pub companion: Option<Box<KvTransaction>>,
 }
 
 impl HeldTables {

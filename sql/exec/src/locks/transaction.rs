@@ -2,10 +2,10 @@
 
 use super::advisory::are_held;
 use super::{HeldTables, Locks, Numbers};
-use crate::kv::lost_locks;
+use crate::database::lost_locks;
 use crate::lazy::LazyMap;
 use trandb_sql_catalog::row_version::checksum;
-use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed};
+use trandb_sql_catalog::store::{AdvisoryMode, Listed};
 use trandb_sql_types::error::Result;
 
 /// How many unchanged rows a transaction lists. `ON CONFLICT DO NOTHING` waits for the others as if they were changed.
@@ -71,22 +71,19 @@ impl TransactionLocks {
         }
     }
 
-    /// Follows the transaction's savepoints.
-    pub async fn amend(&mut self, amendment: &Amendment) {
-        match *amendment {
-            Amendment::Savepoints(count) => {
-                self.savepoints = count;
-                self.advisory.values_mut().for_each(|depth| *depth = count.min(*depth));
-                self.tables.set_savepoints(count);
-                self.unchanged_rows.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
-            }
-            Amendment::RollBack => {
-                self.release_advisory(self.savepoints).await;
-                self.tables.roll_back_uses();
-                self.unchanged_rows.retain(|_, (depth, _)| *depth < self.savepoints);
-            }
-            _ => {}
-        }
+    /// Follows the number of the transaction's savepoints.
+    pub(crate) fn set_savepoints(&mut self, count: usize) {
+        self.savepoints = count;
+        self.advisory.values_mut().for_each(|depth| *depth = count.min(*depth));
+        self.tables.set_savepoints(count);
+        self.unchanged_rows.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
+    }
+
+    /// Follows a rollback to the last savepoint.
+    pub(crate) async fn roll_back(&mut self) {
+        self.release_advisory(self.savepoints).await;
+        self.tables.roll_back_uses();
+        self.unchanged_rows.retain(|_, (depth, _)| *depth < self.savepoints);
     }
 
     /// Fails if a lock is known to be lost. From cluster version 12 on this sends nothing, and the commit has the last word.
@@ -117,9 +114,9 @@ impl TransactionLocks {
     }
 
     /// After the transaction has ended.
-    pub async fn release(mut self) {
+    pub async fn release(&mut self) {
         self.release_advisory(0).await;
-        if let Some(companion) = self.tables.companion {
+        if let Some(companion) = &mut self.tables.companion {
             companion.abort().await;
         }
     }

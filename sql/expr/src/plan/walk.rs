@@ -4,7 +4,7 @@ use super::{Change, Expr, Plan, Recheck, SortKey, WindowCall};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::ObjectId;
 
-use trandb_sql_catalog::store::Once;
+use trandb_sql_catalog::store::ReadScope;
 
 /// A part of a plan, with the number of enclosing rows that it can reference beyond those of the whole plan.
 type Part<'a> = (&'a Plan, usize);
@@ -169,7 +169,7 @@ impl Plan {
     }
 
     /// Its read scope, if it can run without a transaction. `None` if it takes locks, or cannot be analyzed.
-    pub fn once(&self) -> Option<Once> {
+    pub fn once(&self) -> Option<ReadScope> {
         let own = match self {
             Self::Lock { .. } | Self::Change(_) => return None,
             Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()) => return None,
@@ -186,15 +186,15 @@ impl Plan {
         let (exprs, plans) = self.parts();
         let below = plans.into_iter().map(|(plan, _)| {
             plan.once().map(|once| match once {
-                Once::Nothing => 0,
-                Once::Key => 1,
-                Once::More => 2,
+                ReadScope::Nothing => 0,
+                ReadScope::Key => 1,
+                ReadScope::More => 2,
             })
         });
         Some(match own + below.chain(exprs.into_iter().map(reads)).sum::<Option<usize>>()? {
-            0 => Once::Nothing,
-            1 => Once::Key,
-            _ => Once::More,
+            0 => ReadScope::Nothing,
+            1 => ReadScope::Key,
+            _ => ReadScope::More,
         })
     }
 

@@ -11,7 +11,7 @@ use crate::vectorized::{self, Batch};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::Entry;
 use trandb_sql_types::budget::{Allowance, TURN, reserve, spend};
 use trandb_sql_types::error::Result;
@@ -98,11 +98,11 @@ impl Run {
             let start = first.map_or(&scanned.start[..], |first| first.min(&scanned.start[..]));
             let (start, end) =
                 (Bytes::copy_from_slice(start), page.next.clone().or_else(|| scanned.end.clone()));
-            return Some(Range { keyspace, start, end, limit, how: Reading::Snapshot });
+            return Some(Range { keyspace, start, end, limit, how: ReadMode::Snapshot });
         }
         let ((first, _), (last, _)) = (page.entries().next()?, page.entries().next_back()?);
         let (start, end) = (Bytes::copy_from_slice(parent_key(first)), [parent_key(last), &[0]].concat());
-        Some(Range { keyspace, start, end: Some(end.into()), limit, how: Reading::Snapshot })
+        Some(Range { keyspace, start, end: Some(end.into()), limit, how: ReadMode::Snapshot })
     }
 
     /// Consumes as much of a page as one turn and the page of parents allow. Returns the result rows that are ready, and the key from

@@ -1,7 +1,6 @@
 //! Decides where the statements of a client's session run, and sends them there.
 
 use super::{Envelope, Identity, Response, decode, encode};
-use crate::kv::errors::translated;
 use crate::kv::store::User;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::{Backend, ForwardedStatement, Leader};
+use trandb_sql::kv::translated;
 use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
 use trandb_sql::session::{Answer, Prepared, Receiver, Session};
 use trandb_sql::value::Value;

@@ -1,7 +1,6 @@
 //! The sessions in which a leader runs forwarded statements. They are reused, with their plans and compiled functions.
 
 use super::{Envelope, Identity, Response, decode, encode};
-use crate::kv::forwarded::ForwardedCommit;
 use crate::kv::sessions::{RunsForwarded, Sessions};
 use crate::kv::store::{Source, User};
 use crate::kv::watch::{Limits, timed_out};
@@ -16,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use trandb_backend::{Backend, Origin};
 use trandb_cluster::Error;
 use trandb_runtime::workers::CpuUsage;
+use trandb_sql::kv::ForwardedCommit;
 use trandb_sql::session::forwarding::{Report, ResultKeeper};
 use trandb_sql::session::{Session, Shared};
 use trandb_sql::{Result, SqlError};

@@ -2,9 +2,8 @@
 //!
 //! The request travels as a plan fragment with a [`MARKER`]. If a node does not answer, its ranges are read by ordinary scans.
 
-use super::errors::translated;
+use super::reader::scan_of;
 use super::store::{REQUEST_MAX, Source};
-use super::transaction::{page_of, scan_of};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -12,8 +11,11 @@ use std::collections::BTreeMap;
 use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, NodeId, Timestamp};
+use trandb_coordinator::page_of;
 use trandb_sql::Result;
-use trandb_sql::store::{Page, Range, Reading};
+use trandb_sql::kv::translated;
+use trandb_sql::kv::{NODE_BYTES_MAX, page_bytes};
+use trandb_sql::store::{Page, Range, ReadMode};
 
 /// The released name of this module in logs and `RUST_LOG`.
 const LOG_TARGET: &str = "trandb_gateway::sql_kv::batch_scan";
@@ -23,9 +25,6 @@ pub(super) const MARKER: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffscan\
 
 /// The keys in a request, and the entries in its answer. The remaining ranges take another request.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
-
-/// After so many bytes from one node, each further page has a single entry.
-pub(super) const NODE_BYTES_MAX: usize = 16 << 20;
 
 /// The ordinary scans that run concurrently.
 const CONCURRENT_MAX: usize = 64;
@@ -43,12 +42,8 @@ struct Request {
 /// The entries and the continuation of the first ranges.
 type Answer = Vec<(Vec<(Bytes, Bytes)>, Option<Bytes>)>;
 
-pub(super) fn bytes_of(page: &Page) -> usize {
-    page.entries.iter().map(|(key, value)| key.len() + value.len()).sum()
-}
-
 fn request_of(range: &Range, at: Timestamp) -> ScanRequest {
-    ScanRequest { at: Some(at), ..scan_of(range.clone()).0 }
+    ScanRequest { at: Some(at), ..scan_of(range.clone()) }
 }
 
 /// Returns the first page of each range.
@@ -105,14 +100,17 @@ async fn read_from(
             }
         };
         leader = leader.filter(|_| !found.is_empty());
-        bytes += found.iter().map(bytes_of).sum::<usize>();
+        bytes += found.iter().map(page_bytes).sum::<usize>();
         pages.extend(found);
     }
     Ok(pages)
 }
 
 async fn scan(source: &Source, scan: ScanRequest) -> Result<Page, Error> {
-    source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await.map(page_of)
+    source
+        .ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context))
+        .await
+        .map(|page| page_of(page, false))
 }
 
 /// Requests the first of these ranges from a node.
@@ -150,7 +148,7 @@ pub(super) async fn serve(
         start,
         end,
         limit,
-        how: Reading::Snapshot,
+        how: ReadMode::Snapshot,
     };
     let pages = read_here(backend, &Vec::from_iter(ranges.into_iter().map(range)), at, context).await?;
     let answer: Answer = pages.into_iter().map(|page| (page.entries, page.next)).collect();
@@ -171,7 +169,7 @@ async fn read_here(
             Some(page) => unpacked(page),
             None => page_of(backend.scan(scan, context).await?),
         };
-        bytes += bytes_of(&page);
+        bytes += page_bytes(&page);
         pages.push(page);
         if pages.len() % RANGES_PER_TURN == 0 {
             tokio::task::yield_now().await;

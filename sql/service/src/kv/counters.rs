@@ -1,6 +1,6 @@
 //! The counters of sequences and OIDs.
 
-use super::autocommit::{Autocommit, read_key};
+use super::reader::{Reader, read_key};
 use super::store::Source;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -9,8 +9,8 @@ use tokio::time::timeout;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, WriteOutcome};
 use trandb_sql::Result;
-use trandb_sql::kv::{Counters, GuardedAdd, KvTransaction, counter_value};
-use trandb_sql::store::{CATALOG, Once, Reading};
+use trandb_sql::kv::{Counters, GuardedAdd, SqlTransaction, counter_value};
+use trandb_sql::store::{CATALOG, ReadMode, ReadScope};
 
 /// How often a guarded addition is tried while other nodes change the counter.
 const ATTEMPTS_MAX: usize = 4;
@@ -59,9 +59,9 @@ impl Counters for Source {
     }
 
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
-        let mut store = Autocommit::new(self.clone(), Once::Key, None);
+        let mut store = Reader::new(self.clone(), ReadScope::Key, None);
         Box::pin(async move {
-            counter_value(store.get(&CATALOG.into(), key, Reading::Snapshot).await?.as_deref())
+            counter_value(store.get(&CATALOG.into(), key, ReadMode::Snapshot).await?.as_deref())
         })
     }
 

@@ -1,7 +1,7 @@
 //! Bulk ingest for SQL: sorted batches and plain writes for keyspaces that only one transaction knows, and the list for dropping orphans.
 
-use super::errors::{translated, unexpected};
 use super::store::{REQUEST_MAX, Source};
+use crate::kv::store::unexpected;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,8 +11,9 @@ use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, SQL_PREFIX};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_sql::kv::translated;
 use trandb_sql::kv::{BatchInFlight, TableKeyspaces};
-use trandb_sql::store::{PackedPuts, Page, Put};
+use trandb_sql::store::{Mutation, PackedPuts, Page};
 use trandb_sql::{Result, SqlError};
 
 /// The pause before retrying writes that a partition has rejected.
@@ -72,10 +73,10 @@ impl Source {
     }
 
     /// See `Transactions::ingest`.
-    pub(super) async fn write_batch(&self, puts: Vec<Put>) -> Result<usize> {
+    pub(super) async fn write_batch(&self, puts: Vec<Mutation>) -> Result<usize> {
         let mut first_refused = puts.len();
         let mut pending: Vec<(usize, Write)> = Vec::with_capacity(puts.len());
-        for (place, Put { keyspace, key, value, is_new }) in puts.into_iter().enumerate() {
+        for (place, Mutation { keyspace, key, value, is_new, .. }) in puts.into_iter().enumerate() {
             pending.push((
                 place,
                 self.one(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?,

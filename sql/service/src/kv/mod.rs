@@ -1,20 +1,17 @@
 //! Implements the traits of [`trandb_sql::kv`] on the node's [`Backend`](trandb_backend::Backend). Nothing here knows the wire protocol.
 
-mod autocommit;
 mod batch_scan;
 pub(crate) mod counters;
-pub(crate) mod errors;
 pub(crate) mod external;
 pub(crate) mod forwarded;
 mod ingest;
 mod publishers;
 pub(crate) mod pushdown;
+mod reader;
 mod replication;
 pub(crate) mod roles;
 mod scratch;
 pub(crate) mod sessions;
 mod slot_lease;
-mod snapshots;
 pub(crate) mod store;
-mod transaction;
 pub(crate) mod watch;

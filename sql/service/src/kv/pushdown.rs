@@ -4,9 +4,8 @@
 //! fragment, the rows are fetched and processed locally.
 
 use super::batch_scan;
-use super::errors::translated;
+use super::reader::scan_of;
 use super::store::{REQUEST_MAX, Source};
-use super::transaction::{page_of, scan_of};
 use super::watch::Limits;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -20,12 +19,14 @@ use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
+use trandb_coordinator::page_of;
 use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::encoding::{Loaded, requests};
+use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{
     Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
-use trandb_sql::store::{Range, Reading};
+use trandb_sql::store::{Range, ReadMode};
 use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError};
 
@@ -78,7 +79,7 @@ struct Done {
 impl Rest {
     /// A request for a range of this partition.
     fn request(&self, range: Range) -> ScanRequest {
-        ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range).0 }
+        ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range) }
     }
 
     /// Reads the next page and runs a fragment on it. Returns the rows that are ready, and whether there are more pages.
@@ -93,7 +94,7 @@ impl Rest {
             start: self.start.clone(),
             end: self.end.clone(),
             limit: PAGE,
-            how: Reading::Snapshot,
+            how: ReadMode::Snapshot,
         };
         let page = self.read_page(run, (range.clone(), false), (&scan, &get), &failed).await?;
         let parents = match run.parents_of(&page, &range) {
@@ -399,7 +400,7 @@ pub(crate) fn send(
 ) -> Result<Option<Box<dyn Answers>>> {
     let Range { keyspace, start, end, .. } = range.clone();
     let placed =
-        source.backend.placed(&ScanRequest { at: Some(at), ..scan_of(range).0 }).map_err(translated)?;
+        source.backend.placed(&ScanRequest { at: Some(at), ..scan_of(range) }).map_err(translated)?;
     if fragment.joined_keyspace().is_some_and(|joined| !is_colocated(source, &keyspace, joined, &placed)) {
         return Ok(None);
     }

@@ -1,8 +1,7 @@
 //! Replication slots, and the reads of logical decoding.
 
-use super::errors::translated;
 use super::slot_lease::{LeasedSlot, START_OVER, slot_named};
-use super::store::{REQUEST_MAX, Source, TO_2000};
+use super::store::{REQUEST_MAX, Source};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::ops::Range;
@@ -12,12 +11,15 @@ use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Jobs, SlotCommand, SlotOwner};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
+use trandb_sql::kv::Transactions;
 use trandb_sql::kv::replication::{
     Consumed, KeyAt, LogPosition, LogValue, NewSlot, OwnedSlot, Replication, Slot, Version, Versions,
     is_table_copy,
 };
+use trandb_sql::kv::translated;
 use trandb_sql::kv::{Runtime, repeat_if_unknown};
 use trandb_sql::store::CATALOG;
+use trandb_sql::store::TO_2000;
 use trandb_sql::{Result, SqlError, state};
 
 fn unreadable(reason: &str) -> SqlError {
@@ -33,11 +35,6 @@ fn converted(versions: Vec<KeyVersion>) -> Vec<Version> {
 }
 
 impl Source {
-    pub(super) async fn skip_timestamps(&self, count: u64) -> Result<()> {
-        let feeds = self.slot_feeds()?;
-        self.ask(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
-    }
-
     async fn read_slots<T: Default>(&self, select: impl FnOnce(&Jobs) -> T) -> Result<T> {
         // A backend without history has none.
         let Ok(feeds) = self.slot_feeds() else { return Ok(T::default()) };

@@ -1,11 +1,11 @@
 //! Users, roles and privileges, translated between the cluster and SQL.
 
-use super::errors::translated;
 use super::store::{REQUEST_MAX, Source};
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_backend::Backend;
 use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Proof, Rules, SignedIn, UserId};
 use trandb_cluster::{Error, ErrorCode};
+use trandb_sql::kv::translated;
 use trandb_sql::privileges::{
     Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, Roles, User,
 };

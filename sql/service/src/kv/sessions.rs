@@ -2,7 +2,6 @@
 //!
 //! A session's process ID holds its node's number above a counter, so it is unique in the cluster and tells which node to ask.
 
-use super::errors::translated;
 use super::store::Source;
 use crate::activity;
 use crate::connection::{SessionMessage, SqlControl};
@@ -23,6 +22,7 @@ use tokio::time::Instant;
 use trandb_backend::{Origin, SessionRequest};
 use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId};
+use trandb_sql::kv::translated;
 use trandb_sql::session::{OfNode, Prepared, Session};
 use trandb_sql::store::{Activity, Signal, WeakLock};
 use trandb_sql::{Result, SqlError, state};

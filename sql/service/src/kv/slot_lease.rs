@@ -1,6 +1,5 @@
 //! A session's ownership of a replication slot. A task renews the lease, so that a slow client or a long transaction cannot let it expire.
 
-use super::errors::translated;
 use super::store::{REQUEST_MAX, Source};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,6 +13,7 @@ use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, Timestamp};
 use trandb_sql::kv::repeat_if_unknown;
 use trandb_sql::kv::replication::{OwnedSlot, Progress, Slot};
+use trandb_sql::kv::translated;
 use trandb_sql::{Result, SqlError, state};
 
 /// The time between two reports. Each is an entry in the system group's log.

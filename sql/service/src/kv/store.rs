@@ -1,11 +1,9 @@
 //! SQL's database interface: transactions over keyspaces.
 
-use super::autocommit::Autocommit;
-use super::errors::{translated, unexpected};
-use super::forwarded::{ForwardedCommit, Worker};
+use super::forwarded::Worker;
+use super::reader::Reader;
 use super::roles::AuthorityCache;
 use super::scratch::OnDisk;
-use super::transaction::Transaction;
 use crate::options::SqlOptions;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -14,7 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_backend::{Backend, COPY_AGE_MS_MAX, RequestContext};
+pub(crate) use trandb_backend::{REQUEST_MAX, RETRY_PAUSE};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::change::Change;
 use trandb_cluster::colocation::TableHome;
@@ -28,40 +28,23 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_memory::{Account, Owner};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::budget::check_cancelled;
+use trandb_sql::kv::translated;
 use trandb_sql::kv::{
     AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Feature,
-    Keyspaces, KvTransaction, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
+    Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
     repeat_if_unknown,
 };
+use trandb_sql::kv::{Database, ForwardedCommit, SnapshotReader};
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, KeyspaceHome, Notification, PackedPuts, Page, Placement, PolicyOptions, Put,
-    ReadAt, Signal, Snapshot, TransactionSize, WeakLock,
+    Activity, Begin, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement,
+    PolicyOptions, ReadAt, Signal, Snapshot, TransactionSize, WeakLock,
 };
+use trandb_sql::store::{ReadScope, TO_2000};
 use trandb_sql::{Result, SqlError, state};
-
-/// How long one request to the database may take, a wait for a lock included.
-pub(crate) const REQUEST_MAX: Duration = Duration::from_secs(30);
-
-/// A request is retried for this long even if its statement is cancelled, so that the statement's cleanup outlasts a failover.
-const FAILOVER: Duration = Duration::from_secs(3);
-
-/// The pause between two requests to a partition that has no leader.
-pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
 const AHEAD_MICROS_MAX: i64 = 100_000;
-
-/// Microseconds from 1970 to 2000.
-pub(crate) const TO_2000: i64 = 946_684_800_000_000;
-
-/// The timestamp of a past state. For a time, the first one of its millisecond.
-pub(crate) fn timestamp_of(at: ReadAt) -> Timestamp {
-    match at {
-        ReadAt::Time(micros) => Timestamp::from_millis(u64::try_from((micros + TO_2000) / 1000).unwrap_or(0)),
-        ReadAt::Snapshot(Snapshot(timestamp)) => Timestamp(timestamp),
-    }
-}
 
 /// The identity and the address of a client.
 #[derive(Debug, Clone, Copy)]
@@ -77,19 +60,8 @@ impl User {
     }
 }
 
-/// Whether to repeat a failed request after a [`PAUSE`]. A request behind a large commit gets a new deadline, like a lock wait,
-/// until its statement is cancelled.
-pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
-    if error.is_behind_staged_commit() {
-        if check_cancelled().is_err() {
-            return false;
-        }
-        context.deadline = Instant::now() + REQUEST_MAX;
-    }
-    let left = context.deadline.saturating_duration_since(Instant::now());
-    error.code == ErrorCode::Unavailable
-        && left > PAUSE
-        && (left + FAILOVER > REQUEST_MAX || check_cancelled().is_ok())
+pub(crate) fn unexpected(answer: impl std::fmt::Debug) -> SqlError {
+    SqlError::internal(format!("unexpected response to a write: {answer:?}"))
 }
 
 fn invalid_policy(why: String) -> SqlError {
@@ -115,16 +87,6 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// A timestamp after every commit so far. It is that of a new transaction id.
-    pub(crate) async fn fresh_timestamp(&self) -> Result<Timestamp> {
-        match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {
-            TxnResponse::Names { first, .. } => Ok(first.begin),
-            other => Err(SqlError::internal(format!(
-                "unexpected response to a request for transaction ids: {other:?}"
-            ))),
-        }
-    }
-
     pub(crate) fn new(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
         Self {
             backend,
@@ -163,7 +125,9 @@ impl Source {
         let mut context = self.user.context(within);
         loop {
             match ask(context).await {
-                Err(error) if may_retry(&error, &mut context) => tokio::time::sleep(PAUSE).await,
+                Err(error) if context.may_retry(&error, || check_cancelled().is_err()) => {
+                    tokio::time::sleep(RETRY_PAUSE).await
+                }
                 answer => return answer,
             }
         }
@@ -247,18 +211,67 @@ impl Source {
 }
 
 impl Transactions for Source {
-    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
-        let source = self.clone();
+    fn to_shared(&self) -> Arc<dyn Database> {
+        Arc::new(self.clone())
+    }
+
+    fn begin_transaction(&self, options: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>> {
         Box::pin(async move {
-            if !begin.is_failed {
-                source.catalog().await?;
-            }
-            Ok(match begin.once {
-                Some(once) => Box::new(Autocommit::new(source, once, begin.at.map(timestamp_of)))
-                    as Box<dyn KvTransaction>,
-                None => Box::new(Transaction::new(source, begin)),
-            })
+            self.ask(REQUEST_MAX, |context| self.backend.begin_session(options.clone(), context))
+                .await
+                .map_err(translated)
         })
+    }
+
+    fn reader(&self, scope: ReadScope, at: Option<Timestamp>) -> Result<Box<dyn SnapshotReader>> {
+        Ok(Box::new(Reader::new(self.clone(), scope, at)))
+    }
+
+    fn write_one(
+        &self,
+        mutation: Mutation,
+        before: Option<Timestamp>,
+    ) -> BoxFuture<'_, Result<Option<bool>>> {
+        Box::pin(async move {
+            let Mutation { keyspace, key, value, is_new, .. } = mutation;
+            let write =
+                self.one(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?;
+            match self.write_autocommit(Write { unless_locked: is_new, before, ..write }).await {
+                Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
+                Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
+                Ok(other) => Err(unexpected(other)),
+                // Only a transaction can wait for a lock or renew a lease.
+                Err(error) if error.is_retryable() => Ok(None),
+                Err(error) => Err(error),
+            }
+        })
+    }
+
+    /// It is that of a new transaction ID.
+    fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>> {
+        Box::pin(async move {
+            match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {
+                TxnResponse::Names { first, .. } => Ok(first.begin),
+                other => Err(SqlError::internal(format!(
+                    "unexpected response to a request for transaction ids: {other:?}"
+                ))),
+            }
+        })
+    }
+
+    fn skip_timestamps(&self, count: u64) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let feeds = self.slot_feeds()?;
+            self.ask(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
+        })
+    }
+
+    fn is_forwarded(&self) -> bool {
+        self.worker.is_some()
+    }
+
+    fn take_forwarded_commit(&self) -> Option<Arc<ForwardedCommit>> {
+        self.worker.as_ref()?.replace_commit(None)
     }
 
     fn transaction_limits(&self) -> TransactionSize {
@@ -294,11 +307,7 @@ impl Transactions for Source {
         Some(self)
     }
 
-    fn can_ingest(&self) -> bool {
-        true
-    }
-
-    fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+    fn ingest(&self, puts: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(self.write_batch(puts))
     }
 
@@ -306,16 +315,8 @@ impl Transactions for Source {
         self.options.bulk_rows
     }
 
-    fn can_ingest_sorted(&self) -> bool {
-        true
-    }
-
     fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight {
         self.start_ingest(keyspace, puts)
-    }
-
-    fn can_load_indexes(&self) -> bool {
-        true
     }
 
     fn changed_keys<'a>(
@@ -329,6 +330,14 @@ impl Transactions for Source {
 }
 
 impl Keyspaces for Source {
+    fn keyspace_id(&self, name: &str) -> Option<u32> {
+        self.backend.keyspace(Some(name)).ok().map(|id| id.0)
+    }
+
+    fn create_catalog(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.catalog())
+    }
+
     fn create_keyspace(
         &self,
         name: &str,

@@ -1,11 +1,11 @@
 //! Decides whether heavy work for a statement may go on. See `trandb_sql::budget`.
 
-use super::errors::out_of_memory;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
 use trandb_backend::Backend;
 use trandb_sql::budget::{Watch, watched};
+use trandb_sql::kv::node_out_of_memory;
 use trandb_sql::session::Session;
 use trandb_sql::{Result, SqlError, state};
 
@@ -52,7 +52,7 @@ impl Watch for Limits {
         if self.is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(SqlError::canceled());
         }
-        self.backend.check_memory(bytes as u64).map_err(out_of_memory)
+        self.backend.check_memory(bytes as u64).map_err(node_out_of_memory)
     }
 
     fn interrupts_waits(&self) -> bool {

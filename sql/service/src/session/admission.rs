@@ -2,7 +2,6 @@
 
 use super::client::End;
 use crate::engine::SqlEngine;
-use crate::kv::errors::translated;
 use crate::kv::roles::DEFAULT_USER;
 use crate::kv::store::User;
 use std::collections::BTreeMap;
@@ -11,6 +10,7 @@ use std::time::Duration;
 use trandb_backend::{Backend, Place};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
+use trandb_sql::kv::translated;
 use trandb_sql::session::decoding::Consumer;
 use trandb_sql::session::{Prepared, Session};
 use trandb_sql::types::Type;

@@ -13,8 +13,8 @@ use trandb_sql_catalog::advisor::{Action, Mode, SECOND, Situation};
 use trandb_sql_catalog::catalog::auto_index::{Decision, Reason, State};
 use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::index::markers;
-use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode, Once};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode, ReadScope};
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, lock_key, write_object};
 use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::Result;
@@ -89,7 +89,7 @@ impl Session {
             let mut store = self
                 .shared
                 .database
-                .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
+                .begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() })
                 .await?;
             let found = first_marker(&mut *store, index).await;
             store.abort().await;
@@ -161,7 +161,7 @@ impl Session {
     /// Locks a table and the catalog's version, and returns that version of the catalog. None if a lock is taken.
     async fn try_lock_catalog(
         &self,
-        store: &mut dyn KvTransaction,
+        store: &mut SqlTransaction,
         table: ObjectId,
     ) -> Result<Option<Arc<Catalog>>> {
         let table_key = lock_key(&Resource::Object(table));
@@ -178,7 +178,7 @@ impl Session {
 /// Writes a table's record.
 ///
 /// A removed index gets its marker in the same transaction. Its keyspace is left to the search for orphans, which outwaits all transactions.
-async fn write_table(store: &mut dyn KvTransaction, old: &Table, new: &Arc<Table>) -> Result<()> {
+async fn write_table(store: &mut SqlTransaction, old: &Table, new: &Arc<Table>) -> Result<()> {
     for index in &old.indexes {
         if new.indexes.iter().all(|other| other.id != index.id) {
             store.write(&index.keyspace, markers::REMOVED.into(), Some(Bytes::new())).await?;

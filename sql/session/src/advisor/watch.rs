@@ -13,8 +13,7 @@ use trandb_sql_catalog::advisor::{Analysis, Candidate, Label, Mode, Write, is_el
 use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, TriggerEvent};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::statistics::{query_id, without_constants};
-use trandb_sql_catalog::store::Amendment;
-use trandb_sql_exec::kv::{Fault, KvTransaction};
+use trandb_sql_exec::kv::{Fault, SqlTransaction};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, Plan};
 use trandb_sql_planner::optimize::advice::{candidates, each_index, each_scan_mut};
@@ -112,7 +111,7 @@ fn text_of(prepared: &Prepared) -> Arc<str> {
 }
 
 /// None if an automatic index is complete at the store's snapshot.
-pub(super) async fn first_marker(store: &mut dyn KvTransaction, index: &Index) -> Result<Option<Bytes>> {
+pub(super) async fn first_marker(store: &mut SqlTransaction, index: &Index) -> Result<Option<Bytes>> {
     let mut range = markers::range(index);
     loop {
         let page = store.scan(range.clone()).await?;
@@ -170,7 +169,7 @@ impl Session {
         for (index, _) in read.values() {
             let open = self.transaction();
             if may_read && open.begin.once.is_none() {
-                open.store.amend(Amendment::DoubleLimits).await?;
+                open.store.double_limits().await?;
             }
             if !may_read || first_marker(&mut *open.store, index).await?.is_some() {
                 let mut bound = self.bind_again(execution)?;

@@ -20,8 +20,7 @@ use rows::CursorRows;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::ObjectId;
-use trandb_sql_catalog::store::Amendment;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -186,7 +185,7 @@ impl Session {
             session.open.as_ref().is_some_and(|open| open.store.views.is_read_by(&query.view, keyspace))
         })
         .await?;
-        self.transaction().store.amend(Amendment::Discard(keyspace.clone())).await
+        self.transaction().store.discard(keyspace).await
     }
 
     pub(super) async fn declare(

@@ -2,11 +2,11 @@
 
 use crate::Session;
 use crate::planning::Planned;
-use crate::views::CursorView;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::store::CATALOG;
 use trandb_sql_exec::exec::SuspendedQuery;
+use trandb_sql_exec::kv::CursorView;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan, RowsSource};
 use trandb_sql_types::error::Result;

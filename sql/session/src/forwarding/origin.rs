@@ -8,7 +8,7 @@ use crate::{Answer, Planned, Prepared, Session, Settings};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Volatility};
-use trandb_sql_catalog::store::Once;
+use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_expr::plan::{Expr, Kind, Plan, RowsSource, SubplanKind};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::Result;
@@ -145,8 +145,8 @@ impl Session {
     fn is_worth_forwarding(&self, plans: &Plans, catalog: &Arc<Catalog>) -> bool {
         let mut uses_data = match &*plans.generic {
             Planned::Query(query) => match plans.once.get_or_init(|| query.plan.once()) {
-                Some(Once::Nothing | Once::Key) => return false,
-                Some(Once::More) | None => false,
+                Some(ReadScope::Nothing | ReadScope::Key) => return false,
+                Some(ReadScope::More) | None => false,
             },
             Planned::Change(..) => true,
             Planned::Other => return false,

@@ -4,7 +4,7 @@ use super::aggregates::{chunked_relation, whole_buckets_end};
 use super::{invalid, owned_hypertable, refuse_arguments};
 use crate::natives::{Call, set_of};
 use trandb_sql_catalog::catalog::{Hypertable, Table, TimeSpan};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_exec::exec::chunks::{Operation, list_chunks, require_all_rows};
 use trandb_sql_exec::exec::compressed::compressed_chunks;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -104,7 +104,8 @@ pub(super) async fn convert_chunk(call: Call<'_>, operation: Operation) -> Resul
     let (times, current) =
         (TimeSpan { first, last: first }, Some(table.chunk_of(first)).filter(|chunk| chunk.first == first));
     let mut compressed =
-        compressed_chunks(&table, times, Reading::Current, &mut call.session.exec(&environment, &[])).await?;
+        compressed_chunks(&table, times, ReadMode::Current, &mut call.session.exec(&environment, &[]))
+            .await?;
     compressed.retain(|chunk| chunk.first == first);
     let chunk = current.or(compressed.first().copied()).ok_or_else(missing)?;
 

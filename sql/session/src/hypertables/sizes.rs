@@ -4,7 +4,7 @@ use super::readable_hypertable;
 use crate::natives::{Call, set_of};
 use trandb_sql_catalog::catalog::TimeSpan;
 use trandb_sql_catalog::columnar::Batch;
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_exec::exec::chunks::list_chunks;
 use trandb_sql_exec::exec::compressed::{Batches, Selection};
 use trandb_sql_types::error::Result;
@@ -31,7 +31,7 @@ async fn measure(call: Call<'_>) -> Result<Vec<(String, Option<Sizes>)>> {
     let (exec, mut all) = (&mut call.session.exec(&environment, &[]), Vec::new());
     for (chunk, is_compressed) in list_chunks(&table, TimeSpan::ALL, exec).await? {
         let (mut batches, mut sizes) =
-            (Batches::new(&table, vec![chunk], Selection::all(&table), Reading::Current), Sizes::default());
+            (Batches::new(&table, vec![chunk], Selection::all(&table), ReadMode::Current), Sizes::default());
         while is_compressed && let Some(stored) = batches.next(exec).await? {
             let batch = Batch::parse(&stored.value)?;
             sizes = sum(

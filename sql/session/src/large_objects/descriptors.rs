@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{LargeObjectStore, Privileges};
 use trandb_sql_catalog::large_objects::{LargeObject, PRIVILEGES};
 use trandb_sql_catalog::store::{Begin, ReadAt, Snapshot};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Opening more descriptors in one transaction fails with `54000`. JDBC keeps one open for each `Blob` that it has read.
@@ -35,7 +35,7 @@ impl Descriptor {
     }
 
     /// Returns None if the transaction does not see the version that was opened.
-    async fn read_opened(&self, transaction: &mut dyn KvTransaction, length: i64) -> Result<Option<Vec<u8>>> {
+    async fn read_opened(&self, transaction: &mut SqlTransaction, length: i64) -> Result<Option<Vec<u8>>> {
         let mut storage = Storage::new(transaction, &self.store);
         if storage.get(self.opened.id).await?.is_none_or(|found| found.version != self.opened.version) {
             return Ok(None);

@@ -5,9 +5,9 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{LargeObjectStore, Table};
 use trandb_sql_catalog::large_objects::{LargeObject, PAGE_BYTES};
-use trandb_sql_catalog::store::{Lock, LockMode, Range, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
 use trandb_sql_catalog::stored::{read_row, row_key, row_value};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::invalid;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -38,13 +38,13 @@ fn pages_of(start: i64, end: i64) -> std::ops::Range<i64> {
 
 /// The large objects of one database, as one transaction sees them.
 pub(super) struct Storage<'a> {
-    transaction: &'a mut dyn KvTransaction,
+    transaction: &'a mut SqlTransaction,
     metadata: Table,
     pages: Table,
 }
 
 impl<'a> Storage<'a> {
-    pub(super) fn new(transaction: &'a mut dyn KvTransaction, store: &LargeObjectStore) -> Self {
+    pub(super) fn new(transaction: &'a mut SqlTransaction, store: &LargeObjectStore) -> Self {
         Self { transaction, metadata: store.metadata_table(), pages: store.pages_table() }
     }
 
@@ -63,14 +63,14 @@ impl<'a> Storage<'a> {
     pub(super) async fn get(&mut self, id: u32) -> Result<Option<LargeObject>> {
         let key = self.key(id);
         let value =
-            self.transaction.get(&self.metadata.rows.keyspace, key.clone(), Reading::Snapshot).await?;
+            self.transaction.get(&self.metadata.rows.keyspace, key.clone(), ReadMode::Snapshot).await?;
         value.map(|value| self.decode(key, value)).transpose()
     }
 
     /// Returns the objects from a key on, and the key at which to continue.
     pub(super) async fn list(&mut self, start: Bytes) -> Result<(Vec<LargeObject>, Option<Bytes>)> {
         let keyspace = self.metadata.rows.keyspace.clone();
-        let range = Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how: Reading::Snapshot };
+        let range = Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how: ReadMode::Snapshot };
         let page = self.transaction.scan(range).await?;
         let objects = page.entries.into_iter().map(|(key, value)| self.decode(key, value));
         Ok((objects.collect::<Result<_>>()?, page.next))
@@ -83,7 +83,7 @@ impl<'a> Storage<'a> {
             self.transaction.lock(&self.metadata.rows.keyspace, from_ref(&key), lock).await?.pop().flatten();
         let latest = value.map(|value| self.decode(key, value)).transpose()?;
         if !self.transaction.has_single_snapshot() {
-            self.transaction.begin_statement().await?;
+            self.transaction.begin_statement();
         } else if self.get(id).await? != latest {
             let message = "could not serialize access due to concurrent update";
             return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
@@ -124,7 +124,7 @@ impl<'a> Storage<'a> {
             let keys: Vec<Bytes> =
                 (first..pages.end).take(ROWS_AT_ONCE).map(|page| self.page_key(object.id, page)).collect();
             let values =
-                self.transaction.get_all(&self.pages.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
+                self.transaction.get_all(&self.pages.rows.keyspace, keys.clone(), ReadMode::Snapshot).await?;
             for (page, (key, value)) in (first..).zip(keys.into_iter().zip(values)) {
                 let offset = page * PAGE_BYTES;
                 let data = self.decode_page(key, value)?;
@@ -176,7 +176,7 @@ impl<'a> Storage<'a> {
             return Ok(Vec::new());
         }
         let key = self.page_key(object.id, page);
-        let value = self.transaction.get(&self.pages.rows.keyspace, key.clone(), Reading::Snapshot).await?;
+        let value = self.transaction.get(&self.pages.rows.keyspace, key.clone(), ReadMode::Snapshot).await?;
         Ok(self.decode_page(key, value)?.to_vec())
     }
 
@@ -198,7 +198,7 @@ impl<'a> Storage<'a> {
                 start,
                 end: Some(end.clone()),
                 limit: ROWS_AT_ONCE,
-                how: Reading::Snapshot,
+                how: ReadMode::Snapshot,
             };
             let found = self.transaction.scan(range).await?;
             for (key, value) in found.entries {

@@ -25,7 +25,7 @@ use staging::{keeps_columns, with_additions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, LoadState, Object, ObjectId, TEMPORARY, Table};
-use trandb_sql_catalog::store::{Isolation, Reading};
+use trandb_sql_catalog::store::{Isolation, ReadMode};
 use trandb_sql_ddl::Writers;
 use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::Result;
@@ -218,7 +218,7 @@ impl Session {
             let shared = self.shared.clone();
             let mut schema = self.schema(&shared, &environment, Catalog::clone(after))?;
             schema.writers = Writers::Enforcing;
-            let checked = schema.check_new_rules(old, new, Reading::Snapshot).await;
+            let checked = schema.check_new_rules(old, new, ReadMode::Snapshot).await;
             self.roll_back().await;
             checked?;
         }

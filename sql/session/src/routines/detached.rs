@@ -2,13 +2,14 @@
 //!
 //! The function runs in a session of its own whose database refuses every request, so it never waits.
 
-use super::unavailable::{NoTransaction, REFUSED, Unavailable};
+use super::unavailable::{REFUSED, Unavailable};
 use crate::{Session, Shared};
 use futures_util::FutureExt;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Routine;
 use trandb_sql_catalog::store::Begin;
 use trandb_sql_exec::exec::{Host, Invocation};
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::DetachedSession;
 use trandb_sql_expr::functions::routines::CallSignature;
@@ -37,12 +38,8 @@ pub(crate) fn detached_session(environment: &Environment) -> Box<dyn DetachedSes
     }
     session.acting = Some(environment.authority.clone());
     (session.nesting.frame.depth, session.nesting.is_catalog_fixed) = (environment.frame.depth, true);
-    session.adopt(
-        Box::new(NoTransaction),
-        Begin { read_only: true, ..Begin::default() },
-        environment.catalog.clone(),
-        false,
-    );
+    let store = session.store_on(KvTransaction::detached(session.shared.database.clone()), false);
+    session.adopt(store, Begin { read_only: true, ..Begin::default() }, environment.catalog.clone(), false);
     Box::new(session)
 }
 

@@ -10,7 +10,7 @@ use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::counters::Counts;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::{Host, Invocation};
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::locks::TransactionLocks;
 use trandb_sql_exec::sequences::Given;
 use trandb_sql_expr::functions::Environment;
@@ -18,11 +18,11 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 impl Host for Session {
-    fn store(&self) -> &(dyn KvTransaction + 'static) {
+    fn store(&self) -> &SqlTransaction {
         &*self.open.as_ref().expect("a statement runs in a transaction").store
     }
 
-    fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static) {
+    fn store_mut(&mut self) -> &mut SqlTransaction {
         &mut *self.transaction().store
     }
 

@@ -4,14 +4,17 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::future::ready;
 use std::sync::Arc;
-use std::time::Duration;
+use trandb_api::Timestamp;
+use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
-    Activity, Amendment, Begin, KeyspaceHome, Lock, Page, Placement, Put, Range, Reading, Values, WeakLock,
+    Activity, KeyspaceHome, Lock, Mutation, PackedPuts, Page, Placement, Range, ReadMode, ReadScope,
+    Snapshot, Values, WeakLock,
 };
 use trandb_sql_exec::kv::{
-    AccessControl, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Feature, GuardedAdd,
-    Keyspaces, KvTransaction, Publishers, Resources, Runtime, Transactions, VersionGates,
+    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Database,
+    Feature, GuardedAdd, Keyspaces, Publishers, Resources, Runtime, SnapshotReader, Transactions,
+    VersionGates,
 };
 use trandb_sql_expr::functions::environment::Clock;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -19,11 +22,16 @@ use trandb_sql_types::error::{Result, SqlError, state};
 /// The state of a refusal within the function, where no handler may catch it.
 pub(super) const REFUSED: &str = state::CANNOT_CONNECT_NOW;
 
+fn refusal() -> SqlError {
+    SqlError::new(REFUSED, "a detached session has no database")
+}
+
 fn refuse<T: Send + 'static>() -> BoxFuture<'static, Result<T>> {
-    Box::pin(ready(Err(SqlError::new(REFUSED, "a detached session has no database"))))
+    Box::pin(ready(Err(refusal())))
 }
 
 /// A database without data.
+#[derive(Clone)]
 pub(super) struct Unavailable {
     pub(super) authority: Arc<Authority>,
     pub(super) now: i64,
@@ -32,12 +40,52 @@ pub(super) struct Unavailable {
 }
 
 impl Transactions for Unavailable {
-    fn begin(&self, _: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
+    fn to_shared(&self) -> Arc<dyn Database> {
+        Arc::new(self.clone())
+    }
+
+    fn begin_transaction(&self, _: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>> {
+        refuse()
+    }
+
+    fn reader(&self, _: ReadScope, _: Option<Timestamp>) -> Result<Box<dyn SnapshotReader>> {
+        Err(refusal())
+    }
+
+    fn write_one(&self, _: Mutation, _: Option<Timestamp>) -> BoxFuture<'_, Result<Option<bool>>> {
+        refuse()
+    }
+
+    fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>> {
+        refuse()
+    }
+
+    fn skip_timestamps(&self, _: u64) -> BoxFuture<'_, Result<()>> {
+        refuse()
+    }
+
+    fn ingest(&self, _: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
+        refuse()
+    }
+
+    fn ingest_sorted(&self, _: &str, _: PackedPuts) -> BatchInFlight {
+        Box::pin(ready(Err(refusal())))
+    }
+
+    fn changed_keys<'a>(&'a self, _: &'a str, _: Bytes, _: Snapshot) -> BoxFuture<'a, Result<Page>> {
         refuse()
     }
 }
 
 impl Keyspaces for Unavailable {
+    fn keyspace_id(&self, _: &str) -> Option<u32> {
+        None
+    }
+
+    fn create_catalog(&self) -> BoxFuture<'_, Result<()>> {
+        refuse()
+    }
+
     fn create_keyspace(&self, _: &str, _: Placement, _: KeyspaceHome<'_>) -> BoxFuture<'static, Result<()>> {
         refuse()
     }
@@ -123,57 +171,5 @@ impl Runtime for Unavailable {
 
     fn random(&self) -> u64 {
         self.node.as_ref().map_or(0, |node| node.entropy())
-    }
-}
-
-pub(super) struct NoTransaction;
-
-impl KvTransaction for NoTransaction {
-    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(ready(Ok(())))
-    }
-    fn has_single_snapshot(&self) -> bool {
-        false
-    }
-    fn amend(&mut self, _: Amendment) -> BoxFuture<'_, Result<()>> {
-        Box::pin(ready(Ok(())))
-    }
-    fn try_lock<'a>(
-        &'a mut self,
-        _: &'a Arc<str>,
-        _: &'a [Bytes],
-        _: Lock,
-        _: Duration,
-    ) -> BoxFuture<'a, Result<Option<Values>>> {
-        refuse()
-    }
-    fn written(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
-        refuse()
-    }
-    fn get<'a>(&'a mut self, _: &'a Arc<str>, _: Bytes, _: Reading) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        refuse()
-    }
-    fn get_all<'a>(
-        &'a mut self,
-        _: &'a Arc<str>,
-        _: Vec<Bytes>,
-        _: Reading,
-    ) -> BoxFuture<'a, Result<Values>> {
-        refuse()
-    }
-    fn scan(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
-        refuse()
-    }
-    fn scan_reverse(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
-        refuse()
-    }
-    fn write_all(&mut self, _: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
-        refuse()
-    }
-    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {
-        refuse()
-    }
-    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(ready(()))
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::subscriptions::{SubscribedTables, Subscription};
 use trandb_sql_catalog::store::{CATALOG, Isolation};
 use trandb_sql_ddl::SubscriptionChange;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::subscriptions::{AppliedCommit, Progress, copy_key, progress_key};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -169,7 +169,7 @@ impl Session {
             (change.old.as_ref(), change.new.as_ref().and_then(|new| catalog.subscription_named(&new.name)));
         let id = new.or(old).ok_or_else(concurrent_change)?.id;
 
-        let store: &mut dyn KvTransaction = &mut *self.transaction().store;
+        let store: &mut SqlTransaction = &mut *self.transaction().store;
         let mut progress = Progress::lock(store, id).await?.unwrap_or_default();
         let old_tables = old.map(|old| old.tables.clone()).unwrap_or_default();
         for (table, is_copied) in old_tables.iter() {

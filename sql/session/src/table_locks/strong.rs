@@ -15,7 +15,8 @@ use trandb_sql_catalog::catalog::{
     AccessData, AccessRecord, Catalog, Excluded, LockHolder, Lockers, ObjectId, TEMPORARY, TableLocks,
 };
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode as KeyMode, LockTarget};
-use trandb_sql_exec::kv::{Feature, KvTransaction};
+use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{Feature, SqlTransaction};
 use trandb_sql_exec::locks::{
     Grant, HeldTables, TableRequest, TableUsers, awaited_uses, holder_key, table_keys, table_users,
     waiter_token,
@@ -82,8 +83,12 @@ impl Session {
             return Ok(false);
         }
         if open.store.locks.tables.companion.is_none() {
-            let companion =
-                open.store.locks.tables.companion.insert(database.begin(Begin::lock_holder()).await?);
+            let companion = open
+                .store
+                .locks
+                .tables
+                .companion
+                .insert(Box::new(KvTransaction::begin(database.clone(), Begin::lock_holder()).await?));
             companion.join_session(&self.locks.transactions);
         }
         self.register_table_user();
@@ -184,7 +189,7 @@ impl Session {
     /// Locks keys of a table in the given transaction, or else in the companion.
     pub(super) async fn lock_keys(
         &mut self,
-        mut store: Option<&mut dyn KvTransaction>,
+        mut store: Option<&mut SqlTransaction>,
         (keys, mode): (&[Bytes], KeyMode),
         table: ObjectId,
         wait: Wait,
@@ -329,7 +334,7 @@ impl Session {
         if let Some(companion) = &mut held.companion {
             for modes in modes.chunks(KEYS_AT_ONCE) {
                 // The locks then last until the transaction ends.
-                drop(companion.unlock(CATALOG, modes.to_vec()).await);
+                drop(companion.unlock(CATALOG, modes).await);
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::kv::Fault;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
-use trandb_sql_catalog::store::{Lock, LockMode, Reading, Values};
+use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -51,7 +51,7 @@ impl TableAccess for ChunkedTable {
                 }
                 // This precedes the lock, after which a serializable transaction would read the entry's newest value.
                 let is_in_snapshot = exec.store.has_single_snapshot()
-                    && find_unique(exec, table, index, new, Reading::Checked).await?.is_some();
+                    && find_unique(exec, table, index, new, ReadMode::Checked).await?.is_some();
                 if let Some(row) = RowTable.find_conflict(table, index, new, updates, exec).await? {
                     return Ok(Some(row));
                 }

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Hypertable, Table, TimeSpan};
 use trandb_sql_catalog::encoding::KeyBuilder;
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -62,7 +62,7 @@ impl RowCursor {
             start,
             end: None,
             limit: self.limit,
-            how: Reading::Current,
+            how: ReadMode::Current,
         };
         let page =
             crate::kv::rows::scan_stored(&mut *exec.store, range, &|column| !table.has_dropped(column))
@@ -106,7 +106,7 @@ pub fn list_chunks<'f>(
 ) -> BoxFuture<'f, Result<BTreeMap<TimeSpan, bool>>> {
     Box::pin(async move {
         exec.store.flush().await?;
-        let compressed = compressed_chunks(table, within, Reading::Current, exec).await?;
+        let compressed = compressed_chunks(table, within, ReadMode::Current, exec).await?;
         let mut chunks: BTreeMap<TimeSpan, bool> =
             compressed.into_iter().map(|chunk| (chunk, true)).collect();
 

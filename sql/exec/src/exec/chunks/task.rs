@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Table, TimeSpan};
 use trandb_sql_catalog::columnar::{batches_of, chunk_key};
-use trandb_sql_catalog::store::{Lock, LockMode, Range, Reading, Values};
+use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -82,7 +82,7 @@ impl Task {
                     .await?[0]
                     .is_some();
                 if exec.store.has_single_snapshot()
-                    && exec.store.get(keyspace, marker.clone(), Reading::Current).await?.is_some()
+                    && exec.store.get(keyspace, marker.clone(), ReadMode::Current).await?.is_some()
                         != is_marked
                 {
                     return Err(concurrent_update());
@@ -142,10 +142,11 @@ impl Task {
     ) -> Result<bool> {
         let ((start, end), drops) = (batches_of(self.chunk, &[], None), self.operation == Operation::Drop);
         let limit = if drops { STEP_BATCHES_DROPPED } else { STEP_BATCHES_DECOMPRESSED };
-        let range = Range { keyspace: keyspace.clone(), start, end: Some(end), limit, how: Reading::Current };
+        let range =
+            Range { keyspace: keyspace.clone(), start, end: Some(end), limit, how: ReadMode::Current };
         let keys = first_keys(range.clone(), exec).await?;
         // The marker's lock can be lost, so the commit validates that there is no batch.
-        if keys.is_empty() && first_keys(Range { how: Reading::Checked, ..range }, exec).await?.is_empty() {
+        if keys.is_empty() && first_keys(Range { how: ReadMode::Checked, ..range }, exec).await?.is_empty() {
             return exec.store.put(keyspace, chunk_key(self.chunk), None, None).await.map(|()| true);
         }
 
@@ -206,7 +207,7 @@ impl Task {
             self.lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
         if exec.store.has_single_snapshot()
             && !keys.is_empty()
-            && exec.store.get_all(&table.rows.keyspace, keys.clone(), Reading::Checked).await? != values
+            && exec.store.get_all(&table.rows.keyspace, keys.clone(), ReadMode::Checked).await? != values
         {
             return Err(concurrent_update());
         }
@@ -214,7 +215,7 @@ impl Task {
         let compresses = self.operation == Operation::Compress;
         let is_wanted = |_, column| compresses && !table.has_dropped(column) || table.is_key_column(column);
         let locked = (&keys[..], &mut values[..]);
-        crate::kv::large::load(&mut *exec.store, &table.rows.keyspace, locked, Reading::Current, &is_wanted)
+        crate::kv::large::load(&mut *exec.store, &table.rows.keyspace, locked, ReadMode::Current, &is_wanted)
             .await?;
 
         let mut rows = Vec::with_capacity(keys.len());

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, ObjectId, Table, TimeSpan};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -62,7 +62,7 @@ pub(super) fn note_new_keys(table: &Arc<Table>, old: Option<&Row>, row: &Row, ex
 
 pub(super) async fn check_new_keys(exec: &mut Exec<'_>) -> Result<()> {
     // A transaction with one snapshot cannot see later batches, so its commit must fail if there are any.
-    let how = if exec.store.has_single_snapshot() { Reading::Checked } else { Reading::Current };
+    let how = if exec.store.has_single_snapshot() { ReadMode::Checked } else { ReadMode::Current };
     let queue = std::mem::take(new_keys(exec));
     for (table, rows) in queue.rows.values() {
         exec.store.flush().await?;
@@ -85,7 +85,7 @@ async fn is_compressed(table: &Table, time: i64, exec: &mut Exec<'_>) -> Result<
     if new_keys(exec).chunks.get(&table.id).is_none_or(|(from, _)| time < *from) {
         let first = table.chunk_of(time).first;
         let chunks =
-            compressed_chunks(table, TimeSpan { first, ..TimeSpan::ALL }, Reading::Current, exec).await?;
+            compressed_chunks(table, TimeSpan { first, ..TimeSpan::ALL }, ReadMode::Current, exec).await?;
         new_keys(exec).chunks.insert(table.id, (first, chunks));
     }
     Ok(new_keys(exec).chunks[&table.id].1.iter().any(|chunk| chunk.contains(time)))
@@ -113,7 +113,7 @@ pub(super) async fn compressed_conflict(
         exec.hide_own_writes();
     }
     let found =
-        find_compressed((table, index), (&[new], &column_ids(index)), Reading::Current, exec).await?.pop();
+        find_compressed((table, index), (&[new], &column_ids(index)), ReadMode::Current, exec).await?.pop();
     if let Some((batch, _)) = found.as_ref().filter(|_| updates) {
         unpack(table, batch, LockWait::Wait, exec).await?;
     }

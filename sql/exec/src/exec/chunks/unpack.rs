@@ -9,7 +9,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::columnar::Batch;
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::{Lock, LockMode, Reading, Values};
+use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -31,7 +31,7 @@ pub(super) fn column_ids(index: &Index) -> Vec<u32> {
 pub(super) async fn find_compressed(
     (table, index): (&Table, &Index),
     (rows, known): (&[&[Value]], &[u32]),
-    how: Reading,
+    how: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<(Bytes, StoredRow)>> {
     let times: BTreeSet<i64> = rows.iter().filter_map(|row| time_in(table, row)).collect();
@@ -101,7 +101,7 @@ async fn unpack_rows<'r>(
     // All reads below must have one timestamp, which the locks of a flush would advance.
     exec.store.flush().await?;
     let keys = rows.iter().map(|(key, _)| Bytes::clone(key)).collect();
-    let plain = exec.store.get_all(&table.rows.keyspace, keys, Reading::Current).await?;
+    let plain = exec.store.get_all(&table.rows.keyspace, keys, ReadMode::Current).await?;
     let mut missing: BTreeMap<_, _> =
         rows.iter().zip(plain).filter_map(|(row, value)| value.is_none().then_some(*row)).collect();
 
@@ -111,7 +111,7 @@ async fn unpack_rows<'r>(
     for known in [all_columns, column_ids(&table.rows)] {
         let wanted: Vec<&[Value]> = missing.values().copied().collect();
         for (batch, row) in
-            find_compressed((table, &table.rows), (&wanted, &known), Reading::Current, exec).await?
+            find_compressed((table, &table.rows), (&wanted, &known), ReadMode::Current, exec).await?
         {
             missing.remove(&row.key);
             batches.insert(batch);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{Table, TimeSpan};
 use trandb_sql_catalog::columnar::{BatchKey, KeyRange, chunk_of_key, chunks_from};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_types::error::Result;
 
 /// The batches or chunks in a page, and the ranges that share one.
@@ -17,7 +17,7 @@ const RANGES_AT_ONCE: usize = 32;
 pub fn compressed_chunks<'f>(
     table: &'f Table,
     times: TimeSpan,
-    how: Reading,
+    how: ReadMode,
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<Vec<TimeSpan>>> {
     Box::pin(async move {
@@ -49,7 +49,7 @@ pub struct StoredBatch {
 pub struct Batches<'t> {
     table: &'t Table,
     selection: Selection,
-    how: Reading,
+    how: ReadMode,
     chunks: std::vec::IntoIter<TimeSpan>,
     /// The unread keys of the current chunk.
     ranges: Vec<KeyRange>,
@@ -57,7 +57,7 @@ pub struct Batches<'t> {
 }
 
 impl<'t> Batches<'t> {
-    pub fn new(table: &'t Table, chunks: Vec<TimeSpan>, selection: Selection, how: Reading) -> Self {
+    pub fn new(table: &'t Table, chunks: Vec<TimeSpan>, selection: Selection, how: ReadMode) -> Self {
         Self {
             table,
             selection,
@@ -87,7 +87,7 @@ impl<'t> Batches<'t> {
         }
         exec.check()?;
 
-        let count = if self.how == Reading::Snapshot { self.ranges.len().min(RANGES_AT_ONCE) } else { 1 };
+        let count = if self.how == ReadMode::Snapshot { self.ranges.len().min(RANGES_AT_ONCE) } else { 1 };
         let (keys, how) = (self.ranges.split_off(self.ranges.len() - count), self.how);
         let range = |(start, end)| Range {
             keyspace: keyspace.clone(),

@@ -6,7 +6,7 @@ use super::source::Source;
 use crate::exec::pushdown::Pipeline;
 use crate::exec::scan::ScanState;
 use crate::exec::{Exec, Outer};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::Scan;
 use trandb_sql_types::error::Result;
@@ -39,7 +39,7 @@ impl<'p> CompressedScan<'p> {
 
     async fn open(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Phase::Unopened(scan, outer) = &self.phase else { return Ok(()) };
-        let source = Source::open(scan, outer.clone(), Reading::Snapshot, exec).await?;
+        let source = Source::open(scan, outer.clone(), ReadMode::Snapshot, exec).await?;
         self.is_only_plain = source.chunks.is_empty();
         self.phase = match source.scan.order {
             _ if self.is_only_plain => Phase::Plain,
@@ -77,9 +77,9 @@ impl<'p> CompressedScan<'p> {
     }
 }
 
-/// The compressed rows of a scan of all columns, as of [`Reading::Current`].
+/// The compressed rows of a scan of all columns, as of [`ReadMode::Current`].
 pub(in crate::exec) async fn current_rows(scan: &Scan, exec: &mut Exec<'_>) -> Result<Vec<StoredRow>> {
-    let source = Source::open(scan, Outer::default(), Reading::Current, exec).await?;
+    let source = Source::open(scan, Outer::default(), ReadMode::Current, exec).await?;
     let (mut batches, mut rows) = (source.batches(&source.chunks), Vec::new());
     while let Some(batch) = batches.next(exec).await? {
         for (_, values) in source.rows(&batch.value, exec).await? {

@@ -5,7 +5,7 @@ use crate::exec::gather::Each;
 use crate::exec::{Exec, Outer, place_of};
 use trandb_sql_catalog::catalog::TimeSpan;
 use trandb_sql_catalog::columnar::Batch;
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::plan::{Expr, Scan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
@@ -17,14 +17,14 @@ pub(super) struct Source<'p> {
     selection: Selection,
     filter: Option<Expr>,
     outer: Outer,
-    how: Reading,
+    how: ReadMode,
 }
 
 impl<'p> Source<'p> {
     pub(super) async fn open(
         scan: &'p Scan,
         outer: Outer,
-        how: Reading,
+        how: ReadMode,
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
         let selection = Selection::of_scan(scan, &outer, exec).await?;

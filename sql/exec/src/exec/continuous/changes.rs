@@ -8,7 +8,6 @@ use crate::kv::Fault;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
-use trandb_sql_catalog::store::Amendment;
 use trandb_sql_expr::functions::time::bucket::time_of;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -92,7 +91,7 @@ pub(super) async fn log_changes(exec: &mut Exec<'_>) -> Result<()> {
 async fn follow_catalog(then: &Catalog, table: &Table, exec: &mut Exec<'_>) -> Result<()> {
     let now = exec.environment.catalog.clone();
     for dropped in Vec::from_iter(then.aggregates_not_in(&now, table.id)) {
-        exec.store.amend(Amendment::Discard(dropped.log.clone())).await?;
+        exec.store.discard(&dropped.log).await?;
     }
     for created in Vec::from_iter(now.aggregates_not_in(then, table.id)) {
         append(&created.log, &Ranges::of([ALL_TIME]), exec).await?;

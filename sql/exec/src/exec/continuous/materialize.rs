@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::encoding::{KeyBuilder, Part};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::functions::time::bucket::{time_of, value_at};
 use trandb_sql_expr::plan::Plan;
@@ -73,7 +73,8 @@ impl Batch<'_> {
         let (mut rows, mut taken) = (Vec::new(), Taken::default());
         while let Some(start) = next {
             let keyspace = self.table.rows.keyspace.clone();
-            let range = Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, how: Reading::Snapshot };
+            let range =
+                Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, how: ReadMode::Snapshot };
             let page = crate::kv::rows::scan_stored(&mut *exec.store, range, &|_| true).await?;
             exec.pause(page.entries.len()).await?;
             for (key, value) in page.entries {

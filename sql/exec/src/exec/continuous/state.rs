@@ -2,7 +2,7 @@
 
 use super::ranges::{ALL_TIME, Ranges, Times};
 use crate::exec::Exec;
-use crate::kv::KvTransaction;
+use crate::kv::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::catalog::continuous::Continuous;
-use trandb_sql_catalog::store::{Lock, LockMode, Range, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
 use trandb_sql_expr::functions::time::bucket::value_at;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
 use trandb_sql_types::error::{Result, SqlError};
@@ -62,7 +62,7 @@ fn decode<T: DeserializeOwned>(bytes: Bytes) -> Result<T> {
 }
 
 fn records(log: &Arc<str>, start: Bytes, limit: usize) -> Range {
-    Range { keyspace: log.clone(), start, end: Some(STATE_KEY.clone()), limit, how: Reading::Snapshot }
+    Range { keyspace: log.clone(), start, end: Some(STATE_KEY.clone()), limit, how: ReadMode::Snapshot }
 }
 
 /// Adds a record under a random key. So writers share no key, and cannot keep a scan of the log from ending.
@@ -72,7 +72,7 @@ pub(super) async fn append(log: &Arc<str>, ranges: &Ranges, exec: &mut Exec<'_>)
 }
 
 /// Whether a log may have records to merge.
-pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut dyn KvTransaction) -> BoxFuture<'f, Result<bool>> {
+pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut SqlTransaction) -> BoxFuture<'f, Result<bool>> {
     Box::pin(async move {
         let page = store.scan(records(log, Bytes::new(), 1)).await?;
         Ok(!page.entries.is_empty() || page.next.is_some())
@@ -81,7 +81,7 @@ pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut dyn KvTransaction) -> B
 
 /// The first time that a real-time aggregate computes from its source.
 pub(crate) async fn watermark(log: &Arc<str>, ty: Type, exec: &mut Exec<'_>) -> Result<Value> {
-    let stored = exec.store.get(log, STATE_KEY.clone(), Reading::Snapshot).await?;
+    let stored = exec.store.get(log, STATE_KEY.clone(), ReadMode::Snapshot).await?;
     let state: State = stored.map(decode).transpose()?.unwrap_or_default();
     let retained = state.frozen.iter().next_back().map(|range| range.end().saturating_add(1));
     Ok(value_at(state.open.max(retained).unwrap_or(i64::MIN), ty))
@@ -113,10 +113,7 @@ pub struct LockedState {
 }
 
 impl LockedState {
-    pub fn lock<'f>(
-        aggregate: &'f Continuous,
-        store: &'f mut dyn KvTransaction,
-    ) -> BoxFuture<'f, Result<Self>> {
+    pub fn lock<'f>(aggregate: &'f Continuous, store: &'f mut SqlTransaction) -> BoxFuture<'f, Result<Self>> {
         Box::pin(async move {
             let mut values = store
                 .lock(&aggregate.log, std::slice::from_ref(&STATE_KEY), Lock::Any(LockMode::Exclusive))
@@ -131,7 +128,7 @@ impl LockedState {
         })
     }
 
-    pub fn save(self, store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<()>> {
+    pub fn save(self, store: &mut SqlTransaction) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             if self.state != self.stored {
                 store.put(&self.log, STATE_KEY.clone(), Some(encode(&self.state)?), None).await?;
@@ -162,7 +159,7 @@ impl LockedState {
     pub fn merge_log<'f>(
         &'f mut self,
         start: Bytes,
-        store: &'f mut dyn KvTransaction,
+        store: &'f mut SqlTransaction,
     ) -> BoxFuture<'f, Result<Option<Bytes>>> {
         Box::pin(async move {
             let page = store.scan(records(&self.log, start, MERGED_AT_ONCE)).await?;

@@ -18,7 +18,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Column, ObjectId, OnChange, TriggerEvent};
 use trandb_sql_catalog::deferred::Waiting;
-use trandb_sql_catalog::store::{Amendment, Lock, LockMode, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
 use trandb_sql_expr::functions::cast;
 use trandb_sql_expr::plan::TargetKind;
 use trandb_sql_planner::bind::{default_value, write_rules};
@@ -166,7 +166,7 @@ async fn retire_keys(
     let mut are_retired = vec![true; changes.len()];
     for ((keyspace, may_be_replaced), (positions, mut entries)) in groups {
         if may_be_replaced {
-            let values = exec.store.get_all(keyspace, entries.clone(), Reading::Current).await?;
+            let values = exec.store.get_all(keyspace, entries.clone(), ReadMode::Current).await?;
             positions.iter().zip(&values).for_each(|(at, value)| are_retired[*at] = value.is_none());
             entries = entries
                 .into_iter()
@@ -175,7 +175,7 @@ async fn retire_keys(
                 .collect();
         }
         if !entries.is_empty() {
-            exec.store.amend(Amendment::ForbidReferences(keyspace.clone(), entries)).await?;
+            exec.store.forbid_references(keyspace, &entries).await?;
         }
     }
     Ok(are_retired)
@@ -254,7 +254,7 @@ async fn require_no_children(change: &ParentChange, exec: &mut Exec<'_>) -> Resu
 async fn report_child(change: &ParentChange, action: OnChange, exec: &mut Exec<'_>) -> Result<()> {
     if action == OnChange::NoAction
         && let Some((keyspace, entry)) = change.entry()
-        && exec.store.get(keyspace, entry, Reading::Current).await?.is_some()
+        && exec.store.get(keyspace, entry, ReadMode::Current).await?.is_some()
     {
         return Ok(());
     }

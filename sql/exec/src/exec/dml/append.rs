@@ -14,7 +14,7 @@ use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::visit_entries;
 use trandb_sql_catalog::large::split;
-use trandb_sql_catalog::store::Put;
+use trandb_sql_catalog::store::Mutation;
 use trandb_sql_catalog::stored::{build_key, build_value};
 use trandb_sql_expr::plan::{ChangeKind, Expr, Plan};
 use trandb_sql_types::error::Result;
@@ -126,11 +126,11 @@ pub(super) async fn append(
                 let row_key = puts[first].key.clone();
                 visit_entries((table, index), (&row[..], &row_key), &mut key_buffer, &mut |entry| {
                     let (key, value) = (arena.copy(entry.key), Some(arena.copy(entry.value)));
-                    puts.push(Put { keyspace: index.keyspace.clone(), key, value, is_new: entry.is_new });
+                    puts.push(Mutation::new(index.keyspace.clone(), key, value, entry.is_new));
                 });
                 origins.resize(puts.len(), (written.len(), index));
             }
-            bytes += puts[first..].iter().map(Put::bytes).sum::<usize>();
+            bytes += puts[first..].iter().map(Mutation::bytes).sum::<usize>();
             written.push(row);
         }
 
@@ -147,7 +147,7 @@ pub(super) async fn append(
         for row in written.iter().filter(|_| is_logged) {
             Box::pin(change_log::insert(table, row, exec)).await?;
         }
-        if let Some(Put { keyspace, key, value, .. }) = last {
+        if let Some(Mutation { keyspace, key, value, .. }) = last {
             exec.store.put(&keyspace, key, value, None).await?;
         }
     }

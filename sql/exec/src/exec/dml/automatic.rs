@@ -6,7 +6,7 @@
 use crate::exec::Exec;
 use trandb_sql_catalog::catalog::Index;
 use trandb_sql_catalog::index::{Entry, markers};
-use trandb_sql_catalog::store::{Amendment, TransactionSize};
+use trandb_sql_catalog::store::TransactionSize;
 use trandb_sql_types::error::Result;
 
 /// The limits are this many times the share of entries. The margin covers their locks, their copies in savepoints, and reads.
@@ -19,7 +19,7 @@ const COMMIT_BYTES_PER_ENTRY: u64 = 512;
 /// Counts work for automatic indexes. False if the transaction cannot afford it.
 pub(super) async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result<bool> {
     let limits = exec.database.transaction_limits();
-    let Some(writes) = exec.store.automatic_writes() else { return Ok(true) };
+    let writes = &mut exec.store.automatic;
     let before = writes.size;
     let (operations, bytes) = (before.operations + work.operations, before.bytes + work.bytes);
     let lacks_memory = before.operations / CHECK_EVERY < operations / CHECK_EVERY
@@ -30,14 +30,14 @@ pub(super) async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result
 
     let is_affordable = !writes.is_exhausted;
     if before.operations == 0 {
-        exec.store.amend(Amendment::DoubleLimits).await?;
+        exec.store.double_limits().await?;
     }
     Ok(is_affordable)
 }
 
 /// Marks an index as incomplete, within the transaction.
 pub(super) async fn abandon(index: &Index, exec: &mut Exec<'_>) -> Result<()> {
-    if exec.store.automatic_writes().is_none_or(|writes| writes.abandoned.insert(index.keyspace.clone())) {
+    if exec.store.automatic.abandoned.insert(index.keyspace.clone()) {
         let marker = markers::of_transaction(exec.database.random());
         exec.store.put(&index.keyspace, marker, Some(Default::default()), None).await?;
     }

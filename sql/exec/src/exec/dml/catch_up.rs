@@ -4,7 +4,7 @@ use super::references::{ParentChange, Reference, note_child, referencing_tables}
 use super::statement::run_queues;
 use super::{automatic, legacy_records, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS};
-use crate::kv::KvTransaction;
+use crate::kv::SqlTransaction;
 use crate::kv::large::load;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Deferral, OnChange, Table};
 use trandb_sql_catalog::large::encode_update;
-use trandb_sql_catalog::store::{Begin, Once, Range, Reading, TransactionSize};
+use trandb_sql_catalog::store::{Begin, Range, ReadMode, ReadScope, TransactionSize};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -81,9 +81,9 @@ pub fn catch_up<'f>(
         }
         let rules = trandb_sql_planner::bind::write_rules(table, true, exec.environment)?;
         // The rows are locked, so their committed versions are the before-images.
-        let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
+        let begin = Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
-        exec.store.begin_statement().await?;
+        exec.store.begin_statement();
 
         // All old entries are deleted before any new one is inserted, because two rows may have swapped their values.
         let mut next = Some(Bytes::new());
@@ -167,7 +167,7 @@ pub(super) async fn written_keys(
     let keyspace = table.rows.keyspace.clone();
     let page = exec
         .store
-        .written(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how: Reading::Snapshot })
+        .written(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how: ReadMode::Snapshot })
         .await?;
     *next = page.next;
     Ok(Some(page.entries.into_iter().map(|(key, _)| key).collect()))
@@ -175,12 +175,12 @@ pub(super) async fn written_keys(
 
 /// The existing rows with these keys, with the large values of their key columns.
 pub(super) async fn rows(
-    store: &mut dyn KvTransaction,
+    store: &mut SqlTransaction,
     table: &Table,
     keys: Vec<Bytes>,
 ) -> Result<Vec<StoredRow>> {
-    let mut values = store.get_all(&table.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
+    let mut values = store.get_all(&table.rows.keyspace, keys.clone(), ReadMode::Snapshot).await?;
     let is_wanted = |_, column| table.is_key_column(column);
-    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), Reading::Snapshot, &is_wanted).await?;
+    load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), ReadMode::Snapshot, &is_wanted).await?;
     keys.into_iter().zip(values).filter_map(|(key, value)| Some(read_row(table, key, value?))).collect()
 }

@@ -13,7 +13,7 @@ use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::change_log::{Change, LoggedRow};
 use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::{Begin, Once};
+use trandb_sql_catalog::store::{Begin, ReadScope};
 use trandb_sql_catalog::stored::{StoredRow, row_key, row_value};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
@@ -125,9 +125,9 @@ pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFutu
             !exclusive.any(|index| differs(table, index, &old.values, &new.values))
         };
         // The rows are locked, so their committed versions are the before-images.
-        let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
+        let begin = Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
-        exec.store.begin_statement().await?;
+        exec.store.begin_statement();
 
         for logs_deletes in [true, false] {
             let mut next = Some(Bytes::new());

@@ -9,7 +9,7 @@ use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::RowKeys;
-use trandb_sql_catalog::store::{LockMode, Range, Reading};
+use trandb_sql_catalog::store::{LockMode, Range, ReadMode};
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::HashIndex;
@@ -98,7 +98,7 @@ impl ChildReader<'_> {
             (exec.store.has_single_snapshot(), |id: u32| self.table.is_key_column(id));
         while let Some(start) = next {
             let keyspace = self.table.rows.keyspace.clone();
-            let range = Range { keyspace, start, end: None, limit: PAGE, how: Reading::Current };
+            let range = Range { keyspace, start, end: None, limit: PAGE, how: ReadMode::Current };
             let page = scan_stored(&mut *exec.store, range, &is_wanted).await?;
             exec.pause(page.entries.len()).await?;
             (next, rows_left) = (page.next, rows_left.saturating_sub(page.entries.len()));
@@ -148,7 +148,7 @@ impl ChildReader<'_> {
             }
             let (prefix, keyspace) = (prefix.finish(), index.keyspace.clone());
             let (end, start) = (after(&prefix), cursor.take().unwrap_or(prefix));
-            ranges.push(Range { keyspace, start, end, limit: FIRST_PAGE, how: Reading::Current });
+            ranges.push(Range { keyspace, start, end, limit: FIRST_PAGE, how: ReadMode::Current });
         }
         let pages = exec.store.scan_all(ranges.clone()).await?;
 

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Index, ObjectId, Table};
-use trandb_sql_catalog::store::{Lock, LockMode, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{HashIndex, hash};
@@ -317,7 +317,7 @@ impl Search {
             let unread = locks.iter().zip(&mut children).filter(|(_, child)| child.locked.is_none());
             let (keys, unread): (Vec<_>, Vec<_>) =
                 unread.map(|((_, key, _), child)| (key.clone(), child)).unzip();
-            let values = exec.store.get_all(keyspace, keys, Reading::Current).await?;
+            let values = exec.store.get_all(keyspace, keys, ReadMode::Current).await?;
             unread.into_iter().zip(values).for_each(|(child, value)| child.seen = value);
         }
 

@@ -12,7 +12,7 @@ use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent, TriggerTiming};
-use trandb_sql_catalog::store::{Lock, LockAhead, LockMode, LockedAhead, Reading, Values};
+use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::Conflict;
 use trandb_sql_types::error::Result;
@@ -185,8 +185,8 @@ impl<'c> Conflicts<'c> {
             }
         };
         let keys: Vec<_> = probes.iter().map(lock).collect();
-        let ahead = LockAhead::InOrder { keys: &keys, ends_at_unwanted: updates };
-        let LockedAhead::Values(values) = exec.store.lock_ahead(ahead).await? else {
+        let ahead = LockRequest::InOrder { keys: &keys, ends_at_unwanted: updates };
+        let LockResult::Values(values) = exec.store.lock_ahead(ahead).await? else {
             self.looks_ahead = false;
             return Ok(0);
         };
@@ -205,7 +205,7 @@ impl<'c> Conflicts<'c> {
             let rows = probes.iter().zip(&values).map(|(probe, value)| {
                 Some((&probe.member.table().rows.keyspace, value.as_ref().and(probe.holder.clone())?))
             });
-            seen = read_all(rows.collect(), Reading::Checked, exec).await?;
+            seen = read_all(rows.collect(), ReadMode::Checked, exec).await?;
         }
         for (position, (probe, value)) in probes.into_iter().zip(values).enumerate() {
             if seen.get(position).is_none_or(|seen| *seen == value)
@@ -298,7 +298,7 @@ fn is_predictable(member: &Member, arbiters: &[(Option<usize>, &Index)], missing
 /// Reads the entries. A row's probes after its first conflict are removed.
 async fn find_holders(probes: &mut Vec<Probe>, exec: &mut Exec<'_>) -> Result<()> {
     let entries = probes.iter().map(|probe| Some((&probe.index().keyspace, probe.entry.clone()))).collect();
-    let values = read_all(entries, Reading::Current, exec).await?;
+    let values = read_all(entries, ReadMode::Current, exec).await?;
     let mut conflicting = None;
     for (mut probe, value) in std::mem::take(probes).into_iter().zip(values) {
         if conflicting == Some(probe.row) {
@@ -316,7 +316,7 @@ async fn find_holders(probes: &mut Vec<Probe>, exec: &mut Exec<'_>) -> Result<()
 /// Reads keys with one request for each keyspace.
 async fn read_all(
     keys: Vec<Option<(&Arc<str>, Bytes)>>,
-    how: Reading,
+    how: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Values> {
     let mut values = vec![None; keys.len()];

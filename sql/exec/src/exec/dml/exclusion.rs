@@ -14,7 +14,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Deferral, ObjectId, Table};
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::index::exclusion::Exclusion;
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
@@ -129,7 +129,7 @@ pub(super) async fn find_violations(
     for ((position, values, own), location) in rows.iter().zip(&added) {
         let Some((key, other)) = search.conflict((values, location), own, exec).await? else { continue };
         // The transaction may have changed the row since it was queued.
-        let entry = exec.store.get(&constraint.index.keyspace, own[0].clone(), Reading::Current).await?;
+        let entry = exec.store.get(&constraint.index.keyspace, own[0].clone(), ReadMode::Current).await?;
         let Some(entry) = entry else { continue };
         if constraint.decode(&entry)?.is_some_and(|current| !equal(&current, values)) {
             continue;

@@ -11,7 +11,7 @@ use crate::kv::Fault;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::index::exclusion::{Exclusion, KeyRange, Location};
-use trandb_sql_catalog::store::{Amendment, Lock, LockMode, Page, Range, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, Page, Range, ReadMode};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
@@ -29,7 +29,7 @@ const ENTRIES_PER_ROW: usize = 2;
 /// The locks and first pages for a batch of rows.
 pub(super) struct Search<'a> {
     constraint: Exclusion<'a>,
-    how: Reading,
+    how: ReadMode,
     /// For some groups, a wide range with all its entries. It replaces the pages of the ranges within it.
     windows: BTreeMap<KeyRange, (KeyRange, Page)>,
     /// The first page of each other range.
@@ -86,12 +86,12 @@ impl<'a> Search<'a> {
         lock(constraint, keys, exec).await?;
 
         let is_guarded = !exec.database.is_planted(Fault::ExclusionChecksUnguarded);
-        let how = if is_guarded && !is_by_group { Reading::Checked } else { Reading::Current };
+        let how = if is_guarded && !is_by_group { ReadMode::Checked } else { ReadMode::Current };
         let mut search = Self { constraint, how, windows: BTreeMap::new(), pages: BTreeMap::new() };
         if is_by_group {
             if is_guarded {
                 let groups = Vec::from_iter(BTreeSet::from_iter(new.iter().map(Location::group)));
-                exec.store.amend(Amendment::Guard(constraint.index.keyspace.clone(), groups)).await?;
+                exec.store.guard(&constraint.index.keyspace, groups).await?;
             }
             // One page covers a small group, or the consecutive ranges of a sorted load.
             search.read_windows(new, |location| Some(location.group()), exec).await?;

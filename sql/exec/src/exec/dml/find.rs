@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::TriggerTiming;
 use trandb_sql_catalog::encoding::has_pointers;
-use trandb_sql_catalog::store::{Lock, LockMode, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{Change, Expr, LockWait, Plan, Scan, TargetKind};
 use trandb_sql_types::error::Result;
@@ -163,7 +163,7 @@ async fn read_page(
 
     let mut page = Vec::with_capacity(entries.len());
     if entries.iter().any(|(_, value)| has_pointers(value)) {
-        for row in rows_of(scan, &scan.access, entries, Reading::Snapshot, exec).await?.into_iter().flatten()
+        for row in rows_of(scan, &scan.access, entries, ReadMode::Snapshot, exec).await?.into_iter().flatten()
         {
             if passes(filter, &row.values, exec)? {
                 page.push(Found { row: row.values, stored: None });

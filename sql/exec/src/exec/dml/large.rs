@@ -10,13 +10,13 @@ use crate::kv::large::{fetch, load};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::encoding::{Pointer, decode_value, has_pointers};
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
-/// Decodes a row that a lock or [`Reading::Current`] has returned. Of its large values it loads those of key columns, and the wanted ones.
+/// Decodes a row that a lock or [`ReadMode::Current`] has returned. Of its large values it loads those of key columns, and the wanted ones.
 pub(in crate::exec) async fn read_locked(
     table: &Table,
     key: Bytes,
@@ -28,7 +28,7 @@ pub(in crate::exec) async fn read_locked(
     if rows[0].as_ref().is_some_and(|row| has_pointers(row)) {
         let is_wanted = |_, column| table.is_key_column(column) || is_wanted(column);
         let (keyspace, rows) = (&table.rows.keyspace, (std::slice::from_ref(&key), &mut rows[..]));
-        Box::pin(load(&mut *exec.store, keyspace, rows, Reading::Current, &is_wanted)).await?;
+        Box::pin(load(&mut *exec.store, keyspace, rows, ReadMode::Current, &is_wanted)).await?;
     }
     let [value] = rows;
     value.map(|value| read_row(table, key, value)).transpose()
@@ -63,7 +63,7 @@ pub(super) async fn complete(
     };
     let (places, pointers): (Vec<usize>, Vec<Pointer>) =
         old.large.iter().filter_map(|pointer| Some((place_of(pointer)?, pointer.clone()))).unzip();
-    let loaded = fetch(&mut *exec.store, &table.rows.keyspace, pointers.clone(), Reading::Current).await?;
+    let loaded = fetch(&mut *exec.store, &table.rows.keyspace, pointers.clone(), ReadMode::Current).await?;
 
     for (place, pointer) in places.into_iter().zip(pointers) {
         let cell = loaded.get(&pointer.key).ok_or_else(|| {

@@ -10,7 +10,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
-use trandb_sql_catalog::store::{Lock, LockAhead, LockMode, LockedAhead, Reading, Values};
+use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -45,8 +45,8 @@ pub(super) async fn lock(
 pub(super) async fn lock_in_order(keys: &[(Arc<str>, Bytes, Lock)], exec: &mut Exec<'_>) -> Result<Values> {
     let Some((keyspace, key, lock)) = keys.first() else { return Ok(Values::new()) };
     if keys.len() > 1
-        && let LockedAhead::Values(values) =
-            exec.store.lock_ahead(LockAhead::InOrder { keys, ends_at_unwanted: false }).await?
+        && let LockResult::Values(values) =
+            exec.store.lock_ahead(LockRequest::InOrder { keys, ends_at_unwanted: false }).await?
         && !values.is_empty()
     {
         return Ok(values);
@@ -67,7 +67,8 @@ async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Opt
     };
     let Some(value) = found else { return Ok(None) };
     if exec.store.has_single_snapshot()
-        && exec.store.get(&table.rows.keyspace, key.clone(), Reading::Checked).await?.as_ref() != Some(&value)
+        && exec.store.get(&table.rows.keyspace, key.clone(), ReadMode::Checked).await?.as_ref()
+            != Some(&value)
     {
         return Err(concurrent_update());
     }
@@ -79,7 +80,7 @@ async fn await_locked_row(table: &Table, key: &Bytes, exec: &mut Exec<'_>) -> Re
     let (keyspace, database) = (&table.rows.keyspace, exec.database.clone());
     // A row that is being changed must not be read: above `READ COMMITTED`, the commit would fail for that.
     if is_only_locked(keyspace, key, &*database).await
-        && let Some(value) = exec.store.get(keyspace, key.clone(), Reading::Current).await?
+        && let Some(value) = exec.store.get(keyspace, key.clone(), ReadMode::Current).await?
     {
         return Ok(Some(value));
     }
@@ -115,7 +116,7 @@ pub(super) async fn find_in_index(
     }
     let still_conflicts =
         |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
-    let how = if has_single_snapshot { Reading::Checked } else { Reading::Current };
+    let how = if has_single_snapshot { ReadMode::Checked } else { ReadMode::Current };
     let mut has_entry = false;
     loop {
         if let Some(seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {

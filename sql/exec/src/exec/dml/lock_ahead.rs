@@ -9,7 +9,7 @@ use crate::exec::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
-use trandb_sql_catalog::store::{LockAhead, LockMode, LockedAhead};
+use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
 use trandb_sql_types::error::Result;
@@ -35,24 +35,25 @@ pub(super) async fn lock_remote_rows(
     tries_latest: bool,
     outer: &Outer,
     exec: &mut Exec<'_>,
-) -> Result<(Vec<Bytes>, LockedAhead)> {
+) -> Result<(Vec<Bytes>, LockResult)> {
     let keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?.into_iter();
     let keys: Vec<Bytes> =
         keys.filter_map(|keys| if let Keys::One(key) = keys { Some(key) } else { None }).collect();
     let keyspace = &scan.table.rows.keyspace;
     if keys.is_empty() || !exec.database.is_remote(keyspace, &keys) {
-        return Ok((keys, LockedAhead::Done));
+        return Ok((keys, LockResult::Done));
     }
     let filter = match &scan.filter {
         Some(_) if !scan.tests_only_key() => match row_filter(scan, exec)? {
-            None => return Ok((keys, LockedAhead::Done)),
+            None => return Ok((keys, LockResult::Done)),
             filter => filter,
         },
         _ => None,
     };
 
     let wait = if wait == LockWait::Wait { Duration::MAX } else { Duration::ZERO };
-    let ahead = LockAhead::Rows { keyspace, keys: &keys, mode, filter: filter.as_ref(), wait, tries_latest };
+    let ahead =
+        LockRequest::Rows { keyspace, keys: &keys, mode, filter: filter.as_ref(), wait, tries_latest };
     let locked = exec.store.lock_ahead(ahead).await?;
     Ok((keys, locked))
 }
@@ -73,7 +74,8 @@ pub(super) async fn lock_by_key(
         let Some(key) = key_of(scan, &NO_OUTER, exec).await? else { return Ok(None) };
         exec.check()?;
         let (keyspace, keys) = (&scan.table.rows.keyspace, from_ref(&key));
-        let ahead = LockAhead::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
+        let ahead =
+            LockRequest::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
         let locked = exec.store.lock_ahead(ahead).await?;
         (Some(key), locked)
     } else if exec.database.is_distributed() && is_by_primary_key(scan) {
@@ -83,7 +85,7 @@ pub(super) async fn lock_by_key(
     } else {
         return Ok(None);
     };
-    let (Some(key), LockedAhead::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
+    let (Some(key), LockResult::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
 
     exec.count_scans(&scan.table, &scan.access, 1);
     let (mut result, exists) = (None, value.is_some());

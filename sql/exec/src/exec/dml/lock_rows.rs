@@ -7,7 +7,7 @@ use super::recheck::{is_absent, lock_newest, recheck, replace_seen};
 use super::write::own_version;
 use crate::exec::{Exec, Operator, Outer, table_access};
 use bytes::Bytes;
-use trandb_sql_catalog::store::{LockAhead, LockMode, LockedAhead, Range, Reading, is_temporary};
+use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult, Range, ReadMode, is_temporary};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{LockWait, LockedTable, Plan, Recheck, Scan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -102,9 +102,10 @@ impl<'p> Locking<'p> {
             keys.push(key);
         }
         exec.check()?;
-        let ahead = LockAhead::FirstFree { keyspace: &table.rows.keyspace, keys: &keys, mode: *mode, count };
+        let ahead =
+            LockRequest::FirstFree { keyspace: &table.rows.keyspace, keys: &keys, mode: *mode, count };
         let busy = match exec.store.lock_ahead(ahead).await? {
-            LockedAhead::Busy(busy) if !busy.is_empty() => busy,
+            LockResult::Busy(busy) if !busy.is_empty() => busy,
             _ => vec![false; keys.len()],
         };
         self.busy = busy.into_iter();
@@ -184,13 +185,13 @@ async fn has_own_change(layout: &Layout, key: &Bytes, seen: &[Value], exec: &mut
     if !is_temporary(keyspace) {
         let end = Some(Bytes::from([&key[..], &[0]].concat()));
         let range =
-            Range { keyspace: keyspace.clone(), start: key.clone(), end, limit: 1, how: Reading::Current };
+            Range { keyspace: keyspace.clone(), start: key.clone(), end, limit: 1, how: ReadMode::Current };
         if exec.store.written(range).await?.entries.iter().all(|(written, _)| written != key) {
             return Ok(false);
         }
     }
 
-    let value = exec.store.get(keyspace, key.clone(), Reading::Current).await?;
+    let value = exec.store.get(keyspace, key.clone(), ReadMode::Current).await?;
     let is_wanted = |column| layout.is_loaded(seen, column);
     let Some(now) = read_locked(&layout.table, key.clone(), value, is_wanted, exec).await? else {
         return Ok(true);

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
-use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, Reading};
+use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -110,7 +110,7 @@ pub(super) async fn follow(
     let table = &layout.table;
 
     let keys = gone.iter().map(|(key, _)| record_key(table, key)).collect();
-    let records = exec.store.get_all(&CATALOG.into(), keys, Reading::Current).await?;
+    let records = exec.store.get_all(&CATALOG.into(), keys, ReadMode::Current).await?;
     let of_sessions = session_records(table, exec).await?;
     let mut rows = Vec::with_capacity(gone.len());
     for (&sought, record) in gone.iter().zip(records) {
@@ -129,7 +129,7 @@ pub(super) async fn follow(
                 false => break,
             }
             let is_sought = |row: &StoredRow| is_same_row(table, sought, row);
-            let value = exec.store.get(&table.rows.keyspace, key.clone(), Reading::Current).await?;
+            let value = exec.store.get(&table.rows.keyspace, key.clone(), ReadMode::Current).await?;
             // Another row may have that key by now, and must not be locked.
             if read_locked(table, key.clone(), value, |_| false, exec).await?.as_ref().is_some_and(is_sought)
             {
@@ -167,23 +167,23 @@ impl Record {
 /// The records that may be about the row at a key.
 async fn records_for(table: &Table, key: &[u8], exec: &mut Exec<'_>) -> Result<Vec<Record>> {
     let (mut records, slot) = (session_records(table, exec).await?, record_key(table, key));
-    if let Some(bytes) = exec.store.get(&CATALOG.into(), slot.clone(), Reading::Current).await? {
-        let at_snapshot = exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?;
+    if let Some(bytes) = exec.store.get(&CATALOG.into(), slot.clone(), ReadMode::Current).await? {
+        let at_snapshot = exec.store.get(&CATALOG.into(), slot, ReadMode::Snapshot).await?;
         records.push(Record::new(bytes, at_snapshot.as_ref(), exec));
     }
     Ok(records)
 }
 
 async fn session_records(table: &Table, exec: &mut Exec<'_>) -> Result<Vec<Record>> {
-    let current = read_slots(session_prefix(table), Reading::Current, exec).await?;
+    let current = read_slots(session_prefix(table), ReadMode::Current, exec).await?;
     if current.is_empty() {
         return Ok(Vec::new());
     }
-    let at_snapshot = read_slots(session_prefix(table), Reading::Snapshot, exec).await?;
+    let at_snapshot = read_slots(session_prefix(table), ReadMode::Snapshot, exec).await?;
     Ok(current.into_iter().map(|(slot, bytes)| Record::new(bytes, at_snapshot.get(&slot), exec)).collect())
 }
 
-async fn read_slots(prefix: String, how: Reading, exec: &mut Exec<'_>) -> Result<Slots> {
+async fn read_slots(prefix: String, how: ReadMode, exec: &mut Exec<'_>) -> Result<Slots> {
     let prefix = Bytes::from(prefix);
     let (end, mut next, mut slots) = (after(&prefix), Some(prefix), BTreeMap::new());
     while let Some(start) = next {

@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::encoding::has_pointers;
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::{LockMode, Reading, Values};
+use trandb_sql_catalog::store::{LockMode, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{Expr, LockWait, Recheck};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -102,7 +102,7 @@ async fn load_like_seen(
     let is_wanted = |row: usize, column| table.is_key_column(column) || layout.is_loaded(seen[row].1, column);
     // This mode accepts a row whose other columns have changed since the snapshot.
     let is_lenient = mode == LockMode::KeyShare && exec.store.has_single_snapshot();
-    let how = if is_lenient { Reading::Snapshot } else { Reading::Current };
+    let how = if is_lenient { ReadMode::Snapshot } else { ReadMode::Current };
     load(&mut *exec.store, &table.rows.keyspace, (&keys[..], rows), how, &is_wanted).await
 }
 

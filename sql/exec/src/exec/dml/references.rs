@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Index, ObjectId, OnChange, Table};
 use trandb_sql_catalog::deferred::Waiting;
-use trandb_sql_catalog::store::{LockAhead, Reading};
+use trandb_sql_catalog::store::{LockRequest, ReadMode};
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
@@ -283,7 +283,7 @@ pub(super) async fn still_refers(
     wanted: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<bool> {
-    let value = exec.store.get(&table.rows.keyspace, place.clone(), Reading::Current).await?;
+    let value = exec.store.get(&table.rows.keyspace, place.clone(), ReadMode::Current).await?;
     let now =
         super::large::read_locked(table, place.clone(), value, |id| key.columns.contains(&id), exec).await?;
     Ok(now.is_some_and(|now| equal(&columns(table, &key.columns, &now.values), wanted)))
@@ -308,7 +308,7 @@ pub(super) async fn lock_parents_ahead(exec: &mut Exec<'_>) -> Result<()> {
             locks.extend(lock);
         }
     }
-    exec.store.lock_ahead(LockAhead::Keys(&locks)).await.map(drop)
+    exec.store.lock_ahead(LockRequest::Together(&locks)).await.map(drop)
 }
 
 /// Checks that the queued rows have their parents. Unless this `is_final`, those without one stay queued.

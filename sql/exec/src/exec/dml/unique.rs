@@ -1,7 +1,7 @@
 //! Deferrable unique constraints. Their indexes allow duplicates, which are looked for at the end of the statement.
 //!
 //! The check locks the common prefix of the entries, so that a second writer of the same values waits. A lock can be lost, so the
-//! entries are also read as [`Reading::Checked`].
+//! entries are also read as [`ReadMode::Checked`].
 
 use super::lock::lock_in_order;
 use super::references::{ROWS_AT_ONCE, columns};
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::deferred::Waiting;
-use trandb_sql_catalog::store::{Lock, LockMode, Range, Reading};
+use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
 use trandb_sql_catalog::stored::entry_key;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value};
@@ -111,7 +111,7 @@ pub(super) async fn find_duplicates(all: &[NewValues], exec: &mut Exec<'_>) -> R
         let keyspace = new.index().keyspace.clone();
         positions.push(position);
         locks.push((keyspace.clone(), start.clone(), Lock::Any(LockMode::Update)));
-        ranges.push(Range { keyspace, end: after(&start), start, limit: 2, how: Reading::Checked });
+        ranges.push(Range { keyspace, end: after(&start), start, limit: 2, how: ReadMode::Checked });
     }
     if positions.is_empty() {
         return Ok(positions);

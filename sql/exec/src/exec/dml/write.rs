@@ -9,7 +9,7 @@ use trandb_sql_catalog::catalog::{Index, LoadState, Table};
 use trandb_sql_catalog::index::{Entry, entries, remove_common};
 use trandb_sql_catalog::large::{Encoded, encode_update, split};
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::{Lock, LockMode, Taken};
+use trandb_sql_catalog::store::{DuplicateError, Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
 use trandb_sql_expr::functions::definitions::as_index_key;
 use trandb_sql_expr::functions::routines::transaction_id;
@@ -128,7 +128,7 @@ pub(in crate::exec) fn duplicate(table: &Table, index: &Index, row: &[Value]) ->
 }
 
 /// The duplicate key error for a new row. `index` is the position of a secondary index, or `None` for the primary one.
-fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> Taken {
+fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> DuplicateError {
     let (table, row) = (table.clone(), row.clone());
     Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
 }

@@ -12,13 +12,13 @@ pub(super) use window::{WindowScan, look_up_windows};
 use super::{Exec, Outer};
 use trandb_sql_catalog::catalog::Index;
 use trandb_sql_catalog::index::spatial::{KeyRange, Region};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_expr::plan::{Access, SpatialCondition};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 fn range(index: &Index, KeyRange { start, end }: KeyRange, limit: usize) -> Range {
-    Range { keyspace: index.keyspace.clone(), start, end: Some(end), limit, how: Reading::Snapshot }
+    Range { keyspace: index.keyspace.clone(), start, end: Some(end), limit, how: ReadMode::Snapshot }
 }
 
 fn region_of(condition: &SpatialCondition, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Region {

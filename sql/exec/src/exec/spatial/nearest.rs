@@ -15,7 +15,7 @@ use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use trandb_sql_catalog::index::spatial::{Class, Footprint, Frontier, KeyRange, Origin, footprint_of};
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Access, Expr, Kind, Nearest, Scan};
 use trandb_sql_types::error::{Result, SqlError};
@@ -237,10 +237,10 @@ impl<'p> NearestScan<'p> {
             let keyspace = self.scan.table.rows.keyspace.clone();
             let mut page = exec
                 .store
-                .scan(Range { keyspace, start, end: None, limit: KEYS_AT_ONCE, how: Reading::Snapshot })
+                .scan(Range { keyspace, start, end: None, limit: KEYS_AT_ONCE, how: ReadMode::Snapshot })
                 .await?;
             let scan = self.scan;
-            page.limit_values(false, &|column| scan.loads(column))?;
+            trandb_sql_catalog::large::limit_values(&mut page, false, &|column| scan.loads(column))?;
             self.enqueue(&Access::WHOLE_TABLE, page.entries, evicted.as_ref(), exec).await?;
             while self.row_bytes > queue_bytes_max(exec)
                 && self.rows.len() > 1
@@ -265,7 +265,7 @@ impl<'p> NearestScan<'p> {
     ) -> Result<()> {
         exec.pause(entries.len()).await?;
         let filter = Each::new(&self.filter);
-        for row in rows_of(self.scan, access, entries, Reading::Snapshot, exec).await? {
+        for row in rows_of(self.scan, access, entries, ReadMode::Snapshot, exec).await? {
             let Some(mut row) = row else { continue };
             if !filter.hold(&row.values, &self.outer, exec).await? {
                 self.rejected += 1;

@@ -7,7 +7,7 @@ use crate::exec::scan::ScanState;
 use crate::exec::{Exec, Outer, place_of};
 use trandb_sql_catalog::catalog::Index;
 use trandb_sql_catalog::index::spatial::WindowSearch;
-use trandb_sql_catalog::store::Reading;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::plan::{Access, Scan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
@@ -123,7 +123,8 @@ pub(in crate::exec) async fn look_up_windows<'p>(
     }
 
     let filter = Each::new(&scan.filter);
-    for (row, owner) in rows_of(scan, access, entries, Reading::Snapshot, exec).await?.into_iter().zip(owners)
+    for (row, owner) in
+        rows_of(scan, access, entries, ReadMode::Snapshot, exec).await?.into_iter().zip(owners)
     {
         match row {
             Some(row) if filter.hold(&row.values, outer, exec).await? => matches[owner].rows.push(row.values),

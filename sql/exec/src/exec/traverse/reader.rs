@@ -6,7 +6,7 @@ use crate::exec::gather::Each;
 use crate::exec::keys::after;
 use crate::exec::{Exec, Operator, Outer, place_of};
 use trandb_sql_catalog::encoding::KeyBuilder;
-use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_expr::plan::{Access, Branch, Expr, Plan, Traversal};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, equal};
@@ -199,7 +199,7 @@ impl<'p> Reader<'p> {
             let (start, keyspace) = (key.finish(), index.keyspace.clone());
             (
                 Lookup { source, branch, vertex },
-                Range { keyspace, end: after(&start), start, limit: PAGE, how: Reading::Snapshot },
+                Range { keyspace, end: after(&start), start, limit: PAGE, how: ReadMode::Snapshot },
             )
         };
         vertices.iter().map(range).collect()
@@ -259,7 +259,7 @@ async fn rows_of_branch(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<Row>>> {
-    let stored = rows_of(branch.scan, &access_of(branch), entries, Reading::Snapshot, exec).await?;
+    let stored = rows_of(branch.scan, &access_of(branch), entries, ReadMode::Snapshot, exec).await?;
     let mut rows: Vec<Option<Row>> = stored.into_iter().map(|row| Some(row?.values)).collect();
     let mut steps = vec![(true, Each::new(&branch.scan.filter))];
     steps.extend(

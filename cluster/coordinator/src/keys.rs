@@ -1,0 +1,197 @@
+//! Reads and writes of single keys.
+
+use crate::Storage;
+use bytes::Bytes;
+use trandb_api::txn::{Control, ReadMode};
+use trandb_cluster::command::Condition;
+use trandb_cluster::times::Lifetime;
+use trandb_cluster::txn::{Coordinator, OWN_VERSION};
+use trandb_cluster::wire::Versioned;
+use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
+
+/// A key, its new value, the condition of the write, and the value's lifetime.
+pub(super) type EncodedWrite = (EncodedKey, Option<Bytes>, Condition, Option<Lifetime>);
+
+fn written(value: Bytes) -> Versioned {
+    Versioned { value, version: OWN_VERSION, ends: None }
+}
+
+pub(super) fn encode_in(keyspace: KeyspaceId, key: &[u8]) -> Result<EncodedKey, Error> {
+    keyspace.keys().check(key).map(|()| EncodedKey::from_parts(keyspace, key))
+}
+
+/// Loads the spilled state of the keys of an operation.
+pub(super) async fn load_spilled<T>(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    items: &[T],
+    key_of: fn(&T) -> &EncodedKey,
+) -> Result<(), Error> {
+    let read = core.load_of(items.iter().map(key_of));
+    if let Some(read) = read {
+        let page = Box::pin(storage.read_spilled(read)).await?;
+        core.set_loaded(page);
+    }
+    Ok(())
+}
+
+/// Fetches the snapshot, if one is due.
+pub(super) async fn take_due_snapshot(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+) -> Result<(), Error> {
+    if core.needs_snapshot() {
+        core.set_statement_snapshot(storage.timestamp().await?);
+    }
+    Ok(())
+}
+
+/// The same for the time at which constraints are read.
+pub(super) async fn take_due_check_time(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+) -> Result<(), Error> {
+    if core.needs_check_time() {
+        core.set_check_time(storage.timestamp().await?);
+    }
+    Ok(())
+}
+
+/// Reads keys as the transaction sees them.
+pub(super) async fn get_all(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    keys: &[EncodedKey],
+    mode: ReadMode,
+) -> Result<Vec<Option<Versioned>>, Error> {
+    load_spilled(storage, core, keys, |key| key).await?;
+    let is_constraint = !mode.is_at_snapshot();
+    let time_of = |core: &Coordinator| if is_constraint { core.checks_at() } else { core.read_at() };
+    let is_due = if is_constraint { core.needs_check_time() } else { core.needs_snapshot() };
+    let others: Vec<EncodedKey> = keys.iter().filter(|key| core.own(key).is_none()).cloned().collect();
+    let found = if others.is_empty() {
+        if mode == ReadMode::Checked {
+            take_due_check_time(storage, core).await?;
+        }
+        Vec::new()
+    } else if !is_due {
+        read_at(storage, core, others, time_of(core)).await?
+    } else if mode == ReadMode::Latest && others.len() == 1 && !core.has_one_snapshot() {
+        storage.read_latest(others).await?
+    } else {
+        let (at, found) = Box::pin(storage.read_now(others)).await?;
+        core.set_check_time(at);
+        found
+    };
+
+    let (at, mut found) = (time_of(core), found.into_iter());
+    let mut values = Vec::with_capacity(keys.len());
+    for key in keys {
+        let at = core.get_at(key, at);
+        values.push(match core.own(key) {
+            Some(own) => own.clone().map(written),
+            None => core.saw(key, at).map(|()| found.next().flatten())?,
+        });
+        if mode == ReadMode::Checked {
+            core.check(key, at)?;
+        }
+    }
+    Ok(values)
+}
+
+/// Reads committed values for a statement at `at`. Those that the transaction knows need no request.
+async fn read_at(
+    storage: &mut impl Storage,
+    core: &Coordinator,
+    keys: Vec<EncodedKey>,
+    at: Timestamp,
+) -> Result<Vec<Option<Versioned>>, Error> {
+    match keys.iter().map(|key| core.known_at(key, core.get_at(key, at))).collect() {
+        Some(known) => Ok(known),
+        None => {
+            let with_time = |key: EncodedKey| {
+                let at = core.get_at(&key, at);
+                (key, at)
+            };
+            storage.read(keys.into_iter().map(with_time).collect()).await
+        }
+    }
+}
+
+/// Buffers writes in order, up to the first one whose condition fails. Returns their number, and the version that failed the condition.
+pub(super) async fn put(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    encoded: Vec<EncodedWrite>,
+) -> Result<(usize, Option<Timestamp>), Error> {
+    let (mut write_bytes, mut read_bytes, mut conditional) = (0, 0, Vec::new());
+    for (key, value, condition, _) in &encoded {
+        Coordinator::check_size(key, value.as_ref())?;
+        if let Some(value) = value.as_ref().filter(|_| !key.is_change_record()) {
+            storage.admit(key, value, core.has_spilled()).await?;
+        }
+        write_bytes += key.as_bytes().len() + value.as_ref().map_or(0, Bytes::len);
+        if *condition != Condition::Any {
+            read_bytes += 2 * (key.as_bytes().len() + 32);
+            conditional.push(key.clone());
+        }
+    }
+    if encoded.len() > 1 {
+        // After this check, no limit can reject the writes halfway through.
+        core.make_room(encoded.len() - 1, write_bytes, read_bytes)?;
+    }
+
+    let mut found = Vec::new().into_iter();
+    if !conditional.is_empty() {
+        load_spilled(storage, core, &conditional, |key| key).await?;
+        if core.wants_own_snapshots() {
+            core.set_statement_snapshot(storage.timestamp().await?);
+        }
+        take_due_check_time(storage, core).await?;
+        let reads = conditional.iter().map(|key| (key.clone(), core.condition_at(key))).collect();
+        found = storage.read(reads).await?.into_iter();
+    }
+
+    let (count, mut last) = (encoded.len(), None::<(KeyspaceId, Option<Lifetime>)>);
+    for (done, (key, value, condition, lifetime)) in encoded.into_iter().enumerate() {
+        if condition != Condition::Any {
+            let (at, found) = (core.condition_at(&key), found.next().flatten());
+            let current = match core.own(&key) {
+                Some(own) => own.as_ref().map(|_| OWN_VERSION),
+                None => {
+                    core.saw(&key, at)?;
+                    found.map(|found| found.version)
+                }
+            };
+            let holds = match condition {
+                Condition::Any => true,
+                Condition::Absent => current.is_none(),
+                Condition::Present => current.is_some(),
+                Condition::Version(version) => current == Some(version),
+            };
+            if !holds {
+                return Ok((done, current));
+            }
+            core.looked_at(&key, at)?;
+        }
+        last = last.filter(|(keyspace, _)| *keyspace == key.keyspace());
+        let (_, default) = *last.get_or_insert_with(|| (key.keyspace(), storage.lifetime(&key)));
+        core.write(key, value, lifetime.or(default))?;
+    }
+    Ok((count, None))
+}
+
+/// Changes the savepoints, writes or limits.
+pub(super) async fn control(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    control: Control,
+) -> Result<(), Error> {
+    match control {
+        Control::Savepoints(count) => core.set_savepoints(count)?,
+        Control::RollBack => storage.lower_locks(core.txn(), core.roll_back()?).await,
+        Control::Discard(keyspace) => core.discard(KeyspaceId(keyspace))?,
+        Control::DoubleLimits => core.double_bounds(),
+    }
+    Ok(())
+}

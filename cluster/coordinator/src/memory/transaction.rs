@@ -1,0 +1,112 @@
+//! The transaction interface on the partitions in memory.
+
+use super::MemoryCluster;
+use crate::sql;
+use bytes::Bytes;
+use trandb_api::txn::{
+    BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
+    Pending, Range, ReadMode, ScanKind, Transaction, Values,
+};
+use trandb_cluster::txn::Coordinator;
+use trandb_cluster::{Error, Timestamp, TxnId};
+
+struct MemoryTransaction {
+    cluster: MemoryCluster,
+    core: Coordinator,
+}
+
+impl MemoryCluster {
+    /// Begins a transaction. Like that of a node without the oracle, it takes its snapshot only when it needs one.
+    pub fn begin(&self, options: &BeginOptions) -> Box<dyn Transaction> {
+        let mut core = self.coordinator(options.isolation, options.read_only, options.at);
+        if options.at.is_none() {
+            core.defer_snapshot();
+        }
+        Box::new(MemoryTransaction { cluster: self.clone(), core })
+    }
+}
+
+impl Transaction for MemoryTransaction {
+    fn id(&self) -> TxnId {
+        self.core.txn()
+    }
+
+    fn begin_statement(&mut self) {
+        if self.core.wants_statement_snapshots() {
+            self.core.defer_snapshot();
+        }
+    }
+
+    fn snapshot(&mut self) -> Pending<'_, Result<Timestamp, Error>> {
+        Box::pin(sql::snapshot(&mut self.cluster, &mut self.core))
+    }
+
+    fn read<'a>(
+        &'a mut self,
+        keyspace: &'a str,
+        keys: &'a [Bytes],
+        mode: ReadMode,
+    ) -> Pending<'a, Result<Values, Error>> {
+        Box::pin(sql::read(&mut self.cluster, &mut self.core, (keyspace, keys), mode))
+    }
+
+    fn scan<'a>(
+        &'a mut self,
+        range: &'a Range,
+        kind: ScanKind,
+    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
+        Box::pin(sql::scan(&mut self.cluster, &mut self.core, range, kind))
+    }
+
+    fn lock<'a>(
+        &'a mut self,
+        request: LockRequest<'a>,
+        _: &'a [TxnId],
+    ) -> Pending<'a, Result<LockResult, Error>> {
+        Box::pin(sql::lock(&mut self.cluster, &mut self.core, request))
+    }
+
+    fn unlock<'a>(
+        &'a mut self,
+        keyspace: &'a str,
+        locks: &'a [(Bytes, Option<LockMode>)],
+    ) -> Pending<'a, Result<(), Error>> {
+        Box::pin(sql::unlock(&mut self.cluster, &mut self.core, keyspace, locks))
+    }
+
+    fn verify_locks(&self, _: bool) -> Pending<'_, Result<(), Error>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    fn has_reused_values(&self) -> bool {
+        self.core.has_reused_values()
+    }
+
+    fn write<'a>(&'a mut self, mutations: &'a [Mutation]) -> Pending<'a, Result<usize, Error>> {
+        Box::pin(sql::write(&mut self.cluster, &mut self.core, mutations))
+    }
+
+    fn require<'a>(&'a mut self, condition: CommitCondition<'a>) -> Pending<'a, Result<(), Error>> {
+        Box::pin(sql::require(&mut self.cluster, &mut self.core, condition))
+    }
+
+    fn control(&mut self, control: Control) -> Pending<'_, Result<(), Error>> {
+        Box::pin(sql::control(&mut self.cluster, &mut self.core, control))
+    }
+
+    fn commit(&mut self, options: CommitOptions) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let delayed =
+                options.lease.and_then(|lease| Some((lease, self.cluster.state().before_commit.take()?)));
+            if let Some((lease, action)) = delayed {
+                action();
+                (lease.renew)().await.ok_or_else(|| Error::conflict("the catalog lease has expired"))?;
+            }
+            self.cluster.commit(&self.core).map(drop)
+        })
+    }
+
+    fn abort(&mut self) -> Pending<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+}

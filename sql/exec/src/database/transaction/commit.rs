@@ -1,0 +1,109 @@
+//! Commits and aborts.
+
+use super::KvTransaction;
+use crate::database::forwarded::logged_result;
+use crate::database::{lost_locks, lsn, translated};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::{Arc, OnceLock};
+use trandb_api::txn::{CATALOG_LEASE_MS, CatalogLease, CommitOptions};
+use trandb_api::{ErrorCode, Timestamp};
+use trandb_sql_catalog::store::{Isolation, Lease, Mutation};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+fn lease_end(verified_at: u64) -> Timestamp {
+    Timestamp(verified_at).plus_millis(CATALOG_LEASE_MS)
+}
+
+/// A lease for the coordinator. If it cannot be renewed, `refusal` gets the reason.
+fn catalog_lease(lease: Lease, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease {
+    let end = lease_end(lease.verified_at);
+    let renew = move || {
+        let (renewed, refusal) = ((lease.renew)(), refusal.clone());
+        Box::pin(async move {
+            let changed = || {
+                let message = "could not serialize access: a table was altered during the commit";
+                SqlError::new(state::SERIALIZATION_FAILURE, message)
+            };
+            let renewed = renewed.await.and_then(|at| at.ok_or_else(changed));
+            renewed.map(lease_end).map_err(|error| refusal.set(error)).ok()
+        }) as BoxFuture<'static, Option<Timestamp>>
+    };
+    CatalogLease { end, renew: Box::new(renew) }
+}
+
+impl KvTransaction {
+    /// Limits the time in which the commit may be decided.
+    pub(crate) fn set_lease(&mut self, lease: Lease) {
+        self.lease = self.database.needs_leases().then_some(lease);
+    }
+
+    /// Commits a single write, if the transaction consists of nothing else. Returns false if a key that must be new exists,
+    /// and None if the write needs a regular transaction.
+    pub(crate) async fn write_autocommit(&mut self, mutation: &Mutation) -> Result<Option<bool>> {
+        // A write outside of a transaction has no ID, so the origin of a forwarded statement could not ask for its outcome.
+        if self.coordinator.is_some()
+            || self.query.is_some()
+            || self.begin.read_only
+            || self.database.is_forwarded()
+        {
+            return Ok(None);
+        }
+        // Only a commit validates the session's advisory and table locks.
+        if !self.siblings().is_empty() || mutation.record.is_some() {
+            return Ok(None);
+        }
+        let before = self.lease.as_ref().map(|lease| lease_end(lease.verified_at));
+        self.database.write_one(mutation.clone(), before).await
+    }
+
+    /// Makes all writes durable and visible, together.
+    pub(crate) async fn commit(&mut self) -> Result<()> {
+        let Some(coordinator) = &self.coordinator else { return Ok(()) };
+        // Without writes, its keys need validation only if it has relied on their values.
+        let relies_on_values = self.has_locked && self.begin.isolation == Isolation::Serializable
+            || coordinator.has_reused_values();
+        if !self.has_written && !relies_on_values {
+            let holds = if self.has_locked { self.holds_locks(true).await } else { Ok(None) };
+            self.abort().await;
+            return if holds? == Some(false) { Err(lost_locks()) } else { Ok(()) };
+        }
+        if let count @ 1.. = lsn::timestamps_to_skip(self.logged)
+            && let Err(error) = self.database.skip_timestamps(count).await
+        {
+            self.abort().await;
+            return Err(error);
+        }
+        let result = self.commit_coordinator().await;
+        self.leave_session();
+        result
+    }
+
+    async fn commit_coordinator(&mut self) -> Result<()> {
+        let Some(mut coordinator) = self.coordinator.take() else { return Ok(()) };
+        let result = match self.database.is_forwarded() {
+            false => None,
+            true if !self.has_written => Some(Bytes::new()),
+            true => logged_result(self.forwarded.as_deref())?,
+        };
+        let refusal = self.lease.is_some().then(|| Arc::new(OnceLock::new()));
+        let lease =
+            self.lease.take().zip(refusal.clone()).map(|(lease, refusal)| catalog_lease(lease, refusal));
+        let options = CommitOptions { result, siblings: self.siblings(), lease };
+        coordinator.commit(options).await.map_err(|error| match error.code {
+            ErrorCode::Unavailable => SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message),
+            ErrorCode::Conflict if let Some(refusal) = refusal.as_ref().and_then(|refusal| refusal.get()) => {
+                refusal.clone()
+            }
+            _ => translated(error),
+        })
+    }
+
+    /// Rolls the transaction back.
+    pub async fn abort(&mut self) {
+        if let Some(mut coordinator) = self.coordinator.take() {
+            coordinator.abort().await;
+        }
+        self.leave_session();
+    }
+}

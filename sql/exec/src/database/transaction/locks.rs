@@ -1,0 +1,71 @@
+//! Locks.
+
+use super::KvTransaction;
+use crate::database::errors::{lock_error, translated};
+use bytes::Bytes;
+use std::slice::from_ref;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_api::ErrorCode;
+use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, LockRequest, LockResult, Values};
+use trandb_sql_types::error::{Result, SqlError};
+
+impl KvTransaction {
+    /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
+    pub async fn try_lock(
+        &mut self,
+        keyspace: &Arc<str>,
+        keys: &[Bytes],
+        lock: Lock,
+        wait: Duration,
+    ) -> Result<Option<Values>> {
+        let verifies = &**keyspace == CATALOG && !self.revokes_locks;
+        match self.lock(LockRequest::Keys { keyspace, keys, lock, wait, verifies }).await? {
+            LockResult::Values(values) => Ok(Some(values)),
+            LockResult::TimedOut => Ok(None),
+            other => Err(SqlError::internal(format!("unexpected response to a lock request: {other:?}"))),
+        }
+    }
+
+    /// See [`LockRequest`].
+    pub(crate) async fn lock(&mut self, request: LockRequest<'_>) -> Result<LockResult> {
+        let (siblings, awaited) = match request {
+            // Only keys on other nodes gain by being locked together.
+            LockRequest::Together(keys)
+                if !keys
+                    .iter()
+                    .any(|(keyspace, key, _)| self.database.is_remote(keyspace, from_ref(key))) =>
+            {
+                return Ok(LockResult::Done);
+            }
+            LockRequest::Keys { keyspace, .. } | LockRequest::Rows { keyspace, .. } => {
+                (self.siblings(), &**keyspace)
+            }
+            _ => (Vec::new(), ""),
+        };
+        self.has_locked = true;
+        let coordinator = match request {
+            LockRequest::Rows { .. } => self.at_snapshot().await?,
+            _ => self.coordinator().await?,
+        };
+        coordinator.lock(request, &siblings).await.map_err(|error| lock_error(error, awaited))
+    }
+
+    /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.
+    pub async fn unlock(&mut self, keyspace: &str, locks: &[(Bytes, Option<LockMode>)]) -> Result<()> {
+        self.coordinator().await?.unlock(keyspace, locks).await.map_err(translated)
+    }
+
+    /// Whether it still has its locks. That may be out of date, unless `is_final`, which costs a round trip. None below cluster version 12.
+    pub(crate) async fn holds_locks(&self, is_final: bool) -> Result<Option<bool>> {
+        if !self.revokes_locks {
+            return Ok(None);
+        }
+        let Some(coordinator) = &self.coordinator else { return Ok(Some(true)) };
+        match coordinator.verify_locks(is_final).await {
+            Ok(()) => Ok(Some(true)),
+            Err(error) if error.code == ErrorCode::Conflict => Ok(Some(false)),
+            Err(error) => Err(translated(error)),
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Reads of keys and ranges.
+
+use super::KvTransaction;
+use super::snapshots::StatementSnapshot;
+use crate::database::{SnapshotReader, translated};
+use bytes::Bytes;
+use std::sync::Arc;
+use trandb_api::Timestamp;
+use trandb_api::txn::ScanKind;
+use trandb_sql_catalog::store::{Page, Range, ReadMode, ReadScope, Values, page_bounds, stored_range};
+use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_types::error::Result;
+
+/// A range with fewer keys is not pushed down.
+const PROBE_KEYS: usize = 256;
+
+/// The written keys that are listed at once. The coordinator may return fewer.
+const WRITTEN_KEYS_MAX: usize = 10_000;
+
+impl KvTransaction {
+    /// The timestamp of a read, unless it is one of the coordinator's.
+    pub(crate) fn past_of(&self, mode: ReadMode) -> Option<Timestamp> {
+        match (self.snapshots.get(), mode) {
+            (StatementSnapshot::Past(at), ReadMode::Snapshot | ReadMode::Latest) => Some(at),
+            (_, ReadMode::Current) => self.latest,
+            _ => None,
+        }
+    }
+
+    /// A reader of the committed data at one of the transaction's timestamps, whose history the coordinator retains.
+    pub(super) fn committed(&self, at: Timestamp) -> Result<Box<dyn SnapshotReader>> {
+        self.database.reader(ReadScope::Key, Some(at))
+    }
+
+    /// A key's value.
+    pub(crate) async fn get(
+        &mut self,
+        keyspace: &Arc<str>,
+        key: Bytes,
+        mode: ReadMode,
+    ) -> Result<Option<Bytes>> {
+        match &mut self.query {
+            Some(query) if mode == ReadMode::Snapshot => query.get(keyspace, key).await,
+            _ => Ok(self.get_all(keyspace, &[key], mode).await?.pop().flatten()),
+        }
+    }
+
+    /// The values of several keys.
+    pub(crate) async fn get_all(
+        &mut self,
+        keyspace: &Arc<str>,
+        keys: &[Bytes],
+        mode: ReadMode,
+    ) -> Result<Values> {
+        if let Some(query) = self.query.as_mut().filter(|_| mode == ReadMode::Snapshot) {
+            return query.get_all(keyspace, keys).await;
+        }
+        match self.past_of(mode) {
+            Some(at) => Box::pin(self.get_past(keyspace, keys, at)).await,
+            None => self.at_snapshot().await?.read(keyspace, keys, mode).await.map_err(translated),
+        }
+    }
+
+    async fn get_past(&mut self, keyspace: &Arc<str>, keys: &[Bytes], at: Timestamp) -> Result<Values> {
+        let mut values = self.committed(at)?.get_all(keyspace, keys).await?;
+        for (key, value) in keys.iter().zip(&mut values) {
+            let end = [&key[..], &[0]].concat().into();
+            if let Some((_, own)) = self.writes_in(keyspace, (key.clone(), Some(end))).await?.pop() {
+                *value = own;
+            }
+        }
+        Ok(values)
+    }
+
+    /// The first page of a range, or its last one. A reverse scan reads at the statement's snapshot.
+    pub(crate) async fn scan(&mut self, range: Range, is_reverse: bool) -> Result<Page> {
+        if let Some(query) = &mut self.query {
+            return query.scan(range, is_reverse).await;
+        }
+        if let Some(at) = self.past_of(range.how) {
+            return Box::pin(self.scan_past(range, at, is_reverse)).await;
+        }
+        let kind = if is_reverse { ScanKind::Reverse } else { ScanKind::Forward };
+        Ok(self.scan_at_coordinator(range, kind).await?.0)
+    }
+
+    /// A page, and the time at which it was read.
+    pub(super) async fn scan_at_coordinator(
+        &mut self,
+        range: Range,
+        kind: ScanKind,
+    ) -> Result<(Page, Timestamp)> {
+        let range = stored_range(range);
+        let (page, at) = self.at_snapshot().await?.scan(&range, kind).await.map_err(translated)?;
+        if range.how.is_at_snapshot() || kind != ScanKind::Forward {
+            self.note_scan(&range.keyspace, at);
+        }
+        Ok((page, at))
+    }
+
+    async fn scan_past(&mut self, range: Range, at: Timestamp, is_reverse: bool) -> Result<Page> {
+        self.note_scan(&range.keyspace, at);
+        let page = self.committed(at)?.scan(range.clone(), is_reverse).await?;
+        let writes = self.writes_in(&range.keyspace, page_bounds(&page, &range, is_reverse)).await?;
+        Ok(page.overlaid(writes.into_iter(), is_reverse))
+    }
+
+    /// The keys of a range that the transaction has written or deleted, without values.
+    pub(crate) async fn written(&mut self, range: Range) -> Result<Page> {
+        let range = stored_range(range);
+        Ok(self.coordinator().await?.scan(&range, ScanKind::Written).await.map_err(translated)?.0)
+    }
+
+    /// The transaction's writes between two keys.
+    async fn writes_in(
+        &mut self,
+        keyspace: &Arc<str>,
+        (start, end): (Bytes, Option<Bytes>),
+    ) -> Result<Vec<(Bytes, Option<Bytes>)>> {
+        let (mut next, mut writes) = (self.keyspaces.contains_key(keyspace).then_some(start), Vec::new());
+        while let Some(start) = next {
+            let (limit, how) = (WRITTEN_KEYS_MAX, ReadMode::Current);
+            let page = self
+                .written(Range { keyspace: keyspace.clone(), start, end: end.clone(), limit, how })
+                .await?;
+            let keys: Vec<Bytes> = page.entries.into_iter().map(|(key, _)| key).collect();
+            if !keys.is_empty() {
+                let values =
+                    self.at_snapshot().await?.read(keyspace, &keys, how).await.map_err(translated)?;
+                writes.extend(keys.into_iter().zip(values));
+            }
+            next = page.next.filter(|next| end.as_ref().is_none_or(|end| next < end));
+        }
+        Ok(writes)
+    }
+
+    /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
+    ///
+    /// The leaders read committed rows at the statement's snapshot. That misses the transaction's own writes, and is not validated.
+    pub(crate) async fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> Result<Option<Box<dyn Answers>>> {
+        if let Some(query) = &mut self.query {
+            return query.send(range, fragment).await;
+        }
+        let read = [Some(range.keyspace.clone()), fragment.joined_keyspace().map(Arc::from)];
+        let has_written = read.iter().flatten().any(|keyspace| self.keyspaces.contains_key(keyspace));
+        if self.validates_reads() || has_written || !fragment.reduces_rows() {
+            return Ok(None);
+        }
+        let (is_large, at) = match self.past_of(range.how) {
+            Some(at) => (true, at),
+            None => {
+                // This scan tells the statement's snapshot, and whether the range is worth a request to each leader.
+                let (page, at) = self
+                    .scan_at_coordinator(Range { limit: PROBE_KEYS, ..range.clone() }, ScanKind::Keys)
+                    .await?;
+                (page.next.is_some(), at)
+            }
+        };
+        read.iter().flatten().for_each(|keyspace| self.note_scan(keyspace, at));
+        if is_large { self.committed(at)?.send(range, fragment).await } else { Ok(None) }
+    }
+}

@@ -1,0 +1,151 @@
+//! Row locks. A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
+
+use super::SqlTransaction;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use trandb_sql_catalog::store::{
+    ListedLock, Lock, LockRequest, LockResult, LockTarget, LockTimeout, Mutation, ReadMode, Values,
+};
+use trandb_sql_types::error::{Result, SqlError};
+
+/// Keys of several keyspaces that are locked in one request. More are locked keyspace by keyspace.
+const TOGETHER_MAX: usize = 64;
+
+impl SqlTransaction {
+    /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
+    pub fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(async move {
+            self.flush_keys(keyspace, keys).await?;
+            self.inner.try_lock(keyspace, keys, lock, wait).await
+        })
+    }
+
+    /// Locks keys, waiting up to the statement's lock timeout.
+    pub fn lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+    ) -> BoxFuture<'a, Result<Values>> {
+        Box::pin(async move {
+            self.flush_keys(keyspace, keys).await?;
+            self.wait_for(keyspace, keys, lock).await
+        })
+    }
+
+    /// See [`LockRequest`].
+    pub fn lock_ahead<'a>(&'a mut self, ahead: LockRequest<'a>) -> BoxFuture<'a, Result<LockResult>> {
+        Box::pin(self.lock_buffered_ahead(ahead))
+    }
+
+    /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
+    pub(super) async fn lock_new(&mut self, puts: &mut [Mutation]) -> Result<usize> {
+        let mut free = puts.len();
+        let mut keyspaces = puts.iter().filter(|put| put.is_new).map(|put| &put.keyspace);
+        if keyspaces.next().is_some_and(|first| keyspaces.any(|other| other != first))
+            && let Some(keys) = together(new_keys(puts.iter()))
+        {
+            self.inner.lock(LockRequest::Together(&keys)).await?;
+        }
+        while let Some(keyspace) = puts[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
+        {
+            let places: Vec<usize> =
+                (0..free).filter(|&place| puts[place].is_new && puts[place].keyspace == keyspace).collect();
+            let keys: Vec<Bytes> = places.iter().map(|&place| puts[place].key.clone()).collect();
+            let values = self.wait_for(&keyspace, &keys, Lock::Absent).await?;
+            self.locked_new += keys.len();
+            free = values.iter().position(Option::is_some).map_or(free, |taken| places[taken]);
+            places.into_iter().for_each(|place| puts[place].is_new = false);
+        }
+        Ok(free)
+    }
+
+    /// Keys that are locked together follow the buffered new keys, in the same request.
+    async fn lock_buffered_ahead(&mut self, ahead: LockRequest<'_>) -> Result<LockResult> {
+        match ahead {
+            LockRequest::Together(others) => {
+                let is_usable = |(keyspace, key, _): &&(Arc<str>, Bytes, Lock)| {
+                    !self.places.contains_key(&(keyspace.clone(), key.clone()))
+                        && !self.refused.contains_key(keyspace)
+                };
+                let new = new_keys(self.waiting.iter().map(|(put, _)| put));
+                match together(new.chain(others.iter().filter(is_usable).cloned())) {
+                    Some(keys) if self.locked_new < LOCKED_NEW_MAX => {
+                        self.inner.lock(LockRequest::Together(&keys)).await
+                    }
+                    _ => Ok(LockResult::Done),
+                }
+            }
+            LockRequest::InOrder { keys, .. } => {
+                keys.iter().try_for_each(|(keyspace, ..)| self.check_access(keyspace))?;
+                self.flush().await?;
+                self.inner.lock(ahead).await
+            }
+            LockRequest::Keys { keyspace, keys, .. } | LockRequest::FirstFree { keyspace, keys, .. } => {
+                self.flush_keys(keyspace, keys).await?;
+                self.inner.lock(ahead).await
+            }
+            LockRequest::Rows { keyspace, keys, mode, filter, wait, tries_latest } => {
+                self.flush_keys(keyspace, keys).await?;
+                if self.views.has_images(keyspace, ReadMode::Snapshot) {
+                    return Box::pin(self.inner.lock_one_by_one(ahead)).await;
+                }
+                let wait = wait.min({ self.lock_timeout }.step()?);
+                let ahead = LockRequest::Rows { keyspace, keys, mode, filter, wait, tries_latest };
+                let locked = self.inner.lock(ahead).await?;
+                self.check_cancelled()?;
+                self.has_waited = locked == LockResult::TimedOut;
+                Ok(locked)
+            }
+        }
+    }
+
+    async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
+        let mut lock_timeout = self.lock_timeout;
+        let mut listed: Option<ListedLock> = None;
+        loop {
+            let wait = if self.session.is_some() { lock_timeout.wait()? } else { LockTimeout::STEP };
+            let values = match std::mem::take(&mut self.has_waited) {
+                true => None,
+                false => self.inner.try_lock(keyspace, keys, lock, wait).await?,
+            };
+            self.check_cancelled()?;
+            match values {
+                Some(values) => return Ok(values),
+                None => {
+                    if let (None, Some(session)) = (&listed, &self.session) {
+                        listed =
+                            LockTarget::row(keyspace, lock).map(|row| session.locks.list.add(row, false));
+                    }
+                }
+            }
+        }
+    }
+
+    fn check_cancelled(&self) -> Result<()> {
+        match &self.session {
+            Some(session) if session.is_cancelled.load(Ordering::Relaxed) => Err(SqlError::canceled()),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The locks that the writes of new keys need.
+fn new_keys<'a>(puts: impl Iterator<Item = &'a Mutation>) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
+    puts.filter(|put| put.is_new).map(|put| (put.keyspace.clone(), put.key.clone(), Lock::Absent))
+}
+
+/// The locks, if they are few enough for one request and more than one.
+fn together<T>(locks: impl Iterator<Item = T>) -> Option<Vec<T>> {
+    let locks: Vec<T> = locks.take(TOGETHER_MAX + 1).collect();
+    (2..=TOGETHER_MAX).contains(&locks.len()).then_some(locks)
+}

@@ -1,0 +1,259 @@
+//! The transaction in which SQL statements run.
+//!
+//! ```text
+//! SqlTransaction: write buffer, statement views ──┬──▶ KvTransaction ──▶ coordinator
+//!                                                 ├──▶ temporary rows
+//!                                                 └──▶ bulk ingest
+//! ```
+//!
+//! Background work uses it without a session. It then has no buffer, no temporary tables and no bulk ingest.
+
+mod before_images;
+mod control;
+mod destinations;
+mod dropped_indexes;
+mod ingest;
+mod loads;
+mod locks;
+mod point_reads;
+mod reads;
+mod sorted_runs;
+mod temporary_rows;
+mod views;
+mod writes;
+
+pub use temporary_rows::TemporaryRows;
+pub use views::CursorView;
+
+use crate::database::{Database, KvTransaction};
+use crate::lazy::{LazyMap, LazySet};
+use crate::locks::{Locks, TransactionLocks};
+use bytes::Bytes;
+use destinations::Destinations;
+use foldhash::fast::FixedState;
+use futures_util::future::BoxFuture;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use trandb_memory::Account;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::store::{
+    AutomaticWrites, Begin, DuplicateError, Lease, LockTimeout, Mutation, TransactionList, is_temporary,
+    table_of_keyspace,
+};
+use trandb_sql_types::error::{Result, SqlError, state};
+use views::Views;
+
+/// A keyspace, and a key in it.
+pub type Key = (Arc<str>, Bytes);
+
+/// What the transactions of a session need of its node.
+pub trait SessionResources: Send + Sync {
+    fn database(&self) -> &dyn Database;
+    /// The memory limit of one statement.
+    fn statement_bytes_max(&self) -> usize;
+    /// The node's copy of the catalog. With `is_checked`, it is compared with the stored one first.
+    fn node_catalog(&self, is_checked: bool) -> BoxFuture<'_, Result<Arc<Catalog>>>;
+}
+
+/// The state that a session shares with its transaction.
+pub struct SessionLink {
+    pub account: Account,
+    pub is_cancelled: Arc<AtomicBool>,
+    pub locks: Locks,
+}
+
+/// See the [module](self). Dropping it rolls it back.
+pub struct SqlTransaction {
+    inner: Destinations,
+    session: Option<SessionLink>,
+    /// The lock timeout of the current statement.
+    pub lock_timeout: LockTimeout,
+    /// The next lock request continues a wait that has taken one step.
+    has_waited: bool,
+    pub views: Views,
+    pub locks: TransactionLocks,
+    /// New keys that were locked.
+    locked_new: usize,
+    waiting: Vec<(Mutation, Option<DuplicateError>)>,
+    /// The position of each key among the buffered writes.
+    places: HashMap<Key, usize, FixedState>,
+    bytes: usize,
+    /// The first inserted keys, to report a duplicate if another transaction has inserted one of them too.
+    new: Vec<(Key, DuplicateError)>,
+    /// See [`Self::has_one_statement`].
+    has_one_statement: bool,
+    /// The keyspaces that it has written to.
+    written: LazySet<Arc<str>>,
+    /// Keyspaces that were read from their first key on, and must not have changed.
+    read_whole: LazySet<Arc<str>>,
+    /// Keyspaces that are newer than the snapshot, with the name of their table.
+    refused: LazyMap<Arc<str>, String>,
+    /// The committed catalog at the start of the client's statement.
+    pub catalog: Option<Arc<Catalog>>,
+    pub(crate) automatic: AutomaticWrites,
+    point_reads: point_reads::PointReads,
+}
+
+impl dyn Database + '_ {
+    /// Begins a transaction outside of a session.
+    pub fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<SqlTransaction>>> {
+        let database = self.to_shared();
+        Box::pin(async move {
+            let kv = KvTransaction::begin(database, begin).await?;
+            Ok(SqlTransaction::new(Destinations::new(kv, None, None), None))
+        })
+    }
+}
+
+impl SqlTransaction {
+    fn new(inner: Destinations, session: Option<SessionLink>) -> Box<Self> {
+        let locks = match &session {
+            Some(session) => TransactionLocks::new(&session.locks),
+            None => TransactionLocks::new(&Locks::default()),
+        };
+        Box::new(Self {
+            inner,
+            session,
+            lock_timeout: LockTimeout::new(None),
+            has_waited: false,
+            views: Views::default(),
+            locks,
+            locked_new: 0,
+            waiting: Vec::new(),
+            places: HashMap::default(),
+            bytes: 0,
+            new: Vec::new(),
+            has_one_statement: false,
+            written: LazySet::default(),
+            read_whole: LazySet::default(),
+            refused: LazyMap::default(),
+            catalog: None,
+            automatic: AutomaticWrites::default(),
+            point_reads: Default::default(),
+        })
+    }
+
+    /// The transaction of a session.
+    pub fn of_session(
+        mut kv: KvTransaction,
+        session: SessionLink,
+        resources: Arc<dyn SessionResources>,
+        temporary: Option<TemporaryRows>,
+    ) -> Box<Self> {
+        kv.charge_to(&session.account);
+        kv.join_session(&session.locks.transactions);
+        Self::new(Destinations::new(kv, Some(resources), temporary), Some(session))
+    }
+
+    /// See [`KvTransaction::join_session`].
+    pub fn join_session(&mut self, transactions: &TransactionList) {
+        self.inner.kv.join_session(transactions);
+    }
+
+    /// Lets it commit whether or not the session's other transactions still have their locks.
+    pub fn leave_session(&mut self) {
+        self.inner.kv.leave_session();
+    }
+
+    /// Fails all further access to a table, because it was replaced after the snapshot.
+    pub fn refuse(&mut self, table: &Table) {
+        for index in std::iter::once(&table.rows).chain(&table.indexes) {
+            self.refused.insert(index.keyspace.clone(), table.name.clone());
+        }
+        self.refused.extend(table.batch_keyspace().map(|keyspace| (keyspace.clone(), table.name.clone())));
+    }
+
+    fn check_access(&self, keyspace: &str) -> Result<()> {
+        self.refused.get(keyspace).map_or(Ok(()), |table| Err(replaced(table)))
+    }
+
+    /// The transaction ends with its first statement.
+    pub fn has_one_statement(&mut self) {
+        self.has_one_statement = true;
+    }
+
+    pub fn is_single_statement(&self) -> bool {
+        self.has_one_statement
+    }
+
+    /// Its first statement runs others.
+    pub fn has_several_statements(&mut self) {
+        self.has_one_statement = false;
+    }
+
+    /// Flushes the buffer, unless the commit can do that. Of the keyspaces that are dropped after the commit, closes those whose rows were
+    /// copied elsewhere: a write that has waited for the commit is then rejected, because it would be lost.
+    pub async fn prepare_commit(&mut self, dropped: &[String]) -> Result<()> {
+        // Without writes, no commit validates the locks of its siblings.
+        if self.written.iter().all(|keyspace| is_temporary(keyspace)) {
+            self.locks.confirm().await?;
+        }
+        for keyspace in dropped.iter().filter(|name| self.read_whole.contains(&***name)) {
+            if !self.inner.is_private(keyspace) {
+                self.inner.kv.close(keyspace).await?;
+            }
+        }
+        if self.has_one_statement { Ok(()) } else { self.flush().await }
+    }
+
+    /// Whether it has written to a keyspace.
+    pub fn has_written(&self, keyspace: &Arc<str>) -> bool {
+        self.written.contains(keyspace)
+    }
+
+    /// The tables whose rows or indexes it has written. One may occur repeatedly.
+    pub fn written_tables(&self) -> impl Iterator<Item = ObjectId> {
+        self.written.iter().filter_map(|keyspace| table_of_keyspace(keyspace))
+    }
+
+    pub fn written_keyspaces(&self) -> BTreeSet<Arc<str>> {
+        (*self.written).clone()
+    }
+
+    /// Fails if another session holds one of the transaction's advisory locks.
+    pub async fn require_advisory_locks(&mut self) -> Result<()> {
+        self.locks.require_held().await
+    }
+
+    /// Whether it has written nothing.
+    pub fn is_clean(&self) -> bool {
+        self.written.is_empty()
+    }
+
+    /// Limits the time in which the commit may be decided.
+    pub fn set_lease(&mut self, lease: Lease) {
+        self.inner.kv.set_lease(lease);
+    }
+
+    /// Makes all writes durable and visible, together.
+    pub fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            let result = match self.write_last().await {
+                Ok(()) => self.inner.commit().await,
+                Err(error) => {
+                    self.inner.abort().await;
+                    Err(error)
+                }
+            };
+            self.locks.release().await;
+            result
+        })
+    }
+
+    /// Rolls the transaction back.
+    pub fn abort(mut self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.inner.abort().await;
+            self.locks.release().await;
+        })
+    }
+}
+
+/// The error for a transaction that has used a table that was replaced meanwhile.
+pub fn replaced(table: &str) -> SqlError {
+    let message = format!(
+        "could not serialize access: table \"{table}\" was altered, truncated or rewritten concurrently"
+    );
+    SqlError::new(state::SERIALIZATION_FAILURE, message)
+}

@@ -1,0 +1,153 @@
+//! Reads through the write buffer and the statement's view.
+
+use super::SqlTransaction;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::store::{Page, Range, ReadMode};
+use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_types::error::Result;
+
+impl SqlTransaction {
+    /// The keys of a range that the transaction has written or deleted, without values.
+    pub fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.flush().await?;
+            self.inner.written(range).await
+        })
+    }
+
+    /// A key's value.
+    pub fn get<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        how: ReadMode,
+    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        Box::pin(async move {
+            self.check_access(keyspace)?;
+            if self.views.has_images(keyspace, how) {
+                return Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten());
+            }
+            let key = (keyspace.clone(), key);
+            if let Some(&place) = self.places.get(&key) {
+                if let (put, None) = &self.waiting[place] {
+                    return Ok(put.value.clone());
+                }
+                self.flush().await?;
+            }
+            let tracked = self.tracks_reads(keyspace, how).then(|| [key.1.clone()]);
+            let how = self.reading(how);
+            let value = self.inner.get(keyspace, key.1, how).await?;
+            self.require_maintained(keyspace).await?;
+            if let Some(keys) = tracked {
+                self.note_reads(keyspace, &keys, std::slice::from_ref(&value)).await?;
+            }
+            Ok(value)
+        })
+    }
+
+    /// The values of several keys.
+    pub fn get_all<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: Vec<Bytes>,
+        how: ReadMode,
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            self.flush_keys(keyspace, &keys).await?;
+            let (has_images, is_tracked) =
+                (self.views.has_images(keyspace, how), self.tracks_reads(keyspace, how));
+            let mut values = self.inner.get_all(keyspace, &keys, how).await?;
+            self.require_maintained(keyspace).await?;
+            if is_tracked {
+                self.note_reads(keyspace, &keys, &values).await?;
+            }
+            if has_images {
+                Box::pin(self.views.correct_values(keyspace, &keys, &mut values)).await?;
+            }
+            Ok(values)
+        })
+    }
+
+    /// The first page of a range.
+    pub fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        self.scan_page(range, false)
+    }
+
+    /// The last page of a range, at the statement's snapshot.
+    pub fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        self.scan_page(range, true)
+    }
+
+    fn scan_page(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.prepare_scan(&range.keyspace).await?;
+            if range.how == ReadMode::Checked && !is_reverse && range.start.is_empty() && range.end.is_none()
+            {
+                self.read_whole.insert(range.keyspace.clone());
+            }
+            let page = self.inner.scan(range.clone(), is_reverse).await?;
+            self.require_maintained(&range.keyspace).await?;
+            self.views.correct(page, &range, is_reverse).await
+        })
+    }
+
+    /// The first page of each range. The ranges may be read concurrently, and a page may exceed its limit by a few entries.
+    pub fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(async move {
+            for range in &ranges {
+                self.prepare_scan(&range.keyspace).await?;
+            }
+            if ranges.iter().any(|range| self.views.has_images(&range.keyspace, range.how)) {
+                let mut pages = Vec::with_capacity(ranges.len());
+                for range in ranges {
+                    pages.push(self.scan(range).await?);
+                }
+                return Ok(pages);
+            }
+            let mut keyspaces = Vec::from_iter(ranges.iter().map(|range| range.keyspace.clone()));
+            keyspaces.dedup();
+            let pages = self.inner.scan_all(ranges).await?;
+            for keyspace in keyspaces {
+                self.require_maintained(&keyspace).await?;
+            }
+            Ok(pages)
+        })
+    }
+
+    /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
+    pub fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        Box::pin(async move {
+            self.check_access(&range.keyspace)?;
+            if let Some(keyspace) = fragment.joined_keyspace() {
+                self.check_access(&Arc::from(keyspace))?;
+            }
+            self.flush().await?;
+            // A fragment reads at the transaction's snapshot, which shows neither before-images nor private keyspaces.
+            if [&*range.keyspace]
+                .into_iter()
+                .chain(fragment.joined_keyspace())
+                .any(|read| self.views.has_images(read, range.how) || self.inner.is_private(read))
+            {
+                return Ok(None);
+            }
+            let keyspace = range.keyspace.clone();
+            let answers = self.inner.kv.send(range, fragment.clone()).await?;
+            for keyspace in [&*keyspace].into_iter().chain(fragment.joined_keyspace()) {
+                self.require_maintained(keyspace).await?;
+            }
+            Ok(answers)
+        })
+    }
+
+    /// The mode in which a statement's read is sent to the store.
+    fn reading(&self, how: ReadMode) -> ReadMode {
+        let needs_no_snapshot = self.views.current.reads_one_key && !self.has_single_snapshot();
+        if how == ReadMode::Snapshot && needs_no_snapshot { ReadMode::Latest } else { how }
+    }
+}

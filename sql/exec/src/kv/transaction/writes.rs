@@ -1,0 +1,258 @@
+//! The write buffer, which lets a thousand rows take one request.
+//!
+//! Writes that can be rejected are flushed by the end of their statement, and others by the commit, unless a read needs them earlier.
+
+use super::{Key, SqlTransaction};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::store::{DuplicateError, Mutation};
+use trandb_sql_types::error::Result;
+
+/// The limit on buffered writes.
+const WAITING_MAX: usize = 1024;
+
+/// The limit on their size.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes that stay buffered after an `INSERT` in a function. A value that is too large must fail within its statement.
+const DEFERRED_BYTES_MAX: usize = 32 << 10;
+
+/// New keys that a transaction locks. A large `COPY` would need much memory for more. Further keys are only checked, again at the commit.
+const LOCKED_NEW_MAX: usize = 10_000;
+
+/// New keys without a lock that are remembered up to the commit.
+const NEW_MAX: usize = 1024;
+
+impl SqlTransaction {
+    /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
+    pub fn write_all(&mut self, puts: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(async move {
+            self.flush().await?;
+            for same in puts.chunk_by(|left, right| left.keyspace == right.keyspace) {
+                if self.views.is_read_by_others(&same[0].keyspace) {
+                    same.iter().for_each(|put| self.views.note_write(&put.keyspace, &put.key, None));
+                }
+            }
+            self.read_before_images().await?;
+            self.inner.write(puts).await
+        })
+    }
+
+    /// Writes a key, or deletes it.
+    pub fn write<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        value: Option<Bytes>,
+    ) -> BoxFuture<'a, Result<()>> {
+        self.put(keyspace, key, value, None)
+    }
+
+    /// Buffers a write until [`Self::flush`] at the latest. With `taken`, the key must be new. Outside of a session nothing is buffered.
+    /// Fails if this write or a buffered one has failed.
+    pub fn put<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        value: Option<Bytes>,
+        taken: Option<DuplicateError>,
+    ) -> BoxFuture<'a, Result<()>> {
+        if self.session.is_none() {
+            return Box::pin(async move {
+                let done = self
+                    .inner
+                    .write(vec![Mutation::new(keyspace.clone(), key, value, taken.is_some())])
+                    .await?;
+                taken.filter(|_| done == 0).map_or(Ok(()), |duplicate| Err(duplicate()))
+            });
+        }
+        Box::pin(async move {
+            self.check_access(keyspace)?;
+            if !self.written.contains(keyspace) {
+                self.written.insert(keyspace.clone());
+            }
+            self.locks.note_write(keyspace, &key);
+            let known = (keyspace.clone(), key.clone());
+            let place = self.places.get(&known).copied();
+            self.views.note_write(keyspace, &key, place.map(|place| &self.waiting[place].0.value));
+            // A key that the transaction has just deleted is free, and others cannot take it before the commit.
+            if let Some(place) = place
+                && let (waiting, None) = &mut self.waiting[place]
+                && (taken.is_none() || waiting.value.is_none())
+            {
+                self.bytes += value.as_ref().filter(|_| waiting.value.is_none()).map_or(0, Bytes::len);
+                waiting.value = value;
+                return Ok(());
+            }
+            let is_full = self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX;
+            if is_full || place.is_some() {
+                self.flush().await?;
+            }
+            self.places.insert(known, self.waiting.len());
+            let put = Mutation::new(keyspace.clone(), key, value, taken.is_some());
+            self.bytes += put.key.len() + put.value.as_ref().map_or(0, Bytes::len);
+            self.waiting.push((put, taken));
+            Ok(())
+        })
+    }
+
+    /// Flushes the buffered writes.
+    pub fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        match self.waiting.is_empty() {
+            true => Box::pin(std::future::ready(Ok(()))),
+            false => Box::pin(self.write_waiting()),
+        }
+    }
+
+    /// Flushes them if one could be a duplicate key.
+    pub fn flush_inserts(&mut self) -> BoxFuture<'_, Result<()>> {
+        match self.waiting.iter().any(|(_, taken)| taken.is_some()) {
+            true if self.defers_flush() => Box::pin(self.check_new()),
+            true => self.flush(),
+            false => Box::pin(std::future::ready(Ok(()))),
+        }
+    }
+
+    /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
+    pub fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        if self.inner.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty()) && !self.views.is_in_function()
+        {
+            return Box::pin(async move {
+                self.flush().await?;
+                match &mut self.inner.bulk {
+                    Some(bulk) => bulk.loads.flush_all().await,
+                    None => Ok(()),
+                }
+            });
+        }
+        match self.is_one_write() {
+            true => Box::pin(std::future::ready(Ok(()))),
+            false => self.flush_inserts(),
+        }
+    }
+
+    pub(super) async fn read_before_images(&mut self) -> Result<()> {
+        if self.views.has_pending()
+            && let (Some(session), Some(resources)) = (&self.session, self.inner.resources.clone())
+        {
+            Box::pin(self.views.read_pending(&mut self.inner, &*resources, &session.account)).await?;
+        }
+        Ok(())
+    }
+
+    /// Buffers a value of the change log, which no statement reads.
+    pub async fn put_record(&mut self, put: Mutation) -> Result<()> {
+        if self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX {
+            self.flush().await?;
+        }
+        if !self.written.contains(&put.keyspace) {
+            self.written.insert(put.keyspace.clone());
+        }
+        self.bytes += put.bytes();
+        self.waiting.push((put, None));
+        Ok(())
+    }
+
+    /// Whether the whole transaction is a write of one key.
+    pub(super) fn is_one_write(&self) -> bool {
+        self.has_one_statement && self.waiting.len() == 1
+    }
+
+    /// Flushes the buffer, together with the commit if possible.
+    pub(super) async fn write_last(&mut self) -> Result<()> {
+        if self.is_one_write() {
+            let done = self.inner.write_autocommit(&self.waiting[0].0).await?;
+            if let Some(done) = done {
+                let (_, keys) = self.take_waiting();
+                return self.note_written(keys, usize::from(done));
+            }
+        }
+        self.flush().await
+    }
+
+    /// Discards the buffered writes of a failed statement.
+    pub(super) fn discard_buffered(&mut self) {
+        self.waiting.clear();
+        self.places.clear();
+        self.bytes = 0;
+    }
+
+    /// The buffered writes, and for each whose key must be new, the key and its error.
+    pub(super) fn take_waiting(&mut self) -> (Vec<Mutation>, Vec<Option<(Key, DuplicateError)>>) {
+        let waiting = std::mem::take(&mut self.waiting);
+        self.discard_buffered();
+        let with_key = |(put, taken): (Mutation, Option<DuplicateError>)| {
+            let new = taken.map(|taken| ((put.keyspace.clone(), put.key.clone()), taken));
+            (put, new)
+        };
+        waiting.into_iter().map(with_key).unzip()
+    }
+
+    pub(super) async fn write_waiting(&mut self) -> Result<()> {
+        self.read_before_images().await?;
+        let (mut puts, mut keys) = self.take_waiting();
+        if self.locked_new < LOCKED_NEW_MAX {
+            let free = self.lock_new(&mut puts).await?;
+            keys[..free].fill_with(|| None);
+            puts.truncate(free);
+        }
+        let done = self.inner.write(puts).await?;
+        self.note_written(keys, done)
+    }
+
+    /// Whether [`Self::check_new`] may replace a flush. A function's next statement usually adds to the buffer.
+    pub(super) fn defers_flush(&self) -> bool {
+        self.views.is_in_function() && self.bytes < DEFERRED_BYTES_MAX && self.locked_new < LOCKED_NEW_MAX
+    }
+
+    /// Locks the buffered keys that must be new. Their writes stay buffered, and can no longer be duplicates.
+    pub(super) async fn check_new(&mut self) -> Result<()> {
+        let mut new: Vec<Mutation> =
+            self.waiting.iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
+        let checked = self.lock_new(&mut new).await.and_then(|free| {
+            self.waiting
+                .iter()
+                .filter_map(|(_, taken)| taken.as_ref())
+                .nth(free)
+                .map_or(Ok(()), |taken| Err(taken()))
+        });
+        match checked {
+            Ok(()) => self.waiting.iter_mut().for_each(|(put, taken)| (put.is_new, *taken) = (false, None)),
+            Err(_) => self.discard_buffered(),
+        }
+        checked
+    }
+
+    pub(super) fn note_written(
+        &mut self,
+        keys: Vec<Option<(Key, DuplicateError)>>,
+        done: usize,
+    ) -> Result<()> {
+        if let Some(Some((_, taken))) = keys.get(done) {
+            return Err(taken());
+        }
+        let new = keys.into_iter().flatten();
+        self.new.extend(new.take(NEW_MAX.saturating_sub(self.new.len())));
+        Ok(())
+    }
+
+    /// Flushes the buffer if it contains one of these keys.
+    pub(super) async fn flush_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
+        self.check_access(keyspace)?;
+        let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
+        if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.flush().await }
+    }
+
+    /// Flushes the buffered writes if a scan of this keyspace has to see some of them.
+    pub(super) async fn prepare_scan(&mut self, keyspace: &Arc<str>) -> Result<()> {
+        self.check_access(keyspace)?;
+        let has_unwritten = self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace);
+        if has_unwritten { self.flush().await } else { Ok(()) }
+    }
+
+    /// Takes the inserted keys, each with its duplicate key error.
+    pub fn take_new(&mut self) -> Vec<(Key, DuplicateError)> {
+        std::mem::take(&mut self.new)
+    }
+}
