@@ -24,4 +24,3 @@ impl KeyspaceId {
     /// The partitions' internal records. It sorts last, so that no scan of another keyspace reaches it.
     pub const INTERNAL: Self = Self(u32::MAX);
 }
-

@@ -45,5 +45,4 @@ mod tests {
             assert!(parse_ms(text).is_err(), "{text}");
         }
     }
-
 }

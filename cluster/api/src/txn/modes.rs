@@ -69,4 +69,3 @@ pub enum Keep {
     /// Those without.
     Absent,
 }
-
