@@ -13,5 +13,5 @@ pub use trandb_sql_expr::{functions, pushdown};
 pub use trandb_sql_extensions::register as register_extensions;
 pub use trandb_sql_planner::bind;
 pub use trandb_sql_session::{self as session, external};
-pub use trandb_sql_types::error::{Result, SqlError, state};
+pub use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 pub use trandb_sql_types::{DATABASE, STACK_BYTES, budget, parse, pgoutput, types, value};

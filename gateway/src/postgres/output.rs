@@ -5,10 +5,10 @@ use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::response::{ReadyForQuery, TransactionStatus};
 use trandb_sql::bind::Field;
-use trandb_sql::session::{OTHER_COLUMNS, Settings, Status};
+use trandb_sql::session::{Settings, Status};
 use trandb_sql::types::Type;
 use trandb_sql::value::Value;
-use trandb_sql::{Result, SqlError};
+use trandb_sql::{Result, SqlError, SqlReason};
 use trandb_sql_service::session::encoding::{Encoding, encode, encode_binary, encode_lossy};
 use trandb_sql_service::session::{RowFormat, report_text};
 
@@ -82,7 +82,7 @@ impl Output {
         fields.extend(others.into_iter().filter_map(|(key, text)| Some((key, report_text(text.as_ref()?)))));
         fields.extend(error.position.map(|position| (b'P', position.to_string())));
         // Drivers know this error by the routine of PostgreSQL that raises it, and prepare the statement again.
-        if error.message == OTHER_COLUMNS {
+        if error.reason == Some(SqlReason::ResultTypeChanged) {
             fields.push((b'R', "RevalidateCachedQuery".to_owned()));
         }
         fields

@@ -24,7 +24,7 @@ pub(super) fn mismatch<T>(message: impl Into<String>) -> Result<T> {
 }
 
 pub(super) fn missing_relation(name: impl Display) -> SqlError {
-    SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
+    SqlError::missing_relation(name)
 }
 
 pub(super) fn missing_schema(name: &str) -> SqlError {

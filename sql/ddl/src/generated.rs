@@ -6,7 +6,7 @@ use super::errors::fail;
 use trandb_sql_catalog::catalog::{Column, Table};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{References, Stored, of_row};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::types::Type;
 
 /// Whether a cast reads the session's settings, the clock or the catalog, although no time zone is involved.
@@ -34,8 +34,7 @@ impl Schema<'_> {
             .define(text, self.environment)
             .map_err(|error| {
                 // A table has no system columns while it is being created.
-                let is_missing =
-                    |name: &&str| error.fields().message == format!("column \"{name}\" does not exist");
+                let is_missing = |name: &&str| error.is(SqlReason::MissingColumn((*name).to_owned()));
                 ["cmax", "cmin", "ctid", "xmax", "xmin"]
                     .into_iter()
                     .find(is_missing)

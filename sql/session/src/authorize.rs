@@ -4,7 +4,7 @@ use super::Session;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::error::SqlError;
+use trandb_sql_types::error::{SqlError, SqlReason};
 
 impl Session {
     /// As in PostgreSQL, a table that the user may not analyze is skipped with a warning.
@@ -43,7 +43,7 @@ impl Session {
         for table in named.filter(|table| Some(&table.name) == fields.table.as_ref()) {
             let keys = table.foreign_keys.iter().filter(|key| Some(&key.name) == fields.constraint.as_ref());
             // The values of a missing parent are the child's own. Those of a referenced one are the parent's.
-            let is_referenced = fields.message.starts_with("update or delete");
+            let is_referenced = error.is(SqlReason::StillReferenced);
             involved.extend(
                 keys.filter(|_| is_referenced).filter_map(|key| catalog.table(key.to)).chain([table]),
             );

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::Once;
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::{Statement, Transaction};
 use trandb_sql_types::value::Value;
 
@@ -218,7 +218,7 @@ impl Session {
     /// A stale read has the current catalog, and its retry gets a later snapshot.
     fn of_chosen_past(&self, error: SqlError) -> SqlError {
         // The coordinator may also have ended the transaction, for example during a long failover.
-        let is_transient = error.fields().message.contains(" was aborted: ");
+        let is_transient = error.is(SqlReason::Aborted);
         if !error.is_retryable()
             || is_transient
             || self.open.as_ref().is_none_or(|open| !open.catalog.is_past())

@@ -83,7 +83,7 @@ pub use copy::{CopyIn, Format};
 pub use information::Endpoints;
 pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
 pub use placement::PolicyScope;
-pub use prepared::{OTHER_COLUMNS, Prepared};
+pub use prepared::Prepared;
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
 pub use statement_cache::StatementKey;

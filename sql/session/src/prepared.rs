@@ -18,9 +18,6 @@ use trandb_sql_types::parse::ast::{DmlKind, NamedOption, Statement, Transaction}
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{DateOrder, OutputStyle};
 
-/// The message of a prepared statement whose columns have changed since it was described.
-pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
-
 /// The inputs that a cached plan depends on.
 pub(super) struct PlanKey {
     stamp: (i64, u64, Option<i64>, bool),
@@ -416,7 +413,7 @@ impl Session {
         prepared.plans.fetch_add(1, Ordering::Relaxed);
         let plans = Arc::new(self.plan_as(statement, catalog, authority, prepared.params.clone())?.0);
         if !prepared.has_same_columns(&plans.generic) {
-            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
+            return Err(SqlError::result_type_changed());
         }
         prepared.set_estimated_rows(plans.estimated_rows);
         if !is_new && !plans.reads_clock {

@@ -370,9 +370,7 @@ impl Catalog {
     }
 
     pub fn relation_or_graph(&self, name: &Name, path: &[String]) -> Result<Relation> {
-        self.find_relation(name, path)?.ok_or_else(|| {
-            SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
-        })
+        self.find_relation(name, path)?.ok_or_else(|| SqlError::missing_relation(name))
     }
 
     /// The same, but returns `None` if the relation does not exist.
@@ -382,8 +380,7 @@ impl Catalog {
     pub fn find_relation(&self, name: &Name, path: &[String]) -> Result<Option<Relation>> {
         let schemas = self.schemas_of(name, path);
         if schemas.is_empty() {
-            let message = format!("relation \"{name}\" does not exist");
-            return Err(SqlError::new(state::UNDEFINED_TABLE, message));
+            return Err(SqlError::missing_relation(name));
         }
         let is_taken = || {
             schemas

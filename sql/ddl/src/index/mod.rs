@@ -249,6 +249,5 @@ pub(super) fn not_immutable() -> SqlError {
 }
 
 fn column_number(table: &Table, name: &str) -> Result<u32> {
-    let missing = || SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
-    table.column_named(name).map(|column| column.id).ok_or_else(missing)
+    table.column_named(name).map(|column| column.id).ok_or_else(|| SqlError::missing_column(name))
 }

@@ -16,9 +16,7 @@ type Attributes = Vec<Option<(String, TypeReference)>>;
 fn place_of(attributes: &Attributes, name: &Ident) -> Result<usize> {
     let place =
         attributes.iter().position(|attribute| attribute.as_ref().is_some_and(|(own, _)| *own == name.name));
-    place.ok_or_else(|| {
-        SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", name.name))
-    })
+    place.ok_or_else(|| SqlError::missing_column(&name.name))
 }
 
 fn free_name(attributes: &Attributes, name: &Ident) -> Result<String> {

@@ -100,9 +100,7 @@ fn look_up(text: &str, ty: Type, environment: Option<&Environment>, authorize: A
             };
             match catalog.find_relation(&name, &environment.path)? {
                 Some(relation) => Ok(relation.id().into()),
-                None => index().map(i64::from).ok_or_else(|| {
-                    SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{text}\" does not exist"))
-                }),
+                None => index().map(i64::from).ok_or_else(|| SqlError::missing_relation(text)),
             }
         }
         Type::Regtype => {

@@ -15,7 +15,7 @@ fn ordinal(table: &Table, name: &str, types: &[Type]) -> Result<usize> {
             state::DATATYPE_MISMATCH,
             format!("column \"{name}\" is not of type {}", types[0]),
         )),
-        None => Err(SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))),
+        None => Err(SqlError::missing_column(name)),
     }
 }
 

@@ -7,7 +7,7 @@ use super::search_cycle::with_carried_columns;
 use super::{Binder, Field, NamedQuery, Query, Scope, settle};
 use std::rc::Rc;
 use trandb_sql_expr::plan::{Plan, SetOperation};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::{self, CteBody, QueryBody, SetOperator};
 use trandb_sql_types::types::Modifier;
 
@@ -191,8 +191,7 @@ fn next_to_bind(pending: &[&ast::Cte]) -> Result<usize> {
 fn explain_missing(error: SqlError, cte: &ast::Cte, pending: &[&ast::Cte]) -> SqlError {
     let is_missing = |other: &&ast::Cte| {
         let name = &other.alias.name.name;
-        cte.references.contains(name)
-            && error.fields().message == format!("relation \"{name}\" does not exist")
+        cte.references.contains(name) && error.is(SqlReason::MissingRelation(name.clone()))
     };
     if is_missing(&cte) {
         let message = format!(

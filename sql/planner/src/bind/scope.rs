@@ -176,7 +176,7 @@ impl<'a> Scope<'a> {
             Some(table) => {
                 SqlError::new(state::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist"))
             }
-            None => SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")),
+            None => SqlError::missing_column(name),
         })
     }
 

@@ -112,9 +112,9 @@ impl<'a> Binder<'a> {
             })
             .map(column);
         if VERSION_COLUMNS.contains(&name) && (name != XMIN || version.is_none()) {
-            let message = format!("column \"{name}\" does not exist");
-            return Err(SqlError::new(state::UNDEFINED_COLUMN, message)
-                .hint("Queries can read xmin, and INSERT can return xmax."));
+            return Err(
+                SqlError::missing_column(name).hint("Queries can read xmin, and INSERT can return xmax.")
+            );
         }
         fields.iter().take(table.columns.len()).try_for_each(Field::check_readable)?;
 

@@ -1,14 +1,17 @@
 //! Errors in PostgreSQL's form: a five-character SQLSTATE for programs, and a message for people.
 
+mod reason;
 pub mod state;
 mod wire;
+
+pub use reason::SqlReason;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The error of a statement.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SqlError(Box<Fields>);
+pub struct SqlError(#[serde(deserialize_with = "reason::decode")] Box<Fields>);
 
 /// The fields of an error report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +45,9 @@ pub struct Fields {
     pub constraint: Option<String>,
     /// The data type concerned.
     pub data_type: Option<String>,
+    /// The cause, if some caller distinguishes it from other errors of the same state.
+    #[serde(skip)]
+    pub reason: Option<SqlReason>,
 }
 
 /// A result with an SQL error.
@@ -65,6 +71,7 @@ impl SqlError {
             constraint: None,
             data_type: None,
             raised: None,
+            reason: None,
         }))
     }
 

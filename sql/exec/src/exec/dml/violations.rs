@@ -1,7 +1,7 @@
 //! The errors of foreign keys.
 
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Table};
-use trandb_sql_types::error::{SqlError, state};
+use trandb_sql_types::error::{SqlError, SqlReason, state};
 use trandb_sql_types::value::{Row, Value, to_text};
 
 /// Columns and their values.
@@ -46,6 +46,7 @@ pub(super) fn still_needed(from: &Table, key: &ForeignKey, wanted: &Row, catalog
         from,
         &key.name,
     )
+    .because(SqlReason::StillReferenced)
 }
 
 /// Builds a foreign key violation whose detail names the key.
