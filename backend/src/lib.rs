@@ -22,8 +22,8 @@ pub use forwarding::{ForwardedStatement, Leader, Origin};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
 pub use session_transaction::{
-    BeginSession, IN_KEYSPACE, KeyLocks, KeyReading, LockWait, RecordWrite, SessionOp, SessionReply,
-    SessionTransaction, SessionWrite,
+    BeginSession, KeyLocks, KeyReading, LockWait, RecordWrite, SessionOp, SessionReply, SessionTransaction,
+    SessionWrite,
 };
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
@@ -33,7 +33,7 @@ pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
-    Endpoint, FaultInjection, KeyValue, MemoryReservation, NODE_USES, Notifications, OpReply, Place,
-    REQUEST_COPIES, RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
+    Endpoint, FaultInjection, KeyValue, MemoryReservation, Notifications, OpReply, Place, REQUEST_COPIES,
+    RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
 };
 pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

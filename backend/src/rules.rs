@@ -33,7 +33,7 @@ pub fn ending(write: Write, lifetime: Option<Lifetime>) -> Result<Write, Error> 
 }
 
 fn check_lifetime(lifetime: Option<Lifetime>) -> Result<(), Error> {
-    lifetime.map_or(Ok(()), Lifetime::check)
+    Ok(lifetime.map_or(Ok(()), Lifetime::check)?)
 }
 
 /// Checks and builds a write. A condition on version zero is refused: it would look like "absent" but never hold.
@@ -85,7 +85,9 @@ pub fn txn(request: &TxnRequest, backend: &dyn Backend) -> Result<(), Error> {
 }
 
 fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
-    let check = |TxnKey { key, keyspace }: &TxnKey| backend.keyspace(keyspace.as_deref())?.keys().check(key);
+    let check = |TxnKey { key, keyspace }: &TxnKey| {
+        backend.keyspace(keyspace.as_deref())?.keys().check(key).map_err(Error::from)
+    };
     let check_write = |write: &TxnWrite| {
         check(&write.key)?;
         check_lifetime(write.lifetime)?;
@@ -146,13 +148,10 @@ pub fn condition_key(op: &TxnOp) -> Option<Bytes> {
 
 /// Prefixes an error with the operation's zero-based index in its batch, and with its key if its condition failed.
 pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
-    let message = match key {
-        Some(key) if error.code == ErrorCode::ConditionFailed => {
-            format!("operation {index}, key {:?}: {}", String::from_utf8_lossy(key), error.message)
-        }
-        _ => format!("operation {index}: {}", error.message),
-    };
-    Error { message, ..error }
+    match key.filter(|_| error.code == ErrorCode::ConditionFailed) {
+        Some(key) => error.prefixed(format!("operation {index}, key {:?}: ", String::from_utf8_lossy(key))),
+        None => error.prefixed(format!("operation {index}: ")),
+    }
 }
 
 /// The error for a write that a transaction blocks. It is rare, because the key's partition waits for the transaction to end.
@@ -180,7 +179,7 @@ pub fn response(result: KeyResult) -> Result<Response, Error> {
         KeyResult::Write(WriteOutcome::Misfit(misfit)) => Err(misfit.into()),
         KeyResult::Write(WriteOutcome::ConditionFailed { current }) => Err(condition_failed(current)),
         KeyResult::Write(WriteOutcome::Blocked(blocker)) => Err(blocked(&blocker)),
-        KeyResult::Write(WriteOutcome::Moved) => Err(trandb_cluster::reshape::moved()),
+        KeyResult::Write(WriteOutcome::Moved) => Err(Error::moved()),
         KeyResult::Write(WriteOutcome::Dropped) => Err(keyspace_dropped()),
     }
 }

@@ -11,9 +11,6 @@ use trandb_cluster::txn::{Isolation, Keep, LockMode, TxnOp, TxnResponse};
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, Timestamp, TxnId};
 
-/// In the message of a conflict over a key, this precedes the name of the keyspace, with which the message ends.
-pub const IN_KEYSPACE: &str = ", in the keyspace ";
-
 /// How a session's transaction begins.
 #[derive(Debug, Clone)]
 pub struct BeginSession {

@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
 use trandb_client::{Client, ClusterView, NodeId, VerifyReport};
-use trandb_cluster::health::IS_UNFIT;
 use trandb_cluster::health::{Health, PartitionsHealth};
 
 #[derive(clap::Subcommand)]
@@ -208,6 +207,7 @@ pub(crate) async fn health(
     out: &mut dyn Write,
 ) -> Result<ExitCode, Failure> {
     let view = client.cluster_status().await?;
+    let unfit = view.health.unfit_nodes();
     let Health { ready, mut reasons, details, partitions } = view.health;
     if !ready && reasons.is_empty() {
         reasons.push(format!("{} does not report its health: it runs an older version", view.answered_by));
@@ -221,7 +221,6 @@ pub(crate) async fn health(
         .collect();
     match global.output {
         Format::Table => {
-            let unfit = Vec::from_iter(details.iter().filter(|line| line.contains(IS_UNFIT)));
             let serving = if unfit.is_empty() { "healthy" } else { "degraded" };
             writeln!(out, "{}", if ready { serving } else { "unhealthy" })?;
             unfit.into_iter().try_for_each(|line| writeln!(out, "{line}"))?;

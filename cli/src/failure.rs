@@ -22,11 +22,13 @@ pub(crate) const INTERRUPTED: u8 = 130;
 pub(crate) struct Failure {
     pub(crate) message: String,
     pub(crate) exit: u8,
+    /// The SQLSTATE, if an SQL server has reported the error.
+    pub(crate) sqlstate: Option<String>,
 }
 
 impl Failure {
     pub(crate) fn new(exit: u8, message: impl Into<String>) -> Self {
-        Self { message: message.into(), exit }
+        Self { message: message.into(), exit, sqlstate: None }
     }
 
     /// Prints the message to stderr, and returns the exit code.
@@ -41,6 +43,12 @@ impl Failure {
 impl From<trandb_client::Error> for Failure {
     fn from(error: trandb_client::Error) -> Self {
         Self::new(error.code.row().exit, error.to_string())
+    }
+}
+
+impl From<trandb_cluster::Error> for Failure {
+    fn from(error: trandb_cluster::Error) -> Self {
+        trandb_client::Error::from(error).into()
     }
 }
 

@@ -9,6 +9,7 @@ use std::io::Write;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::{Client, Error};
+use trandb_cluster::Reason;
 use trandb_cluster::jobs::{JobOptions, JobRequest, JobResponse, JobSpec, JobState, JobView};
 use trandb_runtime::calendar::format_time;
 
@@ -99,7 +100,8 @@ impl Detach {
             false => JobRequest::SubmitWith { token, spec: Box::new(spec), allows_plaintext, options },
         };
         let response = long_timeout(client, global).job(request).await.map_err(|error| {
-            match !options.is_default() && error.message.starts_with("undecodable message") {
+            match !options.is_default() && trandb_cluster::Error::from(error.clone()).is(Reason::Undecodable)
+            {
                 true => Error::invalid(
                     "the node's release lacks this option: complete and finalize the upgrade first",
                 ),

@@ -99,7 +99,7 @@ impl Switchover {
         let response = job::long_timeout(client, global)
             .job(JobRequest::Promotion(request))
             .await
-            .map_err(explain_old_release)?;
+            .map_err(|error| explain_old_release(error.into()))?;
         wait(response, awaited, global, client).await
     }
 }

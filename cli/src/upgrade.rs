@@ -114,7 +114,7 @@ async fn call(connection: &mut Connection, frame: &UpgradeFrame) -> Result<Upgra
     connection.queue_encoded(wire::encode(frame).into()).map_err(ConnectionError::into_error)?;
     match connection.receive().await.map_err(ConnectionError::into_error)? {
         ServerFrame::Response { result: Ok(Response::Value(Some(status))), .. } => {
-            wire::decode(&status.value)
+            Ok(wire::decode(&status.value)?)
         }
         ServerFrame::Response { result: Err(error), .. } | ServerFrame::Refused(error) => Err(error),
         _ => Err(Error::internal(format!("{} sent an unexpected response", connection.addr()))),

@@ -1,7 +1,7 @@
 //! Parses node addresses.
 
+use crate::Error;
 use std::net::Ipv6Addr;
-use trandb_cluster::Error;
 
 /// The default port of the native protocol.
 const PORT_DEFAULT: u16 = 7400;

@@ -9,6 +9,7 @@
 //! the node. If that gets no answer either, the channel is *silent*: the pool replaces it, while requests in flight
 //! keep waiting until their deadlines.
 
+use crate::Error;
 use crate::connection::{Connection, ConnectionError};
 use bytes::Bytes;
 use futures_util::future::poll_fn;
@@ -20,10 +21,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
+use trandb_cluster::NodeId;
 use trandb_cluster::extension::{Extension, ExtensionFrame};
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Request, RequestFrame, Response, ServerFrame, TraceContext};
-use trandb_cluster::{Error, NodeId};
 
 /// The limit of requests in flight on one connection, even if the node allows more. It bounds the requests that are lost with a connection.
 const IN_FLIGHT_MAX: usize = 4096;

@@ -1,5 +1,6 @@
 //! [`Client`], the main interface for applications.
 
+use crate::Error;
 use crate::dispatch::{Dispatch, Task, mismatch};
 use crate::options::{Addresses, Builder, DURATION_MAX, Options};
 use crate::routing::Target;
@@ -19,7 +20,7 @@ use trandb_cluster::wire::{
     CheckpointReport, ClusterView, Page, Request, Response, ScanRequest, Topology, TraceContext,
     VerifyReport, Versioned,
 };
-use trandb_cluster::{Error, NodeId, Timestamp};
+use trandb_cluster::{NodeId, Timestamp};
 
 /// A handle to a cluster. Clones are cheap and share connections; use one from as many tasks as you like.
 ///

@@ -8,6 +8,7 @@
 //!
 //! Reading and writing proceed together, so the client and the node cannot deadlock by both writing before they read.
 
+use crate::Error;
 use crate::dial::{BoxedStream, Dialer};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -18,10 +19,10 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio_util::codec::{Decoder, Encoder, LengthDelimitedCodec};
+use trandb_cluster::ErrorCode;
 use trandb_cluster::access::Credentials;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Hello, PROTOCOL, Request, RequestFrame, ServerFrame, Welcome};
-use trandb_cluster::{Error, ErrorCode};
 
 /// The capacity reserved for a read. It is large enough that a pipelined burst costs one system call.
 const READ_BYTES: usize = 32 << 10;

@@ -55,7 +55,7 @@ impl TlsDialer {
     /// `invalid` for files that are missing, damaged, or do not belong together. A renewal replaces the key and the certificate one after
     /// the other, so files that do not match are read again, which blocks for up to a fifth of a second.
     #[allow(clippy::disallowed_methods, reason = "the simulation has no certificate files")]
-    pub fn from_directory(directory: &std::path::Path) -> Result<Self, trandb_cluster::Error> {
+    pub fn from_directory(directory: &std::path::Path) -> Result<Self, crate::Error> {
         const RETRIES: u32 = 10;
         const PAUSE: std::time::Duration = std::time::Duration::from_millis(20);
         let mut tls = trandb_tls::ClientTls::from_directory(directory);
@@ -66,7 +66,7 @@ impl TlsDialer {
             std::thread::sleep(PAUSE);
             tls = trandb_tls::ClientTls::from_directory(directory);
         }
-        tls.map(Self).map_err(|error| trandb_cluster::Error::invalid(error.to_string()))
+        tls.map(Self).map_err(|error| crate::Error::invalid(error.to_string()))
     }
 }
 

@@ -4,6 +4,7 @@
 //! and got no response may have been executed: a read is retried, and a write fails with `unknown`. Transaction requests are retried too,
 //! except those that could apply twice or may have ended the transaction: writes, commits and batches. The module `txn` resolves those.
 
+use crate::Error;
 use crate::channel::{Answer, Body, CallError, Channel};
 use crate::join::Membership;
 use crate::metrics::Metrics;
@@ -22,7 +23,7 @@ use trandb_cluster::extension::Extension;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::txn::{TxnBatch, TxnOp, TxnRequest};
 use trandb_cluster::wire::{Request, Response, Topology, TraceContext};
-use trandb_cluster::{Error, ErrorCode, NodeId};
+use trandb_cluster::{ErrorCode, NodeId};
 
 /// The minimum interval between fetches of the partition map. After a failover, every response triggers one.
 const REFRESH_GAP: Duration = Duration::from_millis(250);

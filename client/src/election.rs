@@ -1,10 +1,10 @@
 //! Leader election: a lock whose holder publishes a value.
 
+use crate::Error;
 use crate::client::Client;
 use crate::lock::{Lock, POLL_INTERVAL, parse};
 use bytes::Bytes;
 use std::time::Duration;
-use trandb_cluster::Error;
 
 /// An election on one key, from [`Client::election`].
 ///

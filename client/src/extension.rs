@@ -1,5 +1,6 @@
 //! Sends the requests that have a frame of their own.
 
+use crate::Error;
 use crate::channel::Body;
 use crate::client::Client;
 use crate::dispatch::{Task, mismatch};
@@ -15,7 +16,7 @@ use trandb_cluster::layout::{FollowerRead, LayoutReport, LayoutRequest};
 use trandb_cluster::regions::{PolicyReport, PolicyRequest};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::wire::{self, Page, Response, ScanRequest, Versioned};
-use trandb_cluster::{Error, ErrorCode, NodeId, Timestamp};
+use trandb_cluster::{ErrorCode, NodeId, Timestamp};
 
 /// The size of a response that arrives in parts. A larger one is `too_large`.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
@@ -91,25 +92,25 @@ impl Client {
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn job(&self, request: JobRequest) -> Result<JobResponse, Error> {
-        wire::decode(&self.extension(Extension::Job(request), None).await?)
+        Ok(wire::decode(&self.extension(Extension::Job(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn layout(&self, request: LayoutRequest) -> Result<LayoutReport, Error> {
-        wire::decode(&self.extension(Extension::Layout(request), None).await?)
+        Ok(wire::decode(&self.extension(Extension::Layout(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn databases(&self, request: DatabaseRequest) -> Result<Vec<DatabasePlacement>, Error> {
-        wire::decode(&self.extension(Extension::Databases(request), None).await?)
+        Ok(wire::decode(&self.extension(Extension::Databases(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn policies(&self, request: PolicyRequest) -> Result<Vec<PolicyReport>, Error> {
-        wire::decode(&self.extension(Extension::Policies(request), None).await?)
+        Ok(wire::decode(&self.extension(Extension::Policies(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
@@ -134,7 +135,7 @@ impl Client {
             key: Bytes::copy_from_slice(key.as_ref()),
             staleness_ms: millis(staleness),
         };
-        wire::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)
+        Ok(wire::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)?)
     }
 
     /// Returns one page of a range, through the same node as [`get_nearby`](Self::get_nearby). All pages of a scan read the same
@@ -149,7 +150,9 @@ impl Client {
         if scan.keyspace.is_none() {
             scan.keyspace.clone_from(&self.keyspace);
         }
-        wire::decode(&self.frame_to(Extension::StaleScan(scan, millis(staleness)), Target::FirstSeed).await?)
+        Ok(wire::decode(
+            &self.frame_to(Extension::StaleScan(scan, millis(staleness)), Target::FirstSeed).await?,
+        )?)
     }
 
     /// All pages of a [`scan_nearby`](Self::scan_nearby), fetched one by one. The request's `limit` is the page size.
@@ -159,7 +162,9 @@ impl Client {
 
     /// A snapshot that the nearest replicas can serve, if one is recent enough.
     pub(crate) async fn stale_snapshot(&self, staleness: Duration) -> Result<Option<Timestamp>, Error> {
-        wire::decode(&self.frame_to(Extension::StaleSnapshot(millis(staleness)), Target::FirstSeed).await?)
+        Ok(wire::decode(
+            &self.frame_to(Extension::StaleSnapshot(millis(staleness)), Target::FirstSeed).await?,
+        )?)
     }
 
     /// For standby clusters; not a stable interface.
@@ -169,6 +174,6 @@ impl Client {
         request: ReplicationRequest,
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
-        wire::decode(&self.extension(Extension::Replication(request), node).await?)
+        Ok(wire::decode(&self.extension(Extension::Replication(request), node).await?)?)
     }
 }

@@ -3,13 +3,14 @@
 //! A batch has a lease in cluster time. If its outcome is unknown, the caller waits for the end of the lease, so that a delayed copy
 //! cannot replace the values of later rows.
 
+use crate::Error;
 use crate::client::Client;
 use crate::routing::Target;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::extension::{Extension, Import};
-use trandb_cluster::{Error, ErrorCode, Timestamp, wire};
+use trandb_cluster::{ErrorCode, Timestamp, wire};
 
 /// How long after it is sent a batch may still be applied.
 const LEASE_MS: u64 = 3000;
@@ -38,12 +39,12 @@ impl Client {
                 let has_ended = self.wait_past(before).await;
                 Err(if has_ended { Error::unavailable(error.message) } else { Error::unknown(error.message) })
             }
-            response => wire::decode(&response?),
+            response => Ok(wire::decode(&response?)?),
         }
     }
 
     async fn import_clock(&self) -> Result<Timestamp, Error> {
-        wire::decode::<u64>(&self.frame_to(Extension::ImportClock, Target::Any).await?).map(Timestamp)
+        Ok(Timestamp(wire::decode(&self.frame_to(Extension::ImportClock, Target::Any).await?)?))
     }
 
     /// False if the cluster has issued no later timestamp within [`SETTLE_MAX`].

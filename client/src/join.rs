@@ -7,6 +7,7 @@
 //! **Caveats.** Addresses that do not answer have no vote. Nodes that are still forming a cluster have none either;
 //! while only such nodes answer, every attempt greets the addresses again.
 
+use crate::Error;
 use crate::address::parse_address;
 use crate::connection::ConnectionError;
 use crate::node::Node;
@@ -16,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout_at};
-use trandb_cluster::{ClusterId, Error};
+use trandb_cluster::ClusterId;
 
 /// The response of an address: its cluster, if it has one yet.
 type Answer = Result<Option<ClusterId>, ConnectionError>;

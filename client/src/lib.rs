@@ -99,10 +99,10 @@ pub use trandb_cluster::keyspace::{
 pub use trandb_cluster::times::Lifetime;
 pub use trandb_cluster::txn::{Isolation, TxnId, TxnOutcome};
 pub use trandb_cluster::wire::{
-    CheckpointReport, ClusterView, Entry, NodeView, Page, PartitionLoad, PartitionView, Request,
+    CheckpointReport, ClusterView, Entry, Error, NodeView, Page, PartitionLoad, PartitionView, Request,
     RequestFrame, Response, ScanRequest, ServerFrame, Topology, TraceContext, VerifiedPartition,
     VerifyReport, Versioned, Welcome,
 };
 pub use trandb_cluster::{
-    ClusterId, Epoch, Error, ErrorCode, InstanceId, KeyspaceId, NodeId, PartitionId, Timestamp, Token,
+    ClusterId, Epoch, ErrorCode, InstanceId, KeyspaceId, NodeId, PartitionId, Timestamp, Token,
 };

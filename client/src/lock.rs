@@ -1,5 +1,6 @@
 //! Distributed locks: a key with a TTL that its holder renews. The value is the fencing token, a space, and the holder's payload.
 
+use crate::Error;
 use crate::client::Client;
 use crate::txn::Txn;
 use bytes::Bytes;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::ErrorCode;
 
 /// A holder gives up this long before the TTL ends. A key may expire early by half a second plus the nodes' clock skew.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(1);

@@ -130,7 +130,7 @@ impl Node {
         lock(&self.greeted).as_ref().is_some_and(|(_, connection)| connection.welcome().cluster == cluster)
     }
 
-    /// Why it is refused, if it belongs to another cluster than the client.
+    /// Why it is refused, if it belongs to another cluster than the client. Standbys decode this text as `Reason::OtherCluster`.
     pub(crate) fn refusal(&self, membership: &Membership) -> Option<String> {
         let (theirs, ours) = (*lock(&self.foreign_cluster)).zip(membership.cluster())?;
         Some(format!("{} belongs to cluster {theirs}, but this client has joined {ours}", self.addr))
@@ -308,7 +308,7 @@ impl Node {
         (opened.elapsed() < GREETED_AGE_MAX).then_some(connection)
     }
 
-    /// Refuses a connection to a node outside of the client's cluster.
+    /// Refuses a connection to a node outside of the client's cluster. Standbys decode the text, like that of [`Self::refusal`].
     fn check_cluster(&self, connection: &Connection, membership: &Membership) -> Result<(), ConnectionError> {
         let (theirs, ours) = (connection.welcome().cluster, membership.cluster());
         *lock(&self.foreign_cluster) = theirs.filter(|_| ours.is_some() && theirs != ours);

@@ -1,12 +1,12 @@
 //! The options of a client.
 
+use crate::Error;
 use crate::breaker::BreakerOptions;
 use crate::client::Client;
 use crate::dial::{Dialer, TcpDialer};
 use crate::retry::RetryBudget;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::Error;
 use trandb_cluster::access::{Credentials, Hidden};
 
 /// Longer durations, such as `Duration::MAX`, are shortened to this, so that adding one to an instant cannot overflow.

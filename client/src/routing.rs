@@ -1,5 +1,6 @@
 //! Request routing: the known nodes, and the last known leader of each partition.
 
+use crate::Error;
 use crate::node::Node;
 use crate::options::Options;
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use trandb_cluster::keyspace::DEFAULT_KEYSPACE;
 use trandb_cluster::keyspace::KeyKind;
 use trandb_cluster::partition_map::PartitionMap;
 use trandb_cluster::wire::Topology;
-use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, NodeId, PartitionId};
+use trandb_cluster::{EncodedKey, Key, KeyspaceId, NodeId, PartitionId};
 
 /// The preferred node for a request. Any other node can forward it there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

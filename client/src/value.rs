@@ -1,9 +1,9 @@
 //! Typed values. Numbers and booleans are stored as text, so `increment` and other clients can use them.
 
+use crate::Error;
 use crate::client::{Client, Written};
 use crate::txn::Txn;
 use bytes::Bytes;
-use trandb_cluster::Error;
 
 /// A type that [`Client::set`] can store.
 pub trait ToValue {

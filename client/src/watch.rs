@@ -1,12 +1,13 @@
 //! Change feeds.
 
+use crate::Error;
 use crate::client::Client;
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
 use std::collections::VecDeque;
 use trandb_cluster::extension::Extension;
 use trandb_cluster::feed::{FeedChange, FeedPosition, WatchPage, WatchRequest, Watched};
-use trandb_cluster::{Error, NodeId, Timestamp, wire};
+use trandb_cluster::{NodeId, Timestamp, wire};
 
 /// The interval of progress events on an idle feed, unless the client's timeout is short.
 const PROGRESS_MS: u128 = 1000;

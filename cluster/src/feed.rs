@@ -11,9 +11,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The message of the error with which a stopping node ends its feeds.
-pub const NODE_IS_STOPPING: &str = "the node is stopping";
-
 /// The end of the message of every error after which a feed cannot continue.
 pub const START_OVER: &str = "read the data again and start a new feed";
 

@@ -4,7 +4,7 @@
 //! replicas. Writes, scans and transactions also need timestamps, which only the system group's leader can
 //! issue. If that group has lost its majority, partitions that still have theirs serve only single-key reads.
 
-use crate::ids::PartitionId;
+use crate::ids::{NodeId, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ pub const PARTITIONS_NAMED_MAX: usize = 32;
 pub const STALL_MS: u64 = 5_000;
 
 /// Follows a node's name in the line of [`Health::details`] that reports its verdict.
-pub const IS_UNFIT: &str = " is unfit to lead: ";
+const IS_UNFIT: &str = " is unfit to lead: ";
 
 /// Why a node judges itself unfit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +51,11 @@ impl Unfit {
             [self as usize]
     }
 
+    /// The line that reports this verdict of a node.
+    pub fn describe(self, node: NodeId) -> String {
+        format!("{node}{IS_UNFIT}{self}")
+    }
+
     /// Whether its disk takes no puts.
     pub fn lacks_disk_space(self) -> bool {
         matches!(self, Self::DiskFull | Self::DiskReadOnly)
@@ -81,6 +86,13 @@ pub struct Health {
     pub details: Vec<String>,
     /// The availability of the partitions.
     pub partitions: PartitionsHealth,
+}
+
+impl Health {
+    /// The details that [`Unfit::describe`] has produced. Clients construct this type, so it cannot gain a field for them.
+    pub fn unfit_nodes(&self) -> Vec<String> {
+        self.details.iter().filter(|line| line.contains(IS_UNFIT)).cloned().collect()
+    }
 }
 
 /// Partition counts by availability.

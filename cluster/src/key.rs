@@ -18,7 +18,8 @@ impl Key {
     /// # Errors
     /// As [`KeyKind::check`].
     pub fn of(keyspace: KeyspaceId, bytes: Bytes) -> Result<Self, Error> {
-        keyspace.keys().check(&bytes).map(|()| Self(bytes))
+        keyspace.keys().check(&bytes)?;
+        Ok(Self(bytes))
     }
 
     /// Checks a key for `default`: UTF-8, 1 to [`KEY_BYTES_MAX`](crate::limits::KEY_BYTES_MAX) bytes.
@@ -26,7 +27,8 @@ impl Key {
     /// # Errors
     /// As [`KeyKind::check`].
     pub fn new(bytes: Bytes) -> Result<Self, Error> {
-        KeyKind::Text.check(&bytes).map(|()| Self(bytes))
+        KeyKind::Text.check(&bytes)?;
+        Ok(Self(bytes))
     }
 
     /// The key's bytes.

@@ -22,13 +22,13 @@
 
 use crate::access::Rate;
 use crate::compression::Compression;
-use crate::error::Error;
 use crate::ids::{KeyspaceId, PartitionId};
 use crate::limits::{
     BINARY_KEY_BYTES_MAX, DIRECTORY_MAX, HISTORY_MS_MAX, HISTORY_MS_MIN, KEY_BYTES_MAX, KEYSPACE_BYTES_MAX,
     REPLICATION_MAX,
 };
 use crate::times::Lifetime;
+use crate::wire::Error;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

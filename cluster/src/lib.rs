@@ -82,5 +82,5 @@ pub use error::{Error, ErrorCode};
 pub use ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 pub use key::{EncodedKey, Key, Token};
 pub use timestamp::Timestamp;
-pub use trandb_api::{error, timestamp};
+pub use trandb_api::{Reason, error, timestamp};
 pub use txn::TxnId;

@@ -12,27 +12,20 @@
 //! Every step may arrive late or twice, also from two drivers. Before the first source is fenced, `Cancel` undoes everything. Afterwards
 //! the protocol only goes forward.
 
-use crate::error::{Error, ErrorCode};
 use crate::forgotten::Forgotten;
 use crate::history::KeyVersion;
 use crate::ids::KeyspaceId;
 use crate::timestamp::Timestamp;
+use crate::{Error, Reason};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// How long after its fence a retired partition still decides transactions, for coordinators that had chosen it as their anchor.
 pub const ANCHOR_MS: u64 = 60_000;
 
-const MOVED: &str = "the partition is being split or merged";
-
-/// The error of a partition that does not serve its keys. The request had no effect, and the partition's successors take it.
-pub fn moved() -> Error {
-    Error::unavailable(MOVED)
-}
-
-/// Whether an error is [`moved`].
+/// Whether an error is [`Error::moved`].
 pub fn is_moved(error: &Error) -> bool {
-    error.code == ErrorCode::Unavailable && error.message == MOVED
+    error.is(Reason::Moved)
 }
 
 /// See the [module](self). Needs cluster version 5.

@@ -112,10 +112,7 @@ impl RoutingTable {
         if self.replicas.is_empty() {
             return Err(Error::unavailable("the cluster is still forming"));
         }
-        self.keyspaces
-            .get(name)
-            .copied()
-            .ok_or_else(|| Error::not_found(format!("there is no keyspace called {name}")))
+        self.keyspaces.get(name).copied().ok_or_else(|| Error::missing_keyspace(name))
     }
 
     /// Whether the keyspace exists.

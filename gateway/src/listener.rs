@@ -124,8 +124,7 @@ impl Actor for ListenerActor {
                 state.draining = true;
                 for session in myself.get_cell().get_children() {
                     // Sending fails only if the session has just ended.
-                    let _ = session
-                        .send_message(SessionMessage::Close(Error::unavailable("the node is stopping")));
+                    let _ = session.send_message(SessionMessage::Close(Error::node_stopping()));
                 }
                 let drain = Duration::from_millis(state.config.get().shutdown.drain_ms);
                 myself.send_after(drain, || ListenerMessage::DrainExpired);

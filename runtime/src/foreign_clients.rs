@@ -7,8 +7,7 @@ use crate::net::{BoxedStream, close_with_message};
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use trandb_cluster::Error;
-use trandb_cluster::wire::{ServerFrame, encode};
+use trandb_cluster::wire::{Error, ServerFrame, encode};
 
 /// The maximum length of the first line. A longer line belongs to no known protocol.
 const LINE_BYTES_MAX: usize = 4096;

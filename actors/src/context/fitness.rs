@@ -7,7 +7,7 @@
 //! | has a slow or stalled disk | lags once its log's queue is long | the same |
 
 use super::{NodeContext, Routes};
-use trandb_cluster::health::{IS_UNFIT, Unfit};
+use trandb_cluster::health::Unfit;
 use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId, PartitionId};
 use trandb_controller::{is_majority, outranks};
@@ -24,9 +24,7 @@ impl NodeContext {
     /// Why this node is running but not ready: its WAL accepts no writes.
     pub(crate) fn why_log_is_stuck(&self) -> Option<String> {
         let stalled = self.unfit().filter(|unfit| *unfit == Unfit::DiskStalled);
-        self.log_write_error()
-            .map(|why| why.message)
-            .or_else(|| Some(format!("{}{IS_UNFIT}{}", self.node, stalled?)))
+        self.log_write_error().map(|why| why.message).or_else(|| Some(stalled?.describe(self.node)))
     }
 
     /// The verdict of any node, as of its last heartbeat.

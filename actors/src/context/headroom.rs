@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use trandb_backend::{LARGE_BYTES, MemoryReservation, NODE_USES};
+use trandb_backend::{LARGE_BYTES, MemoryReservation};
 use trandb_cluster::Error;
 use trandb_runtime::memory::{Meter, meter_for};
 
@@ -177,8 +177,6 @@ impl Headroom {
         let used = reading.used(caller, limit).saturating_add(others);
         let [used, limit, more] = [used, limit, bytes.max(1)].map(|bytes| bytes.div_ceil(1 << 20));
         let what = if caller == Caller::Statement { "statement" } else { "request" };
-        Err(Error::out_of_memory(format!(
-            "{NODE_USES}{used} of {limit} MiB, and the {what} needs {more} MiB more"
-        )))
+        Err(Error::node_memory(what, used, limit, more))
     }
 }

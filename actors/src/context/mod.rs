@@ -48,7 +48,6 @@ pub(crate) use load::{Load, publish_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
 pub(crate) use meters::{Meters, Whose};
 pub(crate) use observed::Observed;
-pub(crate) use primary_client::{FROM_PRIMARY, at_primary};
 pub(crate) use replica_health::ReplicaHealth;
 pub(crate) use replica_state::ReplicaState;
 pub(crate) use resolver::{Gathered, TxnResolver};

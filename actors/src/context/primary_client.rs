@@ -50,14 +50,6 @@ impl NodeContext {
             Some(Credentials::Token(token)) => builder.token(&token.0),
             None => builder,
         };
-        builder.build(primary.addresses.as_str())
+        Ok(builder.build(primary.addresses.as_str())?)
     }
-}
-
-/// The start of the message of an error that comes from the primary.
-pub(crate) const FROM_PRIMARY: &str = "the primary: ";
-
-/// Says that an error comes from the primary.
-pub(crate) fn at_primary(error: Error) -> Error {
-    Error { message: format!("{FROM_PRIMARY}{}", error.message), ..error }
 }

@@ -14,8 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 use trandb_cluster::access::Need;
 use trandb_cluster::feed::{
-    FeedChange, FeedPosition, NODE_IS_STOPPING, START_OVER, SchemaEvent, WatchPage, WatchRequest, Watched,
-    Window,
+    FeedChange, FeedPosition, START_OVER, SchemaEvent, WatchPage, WatchRequest, Watched, Window,
 };
 use trandb_cluster::feed_spans::prefix_range;
 use trandb_cluster::history::{HistoryScan, KeyVersion, ScanPosition};
@@ -54,9 +53,8 @@ pub(super) struct Step {
 }
 
 /// Appends recovery advice to an error after which a feed cannot continue.
-pub(super) fn start_over(mut error: Error) -> Error {
-    error.message = format!("{}; {START_OVER}", error.message);
-    error
+pub(super) fn start_over(error: Error) -> Error {
+    error.suffixed(format!("; {START_OVER}"))
 }
 
 fn lock(window: &Mutex<Window>) -> MutexGuard<'_, Window> {
@@ -161,7 +159,7 @@ impl Database {
             return Err(Error::invalid("only the feed of a table has schema events"));
         }
         if self.context.is_stopping() {
-            return Err(Error::unavailable(NODE_IS_STOPPING));
+            return Err(Error::node_stopping());
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use trandb_cluster::health::Unfit;
 use trandb_cluster::keyspace::{
     KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, is_hidden,
 };
-use trandb_cluster::reshape::{is_moved, moved};
+use trandb_cluster::reshape::is_moved;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::{Epoch, Error, KeyspaceId, NodeId, PartitionId};
@@ -256,7 +256,7 @@ impl Database {
                     }
                     Ok(TxnApplied::KeysDropped { has_more, .. }) => Ok(has_more),
                     Ok(TxnApplied::Refused(Conflict::Moved)) => {
-                        self.map_without(partition, context).await.and(Err(moved()))
+                        self.map_without(partition, context).await.and(Err(Error::moved()))
                     }
                     Ok(other) => Err(Error::internal(format!("{partition} answered {other:?}"))),
                     // The controller has already removed the partition.

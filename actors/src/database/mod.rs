@@ -188,7 +188,7 @@ impl Database {
     /// `not_found` if the keyspace does not exist, `unavailable` while the node does not know its cluster.
     pub fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         match name.filter(|name| is_hidden(name) && !self.is_job) {
-            Some(name) => Err(Error::not_found(format!("there is no keyspace called {name:.64}"))),
+            Some(name) => Err(Error::missing_keyspace(&format!("{name:.64}"))),
             None => self.context.routes.borrow().table.keyspace(name),
         }
     }

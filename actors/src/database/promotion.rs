@@ -3,8 +3,10 @@
 use super::{Database, RequestContext};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use trandb_cluster::jobs::{JobCommand, JobResponse, JobSpec, JobState, JobView, Primary, Progress};
-use trandb_cluster::switchover::{Awaited, Goal, IN_DOUBT, PromotionRequest, Reverse, RoleCommand};
+use trandb_cluster::jobs::{
+    JobCommand, JobResponse, JobSpec, JobState, JobView, Primary, Progress, StandbyAlert,
+};
+use trandb_cluster::switchover::{Awaited, Goal, PromotionRequest, Reverse, RoleCommand};
 use trandb_cluster::system::SystemState;
 use trandb_cluster::{Error, Timestamp};
 
@@ -48,7 +50,7 @@ fn view(state: &SystemState, awaited: Awaited, now: Timestamp) -> Result<JobView
     let job = state.jobs.jobs.get(&promotion.job).ok_or_else(unknown)?.view(promotion.job);
 
     let is_in_doubt = promotion.is_demoting
-        && job.progress.message.starts_with(IN_DOUBT)
+        && StandbyAlert::of(&job.progress) == Some(StandbyAlert::InDoubt)
         && promotion.since.plus_millis(DOUBT_MS) < now;
     let (job_state, message) = match (&promotion.outcome, awaited) {
         (_, Awaited::Switchover | Awaited::Abandonment) if !promotion.is_switchover() => {

@@ -89,9 +89,9 @@ impl Database {
                 Box::pin(self.check_copy_version((&page.versions, at), version, context)).await?;
                 Ok(ReplicationResponse::Copy(page))
             }
-            ReplicationRequest::Changes { primary, .. } if Some(primary) != self.cluster_id() => Err(
-                Error::invalid(format!("the address belongs to another cluster than the primary {primary}")),
-            ),
+            ReplicationRequest::Changes { primary, .. } if Some(primary) != self.cluster_id() => {
+                Err(Error::other_cluster(Some(primary)))
+            }
             ReplicationRequest::Changes { from, origin, journal_next, version, .. } => {
                 self.check_standby_position(from.at, origin, context).await?;
                 let mut response = self.next_changes(from, journal_next, context).await?;

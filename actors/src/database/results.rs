@@ -86,7 +86,7 @@ impl Database {
                 result => return result,
             };
             if since.elapsed().min(memory.stalled_for()) >= STALL && !headroom.has_reservations() {
-                return Err(Error::out_of_memory(format!("{}; no memory is being freed", error.message)));
+                return Err(error.suffixed("; no memory is being freed"));
             }
             if Instant::now() + RETRY >= until {
                 return Err(error);

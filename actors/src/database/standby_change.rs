@@ -1,7 +1,6 @@
 //! `trandb standby update` and `resync`. The new parameters are tried before they are stored.
 
 use super::{Database, RequestContext};
-use crate::context::at_primary;
 use std::time::Duration;
 use trandb_cluster::jobs::{JobCommand, JobRequest, JobResponse, JobSpec, Primary, StandbyChange};
 use trandb_cluster::{ClusterId, Error, ErrorCode};
@@ -53,6 +52,6 @@ impl Database {
                 .ok_or_else(|| Error::unavailable("it is not bootstrapped yet"))
         };
         // The primary's error code would make the client retry, or sign in to the standby again.
-        identified.await.map_err(|error| Error { code: ErrorCode::Invalid, ..at_primary(error) })
+        identified.await.map_err(|error| Error::at_primary(error).with_code(ErrorCode::Invalid))
     }
 }

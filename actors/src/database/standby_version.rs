@@ -14,7 +14,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, Timestamp};
 
 fn needs_version(version: ClusterVersion, feature: &str) -> Error {
-    Error::invalid(format!(
+    Error::with_remedy(format!(
         "{feature} needs cluster version {version}, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
     ))
 }

@@ -21,7 +21,7 @@ impl Database {
     ) -> Result<SwitchoverReply, Error> {
         let mut state = self.current_state(context).await?;
         if cluster.is_some_and(|cluster| Some(cluster) != state.cluster_id) {
-            return Err(Error::invalid("the address belongs to another cluster"));
+            return Err(Error::other_cluster(None));
         }
 
         let command = match call {
@@ -70,7 +70,7 @@ impl Database {
                 let client = client.with_timeout(REVERSE_MAX);
                 Box::pin(client.replicate(ReplicationRequest::Switchover(Box::new(request)), None)).await
             }
-            Err(error) => Err(error),
+            Err(error) => Err(error.into()),
         };
         let cause = match answer {
             Ok(ReplicationResponse::Switchover(reply)) if reply.is_pending => return Ok(()),

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use trandb_cluster::jobs::JobCommand;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::{Error, PartitionId};
+use trandb_cluster::{Error, ErrorCode, PartitionId};
 
 impl Database {
     /// Proposes a command to the system group, and returns the result of applying it.
@@ -54,7 +54,7 @@ impl Database {
             SystemApplied::JobChanged(index) => {
                 self.state_with(context, |state| state.jobs.revision >= index).await
             }
-            SystemApplied::Refused(why) => Err(Error::condition_failed(why)),
+            SystemApplied::Refused(why) => Err(Error::decoded(ErrorCode::ConditionFailed, why)),
             other => Err(Error::internal(format!("unexpected response from the system group: {other:?}"))),
         }
     }

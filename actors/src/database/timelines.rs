@@ -35,7 +35,7 @@ impl Database {
         // A cluster that has just been started from a copy ends the copy's last timeline when it issues a timestamp.
         self.timestamp(context).await?;
         let checked = self.current_state(context).await?.timelines.check(at, origin);
-        checked.map_err(|foreign| Error::conflict(format!("the standby's position {foreign}")))
+        checked.map_err(Error::foreign_position)
     }
 
     /// Makes sure that this cluster's tags differ from those of its primary, which issued `now`. It then refuses the primary's cursors.

@@ -356,9 +356,7 @@ pub(crate) fn ended(request: &TxnRequest, txn: TxnId, outcome: TxnOutcome) -> Re
         (TxnRequest::Commit { .. } | TxnRequest::Batch(_), outcome @ TxnOutcome::Committed(_)) => {
             Ok(TxnResponse::Outcome(outcome))
         }
-        (_, TxnOutcome::Aborted(why)) => {
-            Err(Error::conflict(format!("transaction {txn} was aborted: {why}")))
-        }
+        (_, TxnOutcome::Aborted(why)) => Err(Error::aborted(txn, &why)),
         (_, TxnOutcome::Committed(_)) => Err(Error::invalid(format!("transaction {txn} has ended"))),
         (TxnRequest::Commit { .. } | TxnRequest::Batch(_), _) => {
             Err(Error::unknown(format!("the outcome of transaction {txn} is no longer retained")))

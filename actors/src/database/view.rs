@@ -5,7 +5,7 @@ use crate::group_health::GroupHealth;
 use std::collections::BTreeMap;
 use trandb_backend::Endpoint;
 use trandb_cluster::access::is_sql_keyspace;
-use trandb_cluster::health::{Health, IS_UNFIT, PartitionsHealth, Unfit, names};
+use trandb_cluster::health::{Health, PartitionsHealth, Unfit, names};
 use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::limits::LISTED_KEYSPACES_MAX;
 use trandb_cluster::span::Span;
@@ -175,7 +175,7 @@ impl Database {
         reasons.extend(is_behind.or_else(|| self.context.replica_health.catching_up()));
         // Alarms do not affect readiness, because other replicas serve in place of diverged ones.
         let mut details = self.context.alarms.texts();
-        let verdict = |(node, _)| unfit_at(node).map(|reason: Unfit| format!("{node}{IS_UNFIT}{reason}"));
+        let verdict = |(node, _)| unfit_at(node).map(|reason: Unfit| reason.describe(node));
         details.extend(state.members().filter_map(verdict).chain(excused));
         // Reads and deletes still work, and no other node would accept the puts.
         details.extend(

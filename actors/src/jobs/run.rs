@@ -10,7 +10,7 @@ use trandb_cluster::jobs::{
     Attempt, Checkpoint, Destination, JOB_HOLD_MS, Job, JobCommand, JobStep, Progress, job_hold,
 };
 use trandb_cluster::system::SystemState;
-use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_cluster::{Error, ErrorCode, Reason, Timestamp};
 use trandb_runtime::backup::{Repository, StoreClient};
 
 /// How long one request to the cluster may take.
@@ -45,7 +45,7 @@ pub(super) async fn persist<'a, T>(
     let mut until = Instant::now() + PATIENCE;
     loop {
         match ask(request()).await {
-            Err(error) if error.is_behind_staged_commit() => until = Instant::now() + PATIENCE,
+            Err(error) if error.is(Reason::BehindStagedCommit) => until = Instant::now() + PATIENCE,
             Err(error) if is_transient(&error) && Instant::now() < until => {}
             result => return result,
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{Isolation, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
-use trandb_cluster::{Error, Timestamp, TxnId};
+use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 
 /// See the module.
 pub(super) struct Transaction {
@@ -78,7 +78,7 @@ impl Transaction {
         self.is_open = false;
         match send(&self.database, TxnRequest::Commit { txn: self.id }).await? {
             TxnResponse::Outcome(TxnOutcome::Committed(_)) => Ok(()),
-            TxnResponse::Outcome(TxnOutcome::Aborted(why)) => Err(Error::conflict(why)),
+            TxnResponse::Outcome(TxnOutcome::Aborted(why)) => Err(Error::decoded(ErrorCode::Conflict, why)),
             _ => Err(Error::unknown("the outcome of the commit is unknown")),
         }
     }

@@ -25,7 +25,7 @@ pub use fault_injection::FaultInjection;
 pub use key_value::{ChangedKeys, KeyValue, OpReply};
 pub use notifications::Notifications;
 pub use remote_sql::RemoteSql;
-pub use resources::{MemoryReservation, NODE_USES, REQUEST_COPIES, Resources, wait_for_memory};
+pub use resources::{MemoryReservation, REQUEST_COPIES, Resources, wait_for_memory};
 pub use slot_feeds::{SlotFeeds, VersionPage};
 
 use std::sync::Arc;

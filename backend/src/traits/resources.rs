@@ -17,9 +17,6 @@ const RETRY: Duration = Duration::from_millis(10);
 /// The copies of a request's bytes that exist at once: as received, decoded, in a log entry, and in the log's buffer.
 pub const REQUEST_COPIES: u64 = 4;
 
-/// The prefix of the error message when the node has no memory for a statement or request.
-pub const NODE_USES: &str = "the node uses ";
-
 /// Repeats an attempt to get memory while it fails with `overloaded`, up to a deadline.
 ///
 /// There is no queue, in which a waiter that is not being polled would block the others.

@@ -100,7 +100,8 @@ impl<'a> Migration<'a> {
                 Ok((client, _)) => return Connection::new(client, Server("TranDB")),
                 Err(failure) => failure,
             };
-            if ["(08", "(40", "(57P"].iter().any(|class| failure.message.contains(class)) {
+            let sqlstate = failure.sqlstate.as_deref().unwrap_or_default();
+            if ["08", "40", "57P"].iter().any(|class| sqlstate.starts_with(class)) {
                 failure.exit = UNAVAILABLE;
             }
             if failure.exit != UNAVAILABLE || nodes.len() == 0 {

@@ -97,7 +97,7 @@ pub(crate) fn failure(error: &postgres::Error) -> Failure {
             message += &format!("\n{name}: {text}");
         }
     }
-    Failure::new(FAILED, message)
+    Failure { sqlstate: Some(error.code().code().to_owned()), ..Failure::new(FAILED, message) }
 }
 
 /// Formats an error and its causes on one line.

@@ -4,11 +4,11 @@ use super::connection::{Params, Rows};
 use super::error::SqlError;
 use super::pool::Lease;
 use super::session::Session;
+use crate::Error;
 use crate::client::Client;
 use tokio::time::Instant;
 use tokio_postgres::Column;
 use tokio_postgres::types::{BorrowToSql, Type};
-use trandb_cluster::Error;
 
 /// A statement that is prepared once on each pooled session that runs it.
 #[derive(Debug, Clone)]

@@ -1,6 +1,7 @@
 //! One SQL session's connection. Its caller drives the I/O, so dropping it closes the socket at once, and the server rolls back.
 
 use super::error::SqlError;
+use crate::Error;
 use crate::dial::BoxedStream;
 use crate::node::Node;
 use futures_util::{FutureExt, TryStreamExt};
@@ -13,7 +14,6 @@ use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::tls::NoTlsStream;
 use tokio_postgres::types::{BorrowToSql, ToSql, Type};
 use tokio_postgres::{Config, NoTls, Row, Statement};
-use trandb_cluster::Error;
 use trandb_cluster::extension::{SESSION_STATE, TRANSACTION_STATUS};
 
 /// Prepared statements that a connection keeps. At the limit it closes them all.

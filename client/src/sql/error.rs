@@ -1,8 +1,9 @@
 //! Errors of SQL calls.
 
+use crate::Error;
 use std::error::Error as _;
 use tokio_postgres::error::DbError;
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::ErrorCode;
 
 /// A failed SQL call.
 #[derive(Debug, Clone, thiserror::Error)]

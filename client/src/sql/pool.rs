@@ -2,6 +2,7 @@
 
 use super::connection::Connection;
 use super::error::SqlError;
+use crate::Error;
 use crate::dispatch::Dispatch;
 use crate::node::lock;
 use futures_util::future::BoxFuture;
@@ -10,7 +11,6 @@ use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
-use trandb_cluster::Error;
 
 pub(crate) struct Pool {
     dispatch: Arc<Dispatch>,

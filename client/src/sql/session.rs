@@ -3,12 +3,13 @@
 use super::connection::{Params, Rows};
 use super::error::SqlError;
 use super::pool::Lease;
+use crate::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_postgres::types::BorrowToSql;
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::ErrorCode;
 
 /// The SQLSTATE of statements that follow a failed one.
 const IN_FAILED_TRANSACTION: &str = "25P02";

@@ -3,6 +3,7 @@
 use super::ask;
 use super::ending::{OPEN_PAUSE, outcome};
 use super::transact::rerun_until;
+use crate::Error;
 use crate::client::{Client, check_value};
 use crate::dispatch::{Task, mismatch};
 use crate::routing::Target;
@@ -15,7 +16,7 @@ use trandb_cluster::txn::{
     Isolation, TxnBatch, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite,
 };
 use trandb_cluster::wire::{Page, Request, Response, ScanRequest, Versioned};
-use trandb_cluster::{Error, ErrorCode, NodeId, Timestamp};
+use trandb_cluster::{ErrorCode, NodeId, Timestamp};
 
 /// Operations for [`Client::batch`], in order; each sees those before it.
 ///

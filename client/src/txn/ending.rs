@@ -13,13 +13,14 @@
 //! coordinator, because the query aborts its transaction.
 
 use super::Txn;
+use crate::Error;
 use crate::dispatch::mismatch;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::txn::{TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::wire::Response;
-use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_cluster::{ErrorCode, Timestamp};
 
 /// The delay between an outcome that is still open and the next commit. The coordinator may still be committing.
 pub(super) const OPEN_PAUSE: Duration = Duration::from_millis(20);

@@ -25,6 +25,7 @@ pub(crate) use names::BatchIds;
 pub use options::TxnOptions;
 pub(crate) use transact::Runs;
 
+use crate::Error;
 use crate::client::{Client, check_value};
 use crate::dispatch::{Dispatch, Task, mismatch};
 use crate::node::lock;
@@ -44,7 +45,7 @@ use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{Isolation, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{Page, Request, Response, ScanRequest, TraceContext, Versioned};
-use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_cluster::{ErrorCode, Timestamp};
 
 /// An open transaction. Clones are handles to the same one; when the last is dropped before a commit has returned, it is
 /// aborted in the background.

@@ -5,15 +5,16 @@
 //! valid for 24 seconds and used for half of that, so a client that rarely sends a batch pays an extra round trip for each.
 
 use super::ask;
+use crate::Error;
 use crate::dispatch::{Dispatch, mismatch};
 use crate::routing::Target;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use trandb_cluster::Timestamp;
 use trandb_cluster::limits::TXN_NAME_MS_MAX;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::Response;
-use trandb_cluster::{Error, Timestamp};
 
 /// The number of IDs that are fetched at once.
 const BLOCK_SIZE: u32 = 256;

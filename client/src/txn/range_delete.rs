@@ -1,10 +1,11 @@
 //! Range deletes.
 
 use super::{Txn, WriteGuard};
+use crate::Error;
 use crate::client::Client;
+use trandb_cluster::ErrorCode;
 use trandb_cluster::txn::TxnOp;
 use trandb_cluster::wire::ScanRequest;
-use trandb_cluster::{Error, ErrorCode};
 
 impl Client {
     /// Deletes a range in one serializable transaction, and returns the number of deleted keys. The range needs a prefix or a bound.

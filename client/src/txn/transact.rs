@@ -2,11 +2,12 @@
 
 use super::abort::Aborting;
 use super::{TimeLimit, Txn, TxnOptions};
+use crate::Error;
 use crate::client::Client;
 use crate::routing::Target;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::ErrorCode;
 
 impl Client {
     /// Runs a closure in a strictly serializable transaction and commits it. After a conflict or the loss of a node, it backs off and

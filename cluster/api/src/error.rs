@@ -1,8 +1,9 @@
-//! Client-visible errors: a small, stable set of codes, each of which implies how the caller should react.
+//! Errors. They have a small, stable set of codes, each of which implies how the caller should react.
 //!
 //! One table ([`ErrorCode::row`]) maps every code to its HTTP status, Redis error and exit code, so that all
 //! protocols are consistent. A variant exists only if some caller handles it differently.
 
+use crate::{Reason, wire};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -120,70 +121,117 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// A failed operation: a stable code and a human-readable message.
+/// A failed operation within a node. Callers decide by its code and its [`Reason`], never by its message.
+///
+/// It is encoded like a [`wire::Error`], which is the error that clients see.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(from = "wire::Error")]
 #[error("{code}: {message}")]
 pub struct Error {
     /// What the caller should do.
     pub code: ErrorCode,
     /// Lower case, what happened, then the values.
     pub message: String,
-    /// The exhausted resource is memory, so the error usually persists until data is deleted or memory is added.
-    /// With [`ErrorCode::Overloaded`] it is a node's memory, with [`ErrorCode::TooLarge`] a keyspace's quota.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// The exhausted resource is memory, as in a [`wire::Error`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub out_of_memory: bool,
+    #[serde(skip)]
+    pub(crate) is_from_primary: bool,
+    #[serde(skip)]
+    pub(crate) reason: Option<Box<Reason>>,
 }
 
-macro_rules! constructors {
-    ($($name:ident => $code:ident),* $(,)?) => {
+/// The methods of both [`Error`] and [`wire::Error`].
+macro_rules! shared_methods {
+    ($($name:ident => $code:ident),+ $(,)?) => {
         $(
             #[doc = concat!("An error with code [`ErrorCode::", stringify!($code), "`].")]
             pub fn $name(message: impl Into<String>) -> Self {
-                Self { code: ErrorCode::$code, message: message.into(), out_of_memory: false }
+                Self::new(ErrorCode::$code, message)
             }
-        )*
+        )+
+    };
+    () => {
+        shared_methods! {
+            invalid => Invalid,
+            too_large => TooLarge,
+            not_found => NotFound,
+            condition_failed => ConditionFailed,
+            conflict => Conflict,
+            unavailable => Unavailable,
+            unknown => Unknown,
+            overloaded => Overloaded,
+            denied => Denied,
+            internal => Internal,
+            unauthenticated => Unauthenticated,
+        }
+
+        /// An error with code [`ErrorCode::Overloaded`]: there is no memory for further in-memory data.
+        pub fn out_of_memory(message: impl Into<String>) -> Self {
+            Self { out_of_memory: true, ..Self::overloaded(message) }
+        }
+
+        /// An error with code [`ErrorCode::TooLarge`]: a keyspace has exhausted its quota.
+        pub fn over_limit(message: impl Into<String>) -> Self {
+            Self { out_of_memory: true, ..Self::too_large(message) }
+        }
+
+        /// An `unknown` error that names its transaction.
+        pub fn unknown_outcome(txn: $crate::TxnId, reason: &str) -> Self {
+            Self::unknown(format!("{}{txn} is unknown: {reason}", $crate::reason::UNKNOWN_OUTCOME))
+        }
+
+        /// Adapts the error for a read at a caller-specified timestamp. `conflict` means that the snapshot is gone and a
+        /// later one should be tried, but a retry at a fixed timestamp would fail again, so the code becomes `invalid`.
+        pub fn of_chosen_past(self) -> Self {
+            if self.code == ErrorCode::Conflict { self.with_code(ErrorCode::Invalid) } else { self }
+        }
+
+        /// The HTTP status of the code, except that memory exhaustion maps to 507 (Insufficient Storage).
+        pub fn http(&self) -> u16 {
+            if self.out_of_memory { 507 } else { self.code.row().http }
+        }
+
+        /// Whether the request may be resent unchanged.
+        pub fn is_retryable(&self) -> bool {
+            self.code.row().retryable
+        }
     };
 }
 
+pub(crate) use shared_methods;
+
 impl Error {
-    constructors! {
-        invalid => Invalid,
-        too_large => TooLarge,
-        not_found => NotFound,
-        condition_failed => ConditionFailed,
-        conflict => Conflict,
-        unavailable => Unavailable,
-        unknown => Unknown,
-        overloaded => Overloaded,
-        denied => Denied,
-        internal => Internal,
-        unauthenticated => Unauthenticated,
+    shared_methods!();
+
+    /// An error without a reason.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), out_of_memory: false, is_from_primary: false, reason: None }
     }
 
-    /// An error with code [`ErrorCode::Overloaded`]: there is no memory for further in-memory data.
-    pub fn out_of_memory(message: impl Into<String>) -> Self {
-        Self { out_of_memory: true, ..Self::overloaded(message) }
+    /// Replaces the code, and drops the reason that belonged to it.
+    pub fn with_code(self, code: ErrorCode) -> Self {
+        Self { code, reason: None, ..self }
     }
 
-    /// An error with code [`ErrorCode::TooLarge`]: a keyspace has exhausted its quota.
-    pub fn over_limit(message: impl Into<String>) -> Self {
-        Self { out_of_memory: true, ..Self::too_large(message) }
+    /// The cause, if some caller distinguishes it from other errors of the same code.
+    pub fn reason(&self) -> Option<&Reason> {
+        self.reason.as_deref()
     }
 
-    /// Adapts the error for a read at a caller-specified timestamp. `conflict` means that the snapshot is gone and a
-    /// later one should be tried, but a retry at a fixed timestamp would fail again, so the code becomes `invalid`.
-    pub fn of_chosen_past(self) -> Self {
-        if self.code == ErrorCode::Conflict { Self { code: ErrorCode::Invalid, ..self } } else { self }
+    /// Whether it has this reason.
+    pub fn is(&self, reason: Reason) -> bool {
+        self.reason() == Some(&reason)
     }
 
-    /// The HTTP status of the code, except that memory exhaustion maps to 507 (Insufficient Storage).
-    pub fn http(&self) -> u16 {
-        if self.out_of_memory { 507 } else { self.code.row().http }
+    /// Whether its reason is a [`Reason::Deadlock`].
+    pub fn is_deadlock(&self) -> bool {
+        matches!(self.reason(), Some(Reason::Deadlock(_)))
     }
 
-    /// Whether the request may be resent unchanged.
-    pub fn is_retryable(&self) -> bool {
-        self.code.row().retryable
+    /// Whether [`Self::at_primary`] has marked it.
+    pub fn is_from_primary(&self) -> bool {
+        self.is_from_primary
     }
 }
 

@@ -3,17 +3,20 @@
 //! Nearly every crate imports this one, so it is small and compiles no message codec.
 //!
 //! - Identifiers, [`Timestamp`]s and the [`Lifetime`] of values.
-//! - [`Error`], the failure of any request.
+//! - [`Error`], the failure of any request within a node, and its [`Reason`]. Clients see a [`wire::Error`].
 //! - [`txn`], the interface of transactions.
 
 pub mod error;
 mod ids;
 mod lifetime;
+mod reason;
 pub mod timestamp;
 pub mod txn;
+pub mod wire;
 
 pub use error::{Error, ErrorCode};
 pub use ids::{ClusterId, Epoch, InstanceId, NodeId, PartitionId};
 pub use lifetime::{Lifetime, TTL_MS_MAX};
+pub use reason::{ABORTED_BY_INQUIRY, AbortCause, Reason, SlotRefusal};
 pub use timestamp::Timestamp;
 pub use txn::TxnId;

@@ -40,7 +40,7 @@ impl Refusal {
             Self::NotLeader(leader) => Answer::NotLeader { leader: *leader },
             Self::CutOff(error) => Answer::CutOff(error.clone()),
             Self::Failed(error) => Answer::Failed(error.clone()),
-            Self::Moved => Answer::Elsewhere(trandb_cluster::reshape::moved()),
+            Self::Moved => Answer::Elsewhere(Error::moved()),
         }
     }
 }

@@ -3,7 +3,6 @@
 use super::Effects;
 use super::answer::Refusal;
 use super::writes::Batch;
-use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::command::Write;
 use trandb_cluster::error::Error;
 use trandb_cluster::partition::PartitionState;
@@ -30,25 +29,25 @@ impl<C> Batch<C> {
         state: &PartitionState,
         effects: &mut Effects<C>,
     ) {
-        let reason = format!("{READ_ONLY}: {FENCED}");
+        let error = Error::read_only(FENCED);
         match self {
             Self::Writes(callers) => {
                 let is_fenced = |write: &Write| !fence.admits(write.key.keyspace());
                 for caller in callers.extract_if(.., |caller| caller.writes.iter().any(is_fenced)) {
-                    caller.refuse(&Refusal::Failed(Error::denied(reason.clone())), effects);
+                    caller.refuse(&Refusal::Failed(error.clone()), effects);
                 }
             }
             Self::Steps(steps) => {
                 let is_fenced = |step: &TxnStep| matches!(step, TxnStep::Ingest(ingest) if !fence.admits(ingest.batch.keyspace()));
                 for queued in steps.extract_if(.., |queued| is_fenced(&queued.step)) {
-                    queued.refuse(&Refusal::Failed(Error::denied(reason.clone())), effects);
+                    queued.refuse(&Refusal::Failed(error.clone()), effects);
                 }
                 for queued in steps {
                     if let TxnStep::Commit { txn, participants, effects, is_replicated: false, .. } =
                         &queued.step
                         && (!effects.writes.is_empty() || !participants.is_empty() || state.holds(*txn))
                     {
-                        queued.step = TxnStep::Abort { txn: *txn, why: reason.clone() };
+                        queued.step = TxnStep::Abort { txn: *txn, why: error.message.clone() };
                     }
                 }
             }

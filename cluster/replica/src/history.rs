@@ -5,6 +5,7 @@ use super::loads::Purpose;
 use super::reads::Read;
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
+use trandb_cluster::Error;
 use trandb_cluster::history::{HistoryPage, HistoryScan};
 
 impl<C: Caller> Replica<C> {
@@ -35,7 +36,7 @@ impl<C: Caller> Replica<C> {
         let keyspace = scan.start.key.keyspace();
         let is_one_keyspace = scan.end.keyspace().0 <= keyspace.0.saturating_add(1);
         let answer = match self.check_snapshot(scan.oldest()) {
-            _ if !self.state.has_history(scan.upto) => Answer::Elsewhere(trandb_cluster::reshape::moved()),
+            _ if !self.state.has_history(scan.upto) => Answer::Elsewhere(Error::moved()),
             Err(error) => Answer::Failed(error),
             Ok(()) if is_one_keyspace && self.state.has_purged(keyspace) => {
                 Answer::Failed(keyspace_dropped())

@@ -73,7 +73,7 @@ impl<C> CallerWrites<C> {
                     continue;
                 }
                 (Some(WriteOutcome::Dropped), _) => Some(Err(keyspace_dropped())),
-                (Some(WriteOutcome::Moved), _) => Some(Err(trandb_cluster::reshape::moved())),
+                (Some(WriteOutcome::Moved), _) => Some(Err(Error::moved())),
                 (Some(outcome), _) => Some(Ok(KeyResult::Write(outcome))),
                 (None, _) => {
                     Some(Err(Error::internal("apply answered fewer outcomes than there were writes")))

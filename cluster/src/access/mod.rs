@@ -25,7 +25,7 @@ pub use change::{AccessCommand, GRANTS_MAX, ROLES_MAX, TOKENS_MAX, USER_NAME_BYT
 pub use login::Login;
 pub use meter::{Meter, Rate};
 pub use request::{AccessRequest, AccessResponse, AccessView, Credentials, Hidden, TokenView, UserView};
-pub use rules::{KeyspaceRules, Need, READ_ONLY, Rules, is_sql_keyspace};
+pub use rules::{KeyspaceRules, Need, Rules, is_sql_keyspace};
 
 use crate::system::TokenDigest;
 use serde::{Deserialize, Serialize};

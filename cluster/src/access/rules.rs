@@ -13,9 +13,6 @@ use crate::wire::KeyOp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The start of the message with which a read-only cluster refuses a write.
-pub const READ_ONLY: &str = "the cluster is read-only";
-
 /// The permission that a request requires. Every new kind of request must declare one.
 #[derive(Debug, Clone, Copy)]
 pub enum Need<'a> {
@@ -193,7 +190,7 @@ impl Rules {
     /// # Errors
     /// `denied` on a standby, and during a restore of the whole cluster.
     pub fn check_writable(&self) -> Result<(), Error> {
-        self.read_only.map_or(Ok(()), |reason| Err(Error::denied(format!("{READ_ONLY}: {reason}"))))
+        self.read_only.map_or(Ok(()), |reason| Err(Error::read_only(reason)))
     }
 
     /// The cluster version, which decides how privileges are stored.

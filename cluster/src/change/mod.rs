@@ -71,6 +71,12 @@ pub enum Misfit {
     Damaged,
 }
 
+impl From<Misfit> for crate::wire::Error {
+    fn from(misfit: Misfit) -> Self {
+        Error::from(misfit).into()
+    }
+}
+
 impl From<Misfit> for Error {
     fn from(misfit: Misfit) -> Self {
         match misfit {

@@ -14,15 +14,14 @@ pub use checkpoint::{BackupCheckpoint, Checkpoint, RestoreCheckpoint, ScanCursor
 pub use holds::{HoldExpiry, LossReason, LostHold, Shortage};
 pub(crate) use holds::{is_job_hold, is_standby_hold};
 pub use request::{BackupView, JobRequest, JobResponse, JobView};
-pub use slots::{
-    Consumed, SLOT_LEASE_MS, SLOTS_MAX, Slot, SlotCommand, SlotOwner, SlotProgress, SlotRefusal, Slots,
-};
+pub use slots::{Consumed, SLOT_LEASE_MS, SLOTS_MAX, Slot, SlotCommand, SlotOwner, SlotProgress, Slots};
 pub(crate) use slots::{slot_hold, slot_of_hold};
 pub use spec::{
     COMPRESSION_LEVELS, Destination, HOLD_MS_DEFAULT, JobOptions, JobSpec, Primary, Recurrence, RestorePoint,
     RestoreScope, S3Credentials, Schedule,
 };
-pub use standby::{STOPPED, StandbyChange, StandbyState, replicated_name};
+pub use standby::{StandbyAlert, StandbyChange, StandbyState, replicated_name};
+pub use trandb_api::SlotRefusal;
 
 use crate::access::Access;
 use crate::ids::{ClusterId, KeyspaceId, NodeId};

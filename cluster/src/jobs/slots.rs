@@ -153,44 +153,6 @@ pub enum SlotCommand {
     Drop,
 }
 
-/// Why a [`SlotCommand`] is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SlotRefusal {
-    /// The name is taken.
-    Exists,
-    /// There is no such slot.
-    Missing,
-    /// Another session owns it, or has owned it since.
-    Active,
-    /// Its hold has ended.
-    Lost,
-    /// See [`SLOTS_MAX`].
-    Limit,
-}
-
-impl SlotRefusal {
-    fn phrase(self) -> &'static str {
-        match self {
-            Self::Exists => "already exists",
-            Self::Missing => "does not exist",
-            Self::Active => "is active for",
-            Self::Lost => "can no longer be used:",
-            Self::Limit => "cannot be created:",
-        }
-    }
-
-    pub(crate) fn message(self, name: &str, detail: &str) -> String {
-        format!("replication slot \"{name}\" {} {detail}", self.phrase()).trim_end().to_owned()
-    }
-
-    /// Recognizes a refusal by its message.
-    pub fn of(message: &str) -> Option<Self> {
-        let (_, rest) = message.strip_prefix("replication slot ")?.rsplit_once("\" ")?;
-        let all = [Self::Exists, Self::Missing, Self::Active, Self::Lost, Self::Limit];
-        all.into_iter().find(|refusal| rest.starts_with(refusal.phrase()))
-    }
-}
-
 impl Jobs {
     /// Whether a slot still has its history hold.
     pub fn is_slot_held(&self, name: &str) -> bool {

@@ -1,14 +1,40 @@
 //! The state of a standby's job that exists from cluster version 8 on, and the requests that change it.
 
-use super::{Job, JobState, JobView, Primary};
+use super::{Job, JobState, JobView, Primary, Progress};
 use crate::access::{Access, Credentials};
 use crate::ids::{ClusterId, KeyspaceId};
 use crate::keyspace::is_hidden;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The start of the progress message of a standby that cannot advance without an operator.
-pub const STOPPED: &str = "stopped: ";
+/// A condition of a standby that an operator must know about. It is stored as the start of the job's progress message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StandbyAlert {
+    /// It cannot advance without an operator.
+    Stopped,
+    /// It cannot learn whether its primary was demoted.
+    InDoubt,
+}
+
+impl StandbyAlert {
+    /// Released nodes and command lines match these texts.
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Stopped => "stopped: ",
+            Self::InDoubt => "the switchover waits for the primary",
+        }
+    }
+
+    /// The progress message that reports it, and continues with `rest`.
+    pub fn message(self, rest: &str) -> String {
+        format!("{}{rest}", self.prefix())
+    }
+
+    /// Decodes the alert that a standby's progress reports.
+    pub fn of(progress: &Progress) -> Option<Self> {
+        [Self::Stopped, Self::InDoubt].into_iter().find(|alert| progress.message.starts_with(alert.prefix()))
+    }
+}
 
 /// See the module.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,14 +91,14 @@ impl StandbyChange {
 impl Job {
     /// Whether it is a standby that cannot advance without an operator.
     pub fn is_stopped(&self) -> bool {
-        self.state == JobState::Running && self.progress.message.starts_with(STOPPED)
+        self.state == JobState::Running && StandbyAlert::of(&self.progress) == Some(StandbyAlert::Stopped)
     }
 }
 
 impl JobView {
     /// See [`Job::is_stopped`].
     pub fn is_stopped(&self) -> bool {
-        self.state == JobState::Running && self.progress.message.starts_with(STOPPED)
+        self.state == JobState::Running && StandbyAlert::of(&self.progress) == Some(StandbyAlert::Stopped)
     }
 }
 

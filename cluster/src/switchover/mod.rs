@@ -31,9 +31,6 @@ use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// Starts the progress message of a standby that cannot learn whether its primary was demoted.
-pub const IN_DOUBT: &str = "the switchover waits for the primary";
-
 /// The system group's state of promotions and switchovers.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -2,11 +2,11 @@
 
 use super::FenceState;
 use crate::access::Credentials;
-use crate::error::{Error, ErrorCode};
 use crate::ids::{ClusterId, NodeId};
 use crate::jobs::Primary;
 use crate::replication::Baseline;
 use crate::timestamp::Timestamp;
+use crate::{Error, Reason};
 use serde::{Deserialize, Serialize};
 
 /// The error of a cluster whose version is too low.
@@ -15,10 +15,7 @@ pub const NEEDS_VERSION_8: &str =
 
 /// Rewords the error of a node that cannot decode a request of a switchover.
 pub fn explain_old_release(error: Error) -> Error {
-    match error.code == ErrorCode::Invalid && error.message.contains("undecodable message") {
-        true => Error::invalid(NEEDS_VERSION_8),
-        false => error,
-    }
+    if error.is(Reason::Undecodable) { Error::invalid(NEEDS_VERSION_8) } else { error }
 }
 
 /// A request of an administrator. The response is a job whose state is that of the promotion.

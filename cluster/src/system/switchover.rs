@@ -2,7 +2,7 @@
 
 use super::apply::Refusal;
 use super::{SystemCommand, SystemState};
-use crate::access::READ_ONLY;
+use crate::error::Error;
 use crate::ids::{ClusterId, Epoch, KeyspaceId, NodeId};
 use crate::jobs::{Attempt, Following, HOLD_MS_DEFAULT, JobSpec, JobState, job_hold, standby_keyspace};
 use crate::keyspace::{KeyKind, NewKeyspace, Placement, SQL_CATALOG, is_hidden};
@@ -56,7 +56,7 @@ impl SystemState {
 
     pub(super) fn check_unfenced(&self) -> Result<(), Refusal> {
         match self.jobs.roles.fence {
-            Some(_) => Err(format!("{READ_ONLY}: {}", self.jobs.read_only_reason().unwrap_or(FENCED))),
+            Some(_) => Err(Error::read_only(self.jobs.read_only_reason().unwrap_or(FENCED)).message),
             None => Ok(()),
         }
     }

@@ -10,7 +10,6 @@ use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::key_map::KeyMap;
 use crate::partition_map::PartitionMap;
-use crate::reshape::moved;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -113,7 +112,7 @@ impl HeldLocks {
         mode: LockMode,
     ) -> Result<(), Error> {
         if self.terms.get(&partition) == Some(&RETIRED) {
-            return Err(moved());
+            return Err(Error::moved());
         }
         if self.terms.get(&partition).is_some_and(|&newest| grant.term < newest) {
             return Err(Error::unavailable(format!("{partition} got a new leader while a lock was granted")));

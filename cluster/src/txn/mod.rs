@@ -29,13 +29,13 @@ pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use sql_op::SqlOp;
-pub use trandb_api::txn::{Isolation, Keep, LockMode, TxnId};
 pub use step::{
-    ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied,
-    TxnEntry, TxnPut, TxnStep,
+    Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
 };
+pub use trandb_api::txn::{Isolation, Keep, LockMode, TxnId};
+pub use trandb_api::{ABORTED_BY_INQUIRY, AbortCause};
 
-pub use waits::{DEADLOCK, PROBE_MAX, Probe, Probed, Tickets, Waits, describe_cycle};
+pub use waits::{PROBE_MAX, Probe, Probed, Tickets, Waits};
 
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};

@@ -2,8 +2,7 @@
 
 use super::request::{TxnKey, TxnOp, TxnWrite};
 use crate::command::Condition;
-use crate::error::Error;
-use crate::wire::{Entry, ScanRequest};
+use crate::wire::{Entry, Error, ScanRequest};
 
 const PAGE_KEYS: u32 = 2000;
 

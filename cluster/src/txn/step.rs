@@ -23,6 +23,7 @@
 //! which it must not have changed.
 
 use super::TxnId;
+use crate::error::Error;
 use crate::forgotten::Forgotten;
 use crate::history::KeyVersion;
 use crate::ids::{KeyspaceId, PartitionId};
@@ -235,9 +236,6 @@ pub struct Prepare {
     pub is_draining: bool,
 }
 
-/// The reason that a partition records when it gets a [`TxnStep::Inquire`] about a transaction that it does not know.
-pub const ABORTED_BY_INQUIRY: &str = "it was asked for before it was committed";
-
 /// A transaction's reads and writes in one partition.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effects {
@@ -440,6 +438,12 @@ pub enum Conflict {
     },
 }
 
+impl From<&Conflict> for Error {
+    fn from(conflict: &Conflict) -> Self {
+        if *conflict == Conflict::TooOld { Self::too_old() } else { Self::conflict(conflict.to_string()) }
+    }
+}
+
 impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -467,9 +471,7 @@ impl fmt::Display for Conflict {
             Self::Moved => f.write_str("a partition is being split or merged"),
             Self::Dropped => f.write_str("the keyspace was dropped"),
             Self::Ended => f.write_str("a value that the transaction read has expired"),
-            Self::TooOld => f.write_str(
-                "the transaction is older than the maximum transaction duration or the history retention",
-            ),
+            Self::TooOld => f.write_str(&Error::too_old().message),
         }
     }
 }

@@ -14,7 +14,6 @@ use super::TxnId;
 use crate::fault::{Planted, is_planted};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 /// Maximum length of a probe's path. Longer wait chains are left to time out.
 pub const PROBE_MAX: usize = 64;
@@ -152,21 +151,6 @@ fn deadlock(cycle: &[TxnId]) -> Probed {
     Probed::Deadlock(cycle)
 }
 
-/// Describes a cycle for an error message.
-pub fn describe_cycle(cycle: &[TxnId]) -> String {
-    let mut text = String::from(DEADLOCK);
-    for txn in cycle {
-        let _ = write!(text, "{txn} waits for ");
-    }
-    if let Some(first) = cycle.first() {
-        let _ = write!(text, "{first}; the youngest is aborted");
-    }
-    text
-}
-
-/// The prefix of a deadlock's error message. It distinguishes deadlocks from other conflicts.
-pub const DEADLOCK: &str = "deadlock: ";
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -295,7 +279,7 @@ mod tests {
         nodes.get_mut(&txn(2).node).expect("is there").clear(txn(2));
         assert!(!nodes[&txn(2).node].confirms(&found[0]));
         assert_eq!(
-            describe_cycle(&found[0]),
+            crate::Error::deadlock(&found[0]).message,
             "deadlock: 2-2 waits for 1-1 waits for 2-2; the youngest is aborted"
         );
     }

@@ -67,7 +67,7 @@ pub fn decode<T: Message>(bytes: &[u8]) -> Result<T, Error> {
 
 #[cold]
 fn undecodable(error: DecodeError) -> Error {
-    Error::invalid(format!("undecodable message: {error}"))
+    Error::undecodable(error)
 }
 
 /// The same format for any serde type, compiled in the calling crate. Intended for tests and small private types.

@@ -17,11 +17,11 @@ mod codec;
 mod messages;
 
 pub use codec::{DecodeError, Fields, Message, decode, encode, encode_sized, generic};
+pub use trandb_api::wire::Error;
 
 use crate::access::{AccessRequest, AccessResponse, Credentials};
 use crate::change::Change;
 use crate::command::{Condition, WriteOutcome};
-use crate::error::Error;
 use crate::health::Health;
 use crate::ids::{ClusterId, Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::{EncodedKey, Token};

@@ -138,7 +138,7 @@ impl KvService for Kv {
         request: Request<proto::GetOutcomeRequest>,
     ) -> Reply<proto::GetOutcomeResponse> {
         let (call, request) = Call::of(request);
-        let txn = request.id.parse().map_err(|error: Error| status(error))?;
+        let txn = request.id.parse().map_err(Error::from).map_err(status)?;
         match txn::request(&call, TxnRequest::Outcome { txn }).await.map_err(status)? {
             TxnResponse::Outcome(outcome) => Ok(convert::outcome(outcome).into()),
             _ => Err(status(unexpected())),

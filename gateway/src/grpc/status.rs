@@ -74,7 +74,7 @@ pub(super) fn status(failure: impl Into<Failure>) -> Status {
 pub(super) fn receive_error(status: &Status) -> Error {
     let name = status.metadata().get(CODE);
     let code = ErrorCode::ALL.into_iter().find(|code| name.is_some_and(|name| name == code.row().name));
-    Error { code: code.unwrap_or(ErrorCode::Invalid), ..Error::invalid(status.message()) }
+    Error::new(code.unwrap_or(ErrorCode::Invalid), status.message())
 }
 
 /// Adds the trailers to a refusal by tonic, which precedes the handler: an unknown method, or an undecodable request.

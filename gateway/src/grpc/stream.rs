@@ -10,7 +10,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::{Response, Status, Streaming};
 use trandb_cluster::Error;
-use trandb_cluster::feed::NODE_IS_STOPPING;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 
 /// How long a client may leave a response unread.
@@ -103,7 +102,7 @@ impl<T: prost::Message> Responder<T> {
     pub(super) async fn interruptible<R>(&self, work: impl Future<Output = R>) -> Result<R, Error> {
         tokio::select! {
             biased;
-            () = self.call.client.closing.cancelled() => Err(Error::unavailable(NODE_IS_STOPPING)),
+            () = self.call.client.closing.cancelled() => Err(Error::node_stopping()),
             () = self.cancelled() => Err(Error::unavailable("the call was cancelled or has timed out")),
             result = work => Ok(result),
         }

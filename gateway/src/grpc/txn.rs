@@ -118,9 +118,7 @@ async fn roll_back(call: Arc<Call>, txn: TxnId) {
 fn commit_version(txn: TxnId, response: TxnResponse) -> Result<u64, Error> {
     match response {
         TxnResponse::Outcome(TxnOutcome::Committed(at)) => Ok(at.0),
-        TxnResponse::Outcome(TxnOutcome::Aborted(reason)) => {
-            Err(Error::conflict(format!("transaction {txn} was aborted: {reason}")))
-        }
+        TxnResponse::Outcome(TxnOutcome::Aborted(reason)) => Err(Error::aborted(txn, &reason)),
         _ => Err(Error::unknown_outcome(txn, "it is undecided or no longer retained")),
     }
 }

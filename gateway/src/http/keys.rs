@@ -160,7 +160,7 @@ pub(super) fn written(result: KeyResult) -> Result<Timestamp, Failure> {
             Err(Failure::from(rules::condition_failed(current)).with_current(current))
         }
         KeyResult::Write(WriteOutcome::Blocked(blocker)) => Err(rules::blocked(&blocker).into()),
-        KeyResult::Write(WriteOutcome::Moved) => Err(trandb_cluster::reshape::moved().into()),
+        KeyResult::Write(WriteOutcome::Moved) => Err(Error::moved().into()),
         KeyResult::Write(WriteOutcome::Dropped) => Err(rules::keyspace_dropped().into()),
         other => Err(mismatch(&other)),
     }

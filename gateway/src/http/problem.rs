@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn every_code_becomes_a_problem() {
         for code in ErrorCode::ALL {
-            let failure = Failure::from(Error { code, ..Error::internal("what happened") });
+            let failure = Failure::from(Error::new(code, "what happened"));
             let body: serde_json::Value = serde_json::from_slice(&failure.body("n1-7")).expect("is JSON");
             let row = code.row();
             assert_eq!(body["type"], format!("urn:trandb:problem:{}", row.name));

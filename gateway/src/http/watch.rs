@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::extension::Extension;
-use trandb_cluster::feed::{FeedPosition, NODE_IS_STOPPING, WatchPage, WatchRequest, Watched};
-use trandb_cluster::{Error, Timestamp, wire};
+use trandb_cluster::feed::{FeedPosition, WatchPage, WatchRequest, Watched};
+use trandb_cluster::{Error, Reason, Timestamp, wire};
 use trandb_runtime::calendar::parse_time;
 use trandb_runtime::feed_json::{change_json, cursor_members, transaction_members};
 
@@ -111,9 +111,7 @@ impl Feed {
         loop {
             match self.read().await {
                 Err(error)
-                    if error.is_retryable()
-                        && error.message != NODE_IS_STOPPING
-                        && Instant::now() < until =>
+                    if error.is_retryable() && !error.is(Reason::NodeStopping) && Instant::now() < until =>
                 {
                     tokio::time::sleep(PAUSE).await;
                 }

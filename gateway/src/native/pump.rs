@@ -173,7 +173,7 @@ impl Pump {
             return closed;
         }
         if let Closed::Ordered(error) | Closed::Fault(error) = &closed {
-            self.output.push(&ServerFrame::Refused(error.clone()));
+            self.output.push(&ServerFrame::Refused(error.clone().into()));
             close_with_message(&mut self.stream, self.output.rest()).await;
         }
         closed

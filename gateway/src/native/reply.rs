@@ -67,7 +67,11 @@ impl Answered {
                 metrics.count_many(kind, outcome, count);
             }
             run.get_or_insert((labels, 0)).1 += 1;
-            output.push(&ServerFrame::Response { id: waiting.id, forwarded, result });
+            output.push(&ServerFrame::Response {
+                id: waiting.id,
+                forwarded,
+                result: result.map_err(Into::into),
+            });
         }
         if let Some(((kind, outcome), count)) = run {
             metrics.count_many(kind, outcome, count);
@@ -89,7 +93,7 @@ pub(super) fn write(
     metrics: &RequestMetrics,
 ) {
     metrics.count(waiting.kind, outcome(&result));
-    output.push(&ServerFrame::Response { id: waiting.id, forwarded, result });
+    output.push(&ServerFrame::Response { id: waiting.id, forwarded, result: result.map_err(Into::into) });
 }
 
 fn outcome(result: &Result<Response, Error>) -> Outcome {

@@ -88,7 +88,7 @@ impl Client {
         match self.receive().await {
             ServerFrame::Response { id: answered, result, .. } => {
                 assert_eq!(answered, id);
-                result
+                result.map_err(Error::from)
             }
             other => panic!("{other:?}"),
         }
@@ -98,7 +98,7 @@ impl Client {
     async fn refusal(&mut self) -> Error {
         let ServerFrame::Refused(error) = self.receive().await else { panic!("not refused") };
         assert_eq!(self.try_receive().await, None);
-        error
+        error.into()
     }
 }
 
@@ -484,11 +484,11 @@ async fn shutdown_answers_requests_in_flight_and_notifies_clients() {
     busy.ask(1, get("k")).await;
     listener.database.called(1).await;
     listener.shutdown.cancel();
-    assert_eq!(idle.refusal().await, Error::unavailable("the node is stopping"));
+    assert_eq!(idle.refusal().await, Error::node_stopping());
     assert!(!listener.ended.is_finished());
     listener.database.gate.send_replace(true);
     assert_eq!(busy.answer(1).await, Ok(Response::Value(None)));
-    assert_eq!(busy.refusal().await, Error::unavailable("the node is stopping"));
+    assert_eq!(busy.refusal().await, Error::node_stopping());
     drop((idle, busy));
     tokio::time::timeout(Duration::from_secs(5), listener.ended).await.expect("in time").expect("no panic");
     assert!(TcpStream::connect(listener.addr).await.is_err(), "nobody listens");

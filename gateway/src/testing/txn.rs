@@ -333,9 +333,7 @@ impl Open {
 
 fn ended(txn: TxnId, outcome: Option<TxnOutcome>) -> Error {
     match outcome {
-        Some(TxnOutcome::Aborted(reason)) => {
-            Error::conflict(format!("transaction {txn} was aborted: {reason}"))
-        }
+        Some(TxnOutcome::Aborted(reason)) => Error::aborted(txn, reason.as_str()),
         Some(_) => Error::invalid(format!("transaction {txn} has ended")),
         None => Error::not_found(format!("no transaction {txn}")),
     }

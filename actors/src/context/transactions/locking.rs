@@ -9,9 +9,9 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use trandb_cluster::txn::{
-    Claim, HeldLock, HeldLocks, LOCK_LEASE_MS, LockRequest, Probed, Waits, by_precedence, describe_cycle,
+    Claim, HeldLock, HeldLocks, LOCK_LEASE_MS, LockRequest, Probed, Waits, by_precedence,
 };
-use trandb_cluster::{NodeId, PartitionId, TxnId};
+use trandb_cluster::{Error, NodeId, PartitionId, TxnId};
 
 /// The timeout of a probe. If one is lost, its deadlock lasts until a member of the cycle reaches its deadline.
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
@@ -24,7 +24,7 @@ pub(crate) const GATHER_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct Locking {
     pub(crate) waits: Waits,
     /// The requests that may be waiting, each with the channel that notifies it if it becomes a deadlock victim.
-    victims: BTreeMap<TxnId, (Arc<LockRequest>, oneshot::Sender<String>)>,
+    victims: BTreeMap<TxnId, (Arc<LockRequest>, oneshot::Sender<Error>)>,
     /// The partitions in which the transactions hold locks or wait for them.
     pub(crate) held: HeldLocks,
 }
@@ -34,7 +34,7 @@ impl Transactions {
         self.locking.lock().expect("no holder of the lock panics")
     }
 
-    pub(crate) fn begin_wait(&self, request: &Arc<LockRequest>) -> oneshot::Receiver<String> {
+    pub(crate) fn begin_wait(&self, request: &Arc<LockRequest>) -> oneshot::Receiver<Error> {
         let (sender, receiver) = oneshot::channel();
         self.locking().victims.insert(request.txn, (request.clone(), sender));
         receiver
@@ -68,7 +68,7 @@ impl Transactions {
                 {
                     metrics::counter!("trandb_txn_deadlocks_total").increment(1);
                     // The waiter may have just acquired its lock.
-                    let _ = sender.send(describe_cycle(&cycle));
+                    let _ = sender.send(Error::deadlock(&cycle));
                 }
                 Probed::Forward(Vec::new())
             }

@@ -260,8 +260,7 @@ impl Database {
             }
             Ok(committed) => Ok(TxnResponse::Batch { txn, committed, results }),
             Err(failed) if failed.aborted.is_none() => {
-                let message = format!("{} (transaction {txn})", failed.error.message);
-                Err(Error { message, ..failed.error })
+                Err(failed.error.suffixed(format!(" (transaction {txn})")))
             }
             Err(failed) => Err(failed.error),
         }

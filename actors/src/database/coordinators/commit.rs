@@ -13,10 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
-use trandb_backend::IN_KEYSPACE;
-use trandb_cluster::access::READ_ONLY;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
-use trandb_cluster::txn::{Commit, Conflict, Coordinator, Plan, Prepare, TxnApplied, TxnStep};
+use trandb_cluster::txn::{AbortCause, Commit, Conflict, Coordinator, Plan, Prepare, TxnApplied, TxnStep};
 use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
@@ -38,9 +36,9 @@ pub(super) struct Failed {
 }
 
 impl Failed {
-    fn conflict(cause: &'static str, why: String) -> Self {
+    fn conflict(cause: &'static str, error: Error) -> Self {
         metrics::counter!("trandb_txn_aborts_total", "cause" => cause).increment(1);
-        Self { error: Error::conflict(why.clone()), aborted: Some(why) }
+        Self::before_decision(error)
     }
 
     fn refused(database: &Database, conflict: &Conflict) -> Self {
@@ -52,22 +50,22 @@ impl Failed {
             Conflict::Ended => ("ended", None),
             Conflict::Moved => ("moved", None),
         };
-        let Some(key) = key else { return Self::conflict(cause, conflict.to_string()) };
+        let Some(key) = key else { return Self::conflict(cause, conflict.into()) };
         let keyspace = database.keyspace_name(key.keyspace());
-        let why = format!("{conflict}{IN_KEYSPACE}{keyspace}");
+        let error = Error::conflict_in(conflict, &keyspace);
         metrics::counter!("trandb_txn_conflicts_total", "keyspace" => keyspace, "cause" => cause)
             .increment(1);
-        Self::conflict(cause, why)
+        Self::conflict(cause, error)
     }
 
     fn of(database: &Database, failure: Failure) -> Self {
         let aborted = failure.aborted();
         match (failure, aborted) {
             (Failure::Refused(conflict), _) => Self::refused(database, &conflict),
-            (Failure::Aborted(why), _) if why.starts_with(READ_ONLY) => {
-                Self { error: Error::denied(why.clone()), aborted: Some(why) }
+            (Failure::Aborted(why), _) if AbortCause::decode(&why) == AbortCause::ReadOnly => {
+                Self::before_decision(Error::decoded(ErrorCode::Denied, why))
             }
-            (Failure::Aborted(why), _) => Self::conflict("aborted", why),
+            (Failure::Aborted(why), _) => Self::conflict("aborted", Error::decoded(ErrorCode::Conflict, why)),
             (Failure::Unprepared(..), Some(why)) => {
                 metrics::counter!("trandb_txn_aborts_total", "cause" => "unavailable").increment(1);
                 Self { error: Error::unavailable(why.clone()), aborted: Some(why) }

@@ -228,7 +228,7 @@ impl Database {
                 let _waiting = Waiting(node, txn);
                 tokio::select! {
                     biased;
-                    Ok(cycle) = victim => Err(Error::conflict(cycle)),
+                    Ok(deadlock) = victim => Err(deadlock),
                     result = execution => result,
                 }
             } else {

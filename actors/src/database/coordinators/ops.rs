@@ -92,7 +92,8 @@ pub(super) fn encode(storage: &mut impl Storage, key: &TxnKey) -> Result<Encoded
 }
 
 pub(super) fn encode_in(keyspace: KeyspaceId, key: &[u8]) -> Result<EncodedKey, Error> {
-    keyspace.keys().check(key).map(|()| EncodedKey::from_parts(keyspace, key))
+    keyspace.keys().check(key)?;
+    Ok(EncodedKey::from_parts(keyspace, key))
 }
 
 fn encode_write(storage: &mut impl Storage, write: TxnWrite) -> Result<EncodedWrite, Error> {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::txn::{ABORTED_BY_INQUIRY, TxnApplied, TxnOutcome, TxnStep};
+use trandb_cluster::txn::{AbortCause, TxnApplied, TxnOutcome, TxnStep};
 use trandb_cluster::{Error, PartitionId, TxnId};
 
 /// The delay before the inquiry about an undecided transaction is repeated.
@@ -70,7 +70,7 @@ impl Database {
                     _ => None,
                 });
                 // Only the anchor knows the cause. The other partitions have recorded an inquiry.
-                let why = reasons.min_by_key(|why| why == ABORTED_BY_INQUIRY);
+                let why = reasons.min_by_key(|why| AbortCause::decode(why) == AbortCause::Inquiry);
                 let why = why.unwrap_or_else(|| "no partition has a record of it".into());
                 return Ok((TxnOutcome::Aborted(why), None));
             };

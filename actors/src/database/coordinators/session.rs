@@ -12,7 +12,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use trandb_backend::{SessionOp, SessionReply};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
-use trandb_cluster::txn::{Conflict, Coordinator, DEADLOCK, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Coordinator, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
 use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
 use trandb_memory::{Charge, Exhausted};
@@ -226,7 +226,7 @@ impl Session {
         self.idle.answered(self.context().uptime_ms());
         result.map_err(|error| {
             // A conflict means that it is a deadlock victim, whose waiters can then proceed, or that its snapshot is no longer retained.
-            let is_survived = self.survives_deadlock && error.message.starts_with(DEADLOCK);
+            let is_survived = self.survives_deadlock && error.is_deadlock();
             if error.code == ErrorCode::Conflict && !is_survived {
                 self.lost = Some(error.message.clone());
             }
@@ -263,7 +263,7 @@ impl Session {
     async fn prepare_commit(&mut self) -> Result<Origin, Error> {
         self.stop_queued().await?;
         if self.has_expired() && self.core.needs_commit() {
-            return Err(Error::conflict(Conflict::TooOld.to_string()));
+            return Err(Error::too_old());
         }
         match self.spiller.as_mut().filter(|_| self.core.has_spilled() && self.core.needs_commit()) {
             Some(spiller) => {

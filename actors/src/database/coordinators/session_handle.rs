@@ -56,7 +56,7 @@ impl SessionHandle {
             Known::Ended(TxnOutcome::Aborted(why)) => why,
             _ => "its coordinator is gone".to_owned(),
         };
-        Error::conflict(format!("transaction {} was aborted: {why}", self.txn))
+        Error::aborted(self.txn, &why)
     }
 
     async fn execute(&mut self, op: SessionOp<'_>, context: &RequestContext) -> Result<SessionReply, Error> {

@@ -17,7 +17,7 @@ use trandb_cluster::txn::{
     Commit, Conflict, Coordinator, Effects, Keep, KeyLock, LockMode, LockRequest, SPILL_PAGE_BYTES,
     TxnApplied, TxnStep, WhenBusy,
 };
-use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp, TxnId};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_memory::RESERVE_BYTES;
 
 /// The keys and bytes that are read and sent to the partitions at a time.
@@ -44,10 +44,6 @@ pub(super) type Rounds<'a> = BoxStream<'a, Result<Parts, Error>>;
 
 fn request() -> RequestContext {
     RequestContext::until(Instant::now() + PURSUE_MAX)
-}
-
-fn refusal(conflict: &Conflict) -> Error {
-    Error::conflict(conflict.to_string())
 }
 
 /// The partitions that stage a transaction's parts.
@@ -132,8 +128,8 @@ impl Database {
                         continue;
                     }
                     Ok(TxnApplied::Prepared) => None,
-                    Ok(TxnApplied::Refused(conflict)) => Some(refusal(&conflict)),
-                    Ok(TxnApplied::Aborted(why)) => Some(Error::conflict(why)),
+                    Ok(TxnApplied::Refused(conflict)) => Some(Error::from(&conflict)),
+                    Ok(TxnApplied::Aborted(why)) => Some(Error::decoded(ErrorCode::Conflict, why)),
                     Ok(other) => {
                         Some(Error::internal(format!("unexpected response to a prepare: {other:?}")))
                     }
@@ -180,7 +176,7 @@ impl Database {
                 let exists = known.replace(keyspace) == Some(keyspace) || table.has_keyspace(keyspace);
                 table.map().partition_of(key).filter(|partition| exists && partitions.contains(partition))
             });
-            let parts = parts.ok_or_else(|| refusal(&Conflict::Dropped))?;
+            let parts = parts.ok_or_else(|| Error::from(&Conflict::Dropped))?;
             for of_partition in parts.values() {
                 for part in of_partition {
                     self.admit_part(part, &mut reading.growth).await?;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Coordinator, DEADLOCK, LockMode, LockReply, LockRequest, SpillPage, SpillRead};
+use trandb_cluster::txn::{Coordinator, LockMode, LockReply, LockRequest, SpillPage, SpillRead};
 use trandb_cluster::wire::{Page, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
 
@@ -172,7 +172,7 @@ impl Storage for ClusterStorage<'_> {
         request.floor = request.floor.max(context.granted.recent(context.uptime_ms()).unwrap_or_default());
         let reply = self.database.lock_keys(request, self.request).await;
         reply.inspect_err(|error| {
-            count_conflict(if error.message.starts_with(DEADLOCK) { "deadlock" } else { "too_old" }, error)
+            count_conflict(if error.is_deadlock() { "deadlock" } else { "too_old" }, error)
         })
     }
 

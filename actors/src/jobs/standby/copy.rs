@@ -87,7 +87,7 @@ impl Standby<'_> {
         let begun = persist(|_| Box::pin(self.ask(ReplicationRequest::Begin(self.cluster), None))).await?;
         let ReplicationResponse::Baseline(baseline) = begun else { return Err(unexpected()) };
         if self.run.job()?.standby.resync.is_some_and(|accepted| accepted != baseline.cluster) {
-            return Err(Error::invalid(
+            return Err(Error::with_remedy(
                 "the address now belongs to another cluster: `trandb standby resync PRIMARY` accepts it",
             ));
         }

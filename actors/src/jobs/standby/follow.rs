@@ -112,7 +112,7 @@ impl Standby<'_> {
     async fn replay(&self, number: u64, change: Box<MetadataChange>) -> Result<(), Error> {
         let state =
             self.run.step(JobStep::Replay(number, change)).await.map_err(|error| match error.code {
-                ErrorCode::ConditionFailed => Error::invalid(error.message),
+                ErrorCode::ConditionFailed => Error::decoded(ErrorCode::Invalid, error.message),
                 _ => error,
             })?;
         self.run.database.wait_for_propagation(state.epoch, &request()).await;
@@ -133,7 +133,7 @@ impl Standby<'_> {
         let (following, mut transaction) = (self.following()?, Transaction::begin(&self.run.database).await?);
         let start = self.position(&transaction).await?;
         if start.is_promoted {
-            return Err(Error::invalid(
+            return Err(Error::with_remedy(
                 "a promotion was interrupted: `trandb standby promote` completes it, and `trandb standby resync` copies the primary again",
             ));
         }

@@ -12,7 +12,6 @@ mod switchover;
 
 use super::run::{Run, request};
 use super::transaction::{Transaction, put};
-use crate::context::at_primary;
 use crate::database::{STANDBY_POSITION, StandbyPosition};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -77,11 +76,16 @@ impl Standby<'_> {
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
         let has_origin = matches!(asked, ReplicationRequest::Changes { origin: Some(_), .. });
-        let response = match self.client().replicate(asked, node).await.map_err(at_primary)? {
+        let response = match self
+            .client()
+            .replicate(asked, node)
+            .await
+            .map_err(|error| Error::at_primary(error.into()))?
+        {
             ReplicationResponse::Verified(response) => *response,
             // The primary was rolled back to a release without timelines.
             _ if has_origin => {
-                return Err(Error::conflict(format!("the standby's position {}", Foreign::OtherHistory)));
+                return Err(Error::foreign_position(Foreign::OtherHistory));
             }
             response => response,
         };
@@ -92,7 +96,7 @@ impl Standby<'_> {
     }
 
     async fn reach(&self) -> Result<(), Error> {
-        self.client().with_timeout(REACH_MAX).ping().await.map_err(at_primary)
+        self.client().with_timeout(REACH_MAX).ping().await.map_err(|error| Error::at_primary(error.into()))
     }
 
     fn version(&self) -> ClusterVersion {

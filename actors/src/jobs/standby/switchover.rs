@@ -2,7 +2,6 @@
 
 use super::catalog_version::{CATALOG_OFFSET, parse};
 use super::{Standby, unexpected};
-use crate::context::at_primary;
 use crate::database::{STANDBY_POSITION, StandbyPosition};
 use crate::jobs::run::{PAUSE, is_transient, request};
 use crate::jobs::transaction::{Transaction, put};
@@ -11,12 +10,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use trandb_backend::CATALOG_VERSION;
 use trandb_cluster::fault::{Planted, is_planted};
-use trandb_cluster::jobs::{JOB_HOLD_MS, JobCommand, Primary, job_hold};
+use trandb_cluster::jobs::{JOB_HOLD_MS, JobCommand, Primary, StandbyAlert, job_hold};
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::switchover::{
-    Demotion, FenceState, IN_DOUBT, Promotion, RoleCommand, Step, Switchover, SwitchoverCall,
-    SwitchoverReply, SwitchoverRequest, explain_old_release,
+    Demotion, FenceState, Promotion, RoleCommand, Step, Switchover, SwitchoverCall, SwitchoverReply,
+    SwitchoverRequest, explain_old_release,
 };
 use trandb_cluster::{Error, NodeId};
 use trandb_runtime::fault::linger;
@@ -97,12 +96,12 @@ impl Standby<'_> {
     }
 
     fn report_doubt(&self, error: &Error) {
-        let message = format!(
-            "{IN_DOUBT}, and continues by itself ({}); `trandb standby switchover` waits for it again, and `trandb standby promote` \
+        let rest = format!(
+            ", and continues by itself ({}); `trandb standby switchover` waits for it again, and `trandb standby promote` \
             makes this cluster writable if the primary is lost",
             error.message
         );
-        self.run.phase(&message, 0);
+        self.run.phase(&StandbyAlert::InDoubt.message(&rest), 0);
     }
 
     async fn take_step(
@@ -153,7 +152,7 @@ impl Standby<'_> {
         match client.replicate(ReplicationRequest::Switchover(Box::new(request)), node).await {
             Ok(ReplicationResponse::Switchover(reply)) => Ok(reply),
             Ok(_) => Err(unexpected()),
-            Err(error) => Err(at_primary(error)),
+            Err(error) => Err(Error::at_primary(error.into())),
         }
     }
 

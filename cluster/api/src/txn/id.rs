@@ -1,6 +1,7 @@
 //! The IDs of transactions.
 
-use crate::{Error, NodeId, Timestamp};
+use crate::wire::Error;
+use crate::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -31,33 +32,3 @@ impl std::str::FromStr for TxnId {
         parsed.ok_or_else(|| Error::invalid(format!("not a transaction's id: {text:?}")))
     }
 }
-
-/// How the message of [`Error::unknown_outcome`] begins. `Error` cannot gain a field, because released programs construct it.
-const UNKNOWN_OUTCOME: &str = "the outcome of transaction ";
-
-/// The message of [`Error::behind_staged_commit`].
-const BEHIND_STAGED_COMMIT: &str = "a large transaction is committing in this range of keys";
-
-impl Error {
-    /// The error of a request that has waited for the commit of a spilled transaction. That commit makes progress, so a retry will succeed.
-    pub fn behind_staged_commit() -> Self {
-        Self::unavailable(BEHIND_STAGED_COMMIT)
-    }
-
-    /// Whether it is that error.
-    #[doc(hidden)]
-    pub fn is_behind_staged_commit(&self) -> bool {
-        self.message.ends_with(BEHIND_STAGED_COMMIT)
-    }
-
-    /// An `unknown` error that names its transaction.
-    pub fn unknown_outcome(txn: TxnId, reason: &str) -> Self {
-        Self::unknown(format!("{UNKNOWN_OUTCOME}{txn} is unknown: {reason}"))
-    }
-
-    /// The transaction or batch whose outcome is unknown, and can be queried later.
-    pub fn txn_id(&self) -> Option<TxnId> {
-        self.message.strip_prefix(UNKNOWN_OUTCOME)?.split(' ').next()?.parse().ok()
-    }
-}
-

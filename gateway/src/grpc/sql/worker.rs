@@ -281,5 +281,5 @@ pub(super) fn sql_failure(error: &SqlError) -> Failure {
         None | Some("") => message,
         Some(context) => format!("{message} ({})", report_text(context)),
     };
-    Failure { error: Error { code: ErrorCode::of_sqlstate(&sqlstate), ..Error::invalid(message) }, sqlstate }
+    Failure { error: Error::new(ErrorCode::of_sqlstate(&sqlstate), message), sqlstate }
 }

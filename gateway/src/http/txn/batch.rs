@@ -83,11 +83,11 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;
     let BatchBody { id, isolation, ops } = parse(&body.bytes)?;
-    let id: Option<TxnId> = id.map(|id| id.parse()).transpose()?;
-    let ops = ops.into_iter().enumerate().map(|(index, op)| {
-        op.into_op()
-            .map_err(|error| Error { message: format!("operation {index}: {}", error.message), ..error })
-    });
+    let id: Option<TxnId> = id.map(|id| id.parse()).transpose().map_err(Error::from)?;
+    let ops = ops
+        .into_iter()
+        .enumerate()
+        .map(|(index, op)| op.into_op().map_err(|error| error.prefixed(format!("operation {index}: "))));
     let ops: Vec<TxnOp> = ops.collect::<Result<_, Error>>()?;
     let shapes: Vec<Shape> = ops.iter().map(Shape::of).collect();
     match ask(&http, info, TxnRequest::Batch(TxnBatch { id, run: 0, isolation, ops })).await? {

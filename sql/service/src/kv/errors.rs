@@ -1,13 +1,10 @@
 //! Converts the errors of the key-value layer to SQL errors.
 
 use std::fmt::Debug;
-use trandb_backend::{IN_KEYSPACE, NODE_USES};
-use trandb_cluster::access::READ_ONLY;
-use trandb_cluster::txn::DEADLOCK;
-use trandb_cluster::{Error, ErrorCode};
+use trandb_api::{Error, ErrorCode, Reason};
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::store::{CATALOG, table_of_keyspace};
-use trandb_sql::{SqlError, state};
+use trandb_sql::{SqlError, SqlReason, state};
 
 /// The error of a statement for which the node lacks memory.
 pub(super) fn out_of_memory(why: Error) -> SqlError {
@@ -29,8 +26,7 @@ fn conflict_in(keyspace: &str) -> SqlError {
 
 /// The same as [`translated`] for a lock request. A deadlock names the table of the keyspace, if it has one.
 pub(super) fn lock_error(error: Error, keyspace: &str) -> SqlError {
-    let Some(cycle) = error.message.strip_prefix(DEADLOCK).filter(|_| error.code == ErrorCode::Conflict)
-    else {
+    let Some(Reason::Deadlock(cycle)) = error.reason() else {
         return translated(error);
     };
     let error = match table_of_keyspace(keyspace) {
@@ -44,30 +40,32 @@ pub(super) fn lock_error(error: Error, keyspace: &str) -> SqlError {
 
 /// The same error with a SQLSTATE.
 pub fn translated(error: Error) -> SqlError {
-    if (error.is_behind_staged_commit() || error.code == ErrorCode::Unavailable)
+    if (error.is(Reason::BehindStagedCommit) || error.code == ErrorCode::Unavailable)
         && let Err(cancelled) = check_cancelled()
     {
         return cancelled;
     }
-    if error.out_of_memory && error.message.starts_with(NODE_USES) {
-        return out_of_memory(error);
+    match error.reason() {
+        Some(Reason::NodeMemory) => out_of_memory(error),
+        Some(Reason::ConflictIn(keyspace)) => conflict_in(keyspace),
+        Some(Reason::MissingKeyspace(keyspace)) => match table_of_keyspace(keyspace) {
+            Some(table) => SqlError::new(
+                state::SERIALIZATION_FAILURE,
+                "could not serialize access due to a concurrent change",
+            )
+            .in_table(table),
+            None => of_code(error),
+        },
+        Some(Reason::Deadlock(_)) => SqlError::new(state::DEADLOCK_DETECTED, error.message),
+        Some(Reason::ReadOnly) => SqlError::new(state::READ_ONLY_SQL_TRANSACTION, error.message),
+        Some(Reason::Aborted) => of_code(error).because(SqlReason::Aborted),
+        _ => of_code(error),
     }
-    if error.code == ErrorCode::Conflict
-        && let Some((_, keyspace)) = error.message.rsplit_once(IN_KEYSPACE)
-    {
-        return conflict_in(keyspace);
-    }
-    if error.code == ErrorCode::NotFound
-        && let Some(table) = error.message.rsplit(' ').next().and_then(table_of_keyspace)
-    {
-        return SqlError::new(
-            state::SERIALIZATION_FAILURE,
-            "could not serialize access due to a concurrent change",
-        )
-        .in_table(table);
-    }
+}
+
+/// The same error with the SQLSTATE of its code.
+fn of_code(error: Error) -> SqlError {
     let state = match error.code {
-        ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
         // A missing keyspace belonged to a table that was dropped or truncated. The retry of the statement detects that.
         ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
         // See `Write::unless_locked`.
@@ -76,7 +74,6 @@ pub fn translated(error: Error) -> SqlError {
         ErrorCode::Unavailable => state::CANNOT_CONNECT_NOW,
         ErrorCode::Overloaded => state::OUT_OF_MEMORY,
         ErrorCode::TooLarge | ErrorCode::Invalid => state::PROGRAM_LIMIT_EXCEEDED,
-        ErrorCode::Denied if error.message.starts_with(READ_ONLY) => state::READ_ONLY_SQL_TRANSACTION,
         ErrorCode::Denied => state::INSUFFICIENT_PRIVILEGE,
         ErrorCode::Unauthenticated => state::INVALID_AUTHORIZATION,
         _ => state::INTERNAL_ERROR,

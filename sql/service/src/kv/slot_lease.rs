@@ -11,7 +11,7 @@ use trandb_backend::SlotFeeds;
 use trandb_cluster::jobs::{Jobs, SlotCommand, SlotOwner, SlotProgress, SlotRefusal};
 use trandb_cluster::system::SystemState;
 use trandb_cluster::version::Feature;
-use trandb_cluster::{Error, Timestamp};
+use trandb_cluster::{Error, Reason, Timestamp};
 use trandb_sql::kv::repeat_if_unknown;
 use trandb_sql::kv::replication::{OwnedSlot, Progress, Slot};
 use trandb_sql::{Result, SqlError, state};
@@ -25,15 +25,15 @@ const CONFIGURATION_LIMIT_EXCEEDED: &str = "53400";
 pub(super) const START_OVER: &str = "Drop the slot, create it again, and copy the tables again.";
 
 fn refusal(error: Error) -> SqlError {
-    let state = match SlotRefusal::of(&error.message) {
-        None => return translated(error),
-        Some(SlotRefusal::Lost) => {
+    let Some(&Reason::Slot(refusal)) = error.reason() else { return translated(error) };
+    let state = match refusal {
+        SlotRefusal::Lost => {
             return SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, error.message).hint(START_OVER);
         }
-        Some(SlotRefusal::Exists) => state::DUPLICATE_OBJECT,
-        Some(SlotRefusal::Missing) => state::UNDEFINED_OBJECT,
-        Some(SlotRefusal::Active) => state::OBJECT_IN_USE,
-        Some(SlotRefusal::Limit) => CONFIGURATION_LIMIT_EXCEEDED,
+        SlotRefusal::Exists => state::DUPLICATE_OBJECT,
+        SlotRefusal::Missing => state::UNDEFINED_OBJECT,
+        SlotRefusal::Active => state::OBJECT_IN_USE,
+        SlotRefusal::Limit => CONFIGURATION_LIMIT_EXCEEDED,
     };
     SqlError::new(state, error.message)
 }

@@ -24,7 +24,7 @@ use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement 
 use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Reason, Timestamp};
 use trandb_memory::{Account, Owner};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::budget::check_cancelled;
@@ -80,7 +80,7 @@ impl User {
 /// Whether to repeat a failed request after a [`PAUSE`]. A request behind a large commit gets a new deadline, like a lock wait,
 /// until its statement is cancelled.
 pub(crate) fn may_retry(error: &Error, context: &mut RequestContext) -> bool {
-    if error.is_behind_staged_commit() {
+    if error.is(Reason::BehindStagedCommit) {
         if check_cancelled().is_err() {
             return false;
         }

@@ -11,7 +11,6 @@ use futures_util::future::BoxFuture;
 use ractor::{Actor, ActorCell, ActorRef};
 use tokio::sync::oneshot;
 use trandb_cluster::Error;
-use trandb_cluster::feed::NODE_IS_STOPPING;
 use trandb_sql::SqlError;
 use trandb_sql::store::Signal;
 
@@ -43,7 +42,7 @@ impl SessionTask {
         work: SessionWork,
     ) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
-            let listener = listener.ok_or_else(|| Error::unavailable(NODE_IS_STOPPING))?;
+            let listener = listener.ok_or_else(Error::node_stopping)?;
             for (name, value) in &options.parameters {
                 check_no_zero_byte(name).and(check_no_zero_byte(value))?;
             }

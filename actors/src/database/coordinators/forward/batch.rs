@@ -5,8 +5,8 @@ use crate::database::{Database, RequestContext};
 use tokio::time::Instant;
 use trandb_backend::{LARGE_BYTES, Leader};
 use trandb_cluster::calls::{Forwarded, Work};
-use trandb_cluster::txn::{Conflict, TxnBatch, TxnKey, TxnOp, TxnResponse};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, wire};
+use trandb_cluster::txn::{TxnBatch, TxnKey, TxnOp, TxnResponse};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Reason, wire};
 
 /// The weight of an operation, besides its key and its value.
 const OP_BYTES: usize = 32;
@@ -34,8 +34,7 @@ pub(in crate::database::coordinators) fn only_writes(ops: &[TxnOp]) -> bool {
 
 /// Whether a batch that has failed at the leader may succeed here. Its ID may have been older than a split.
 fn is_worth_retrying(error: &Error) -> bool {
-    matches!(error.code, ErrorCode::Unavailable | ErrorCode::Overloaded)
-        || error.code == ErrorCode::Conflict && error.message == Conflict::TooOld.to_string()
+    matches!(error.code, ErrorCode::Unavailable | ErrorCode::Overloaded) || error.is(Reason::TooOld)
 }
 
 impl Database {
