@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::{Error, ErrorCode, Reason};
 
 /// A frame or body above this size is large: it is received on a separate budget and executed alone, so that it never delays small
 /// requests.
@@ -42,7 +42,7 @@ impl RequestContext {
     /// Whether SQL repeats a failed request after a [`RETRY_PAUSE`]. A request behind a large commit gets a new deadline, like a lock wait,
     /// until its statement is cancelled.
     pub fn may_retry(&mut self, error: &Error, is_cancelled: fn() -> bool) -> bool {
-        if error.is_behind_staged_commit() {
+        if error.is(Reason::BehindStagedCommit) {
             if is_cancelled() {
                 return false;
             }

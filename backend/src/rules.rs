@@ -36,7 +36,7 @@ pub fn ending(write: Write, lifetime: Option<Lifetime>) -> Result<Write, Error> 
 }
 
 fn check_lifetime(lifetime: Option<Lifetime>) -> Result<(), Error> {
-    lifetime.map_or(Ok(()), Lifetime::check)
+    Ok(lifetime.map_or(Ok(()), Lifetime::check)?)
 }
 
 /// Checks and builds a write. A condition on version zero is refused: it would look like "absent" but never hold.
@@ -88,7 +88,9 @@ pub fn txn(request: &TxnRequest, backend: &dyn Backend) -> Result<(), Error> {
 }
 
 fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
-    let check = |TxnKey { key, keyspace }: &TxnKey| backend.keyspace(keyspace.as_deref())?.keys().check(key);
+    let check = |TxnKey { key, keyspace }: &TxnKey| {
+        backend.keyspace(keyspace.as_deref())?.keys().check(key).map_err(Error::from)
+    };
     let check_write = |write: &TxnWrite| {
         check(&write.key)?;
         check_lifetime(write.lifetime)?;
@@ -155,7 +157,7 @@ pub fn response(result: KeyResult) -> Result<Response, Error> {
         KeyResult::Write(WriteOutcome::Misfit(misfit)) => Err(misfit.into()),
         KeyResult::Write(WriteOutcome::ConditionFailed { current }) => Err(condition_failed(current)),
         KeyResult::Write(WriteOutcome::Blocked(blocker)) => Err(blocked(&blocker)),
-        KeyResult::Write(WriteOutcome::Moved) => Err(trandb_cluster::reshape::moved()),
+        KeyResult::Write(WriteOutcome::Moved) => Err(Error::moved()),
         KeyResult::Write(WriteOutcome::Dropped) => Err(keyspace_dropped()),
     }
 }

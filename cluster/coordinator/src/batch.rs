@@ -119,11 +119,8 @@ pub fn condition_key(op: &TxnOp) -> Option<Bytes> {
 
 /// Prefixes an error with the operation's zero-based index in its batch, and with its key if its condition failed.
 pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
-    let message = match key {
-        Some(key) if error.code == ErrorCode::ConditionFailed => {
-            format!("operation {index}, key {:?}: {}", String::from_utf8_lossy(key), error.message)
-        }
-        _ => format!("operation {index}: {}", error.message),
-    };
-    Error { message, ..error }
+    match key.filter(|_| error.code == ErrorCode::ConditionFailed) {
+        Some(key) => error.prefixed(format!("operation {index}, key {:?}: ", String::from_utf8_lossy(key))),
+        None => error.prefixed(format!("operation {index}: ")),
+    }
 }

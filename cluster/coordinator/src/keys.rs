@@ -17,7 +17,8 @@ fn written(value: Bytes) -> Versioned {
 }
 
 pub(super) fn encode_in(keyspace: KeyspaceId, key: &[u8]) -> Result<EncodedKey, Error> {
-    keyspace.keys().check(key).map(|()| EncodedKey::from_parts(keyspace, key))
+    keyspace.keys().check(key)?;
+    Ok(EncodedKey::from_parts(keyspace, key))
 }
 
 /// Loads the spilled state of the keys of an operation.

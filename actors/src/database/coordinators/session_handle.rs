@@ -174,7 +174,7 @@ impl SessionHandle {
             Known::Ended(TxnOutcome::Aborted(why)) => why,
             _ => "its coordinator is gone".to_owned(),
         };
-        Error::conflict(format!("transaction {} was aborted: {why}", self.txn))
+        Error::aborted(self.txn, &why)
     }
 
     /// Takes the coordinator's state for one operation.

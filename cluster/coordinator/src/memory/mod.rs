@@ -253,7 +253,7 @@ impl MemoryCluster {
 impl Storage for MemoryCluster {
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         let name = name.unwrap_or("default");
-        self.keyspace_id(name).ok_or_else(|| Error::not_found(format!("no such keyspace: {name}")))
+        self.keyspace_id(name).ok_or_else(|| Error::missing_keyspace(name))
     }
 
     async fn admit(&mut self, key: &EncodedKey, _: &Bytes, _: bool) -> Result<(), Error> {

@@ -24,7 +24,7 @@ use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement 
 use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Reason, Timestamp};
 use trandb_memory::{Account, Owner};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::budget::check_cancelled;
