@@ -48,7 +48,7 @@ pub(crate) async fn views(
 
 /// Like a schedule of backups, a recurring job counts as running between its runs.
 fn view(job: JobStatus) -> JobView {
-    let timestamp = |micros| trandb_sql::store::ReadAt::timestamp(ReadAt::Time(micros));
+    let timestamp = |micros| ReadAt::Time(micros).timestamp();
     let (state, activity) = match job.phase {
         JobPhase::Running => (JobState::Running, "in progress".to_owned()),
         JobPhase::Scheduled(at) => (JobState::Running, format!("next run at {}", format_time(timestamp(at)))),

@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Footprint, Resource, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode};
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::catalog::{bump_version, key_of, lock_key, lock_version, write_object};
 use trandb_sql_exec::kv::catalog_log::log_change;
 use trandb_sql_types::error::{Result, SqlError, state};

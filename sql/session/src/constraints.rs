@@ -7,7 +7,6 @@ use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
 use trandb_sql_exec::exec::Exec;
 use trandb_sql_exec::exec::dml::check_deferred;
 use trandb_sql_exec::kv::Key;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 

@@ -9,7 +9,6 @@ use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, ReadScope};
 use trandb_sql_exec::exec::dml::{Changed, lock_single_row, run};
 use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
@@ -251,7 +250,8 @@ impl Session {
             self.given.discard_reserves();
         }
         self.transaction().has_run = true;
-        if self.nesting.is_read_only { Ok(()) } else { self.transaction().store.begin_statement().await }
+        if !self.nesting.is_read_only { self.transaction().store.begin_statement(); }
+Ok(())
     }
 
     /// Records what the functions that a statement calls must not disturb.

@@ -17,7 +17,7 @@ use trandb_sql_ddl::{
     Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction, Writers,
     check_field_references, follow_relations, follow_renames, truncated_tables,
 };
-use trandb_sql_exec::kv::{Feature, SqlTransaction};
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::new_built_in;
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};

@@ -9,7 +9,6 @@ use super::{CopyIn, Session, without_transaction};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::Result;
 
 /// A `COPY` with less input is never switched, and one with more always is.

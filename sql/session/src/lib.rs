@@ -99,7 +99,6 @@ use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_ddl::{Keyspaces, OidAllocator};
-use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::lazy::LazySet;
 use trandb_sql_exec::locks::Locks;

@@ -8,8 +8,6 @@
 use super::Session;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, TEMPORARY, Table};
-use trandb_sql_exec::kv::SqlTransaction;
-use trandb_sql_exec::kv::replaced;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Whether `other` lacks a visible column of `table`.

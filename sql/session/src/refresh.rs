@@ -7,7 +7,6 @@ use super::Session;
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::error::{Result, SqlError};

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_ddl::KeyspacesMark;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The memory of a savepoint. It is charged for several at once, so that a few cost nothing.

@@ -9,7 +9,8 @@
 //! a [`Lease`], so the schema change needs no response from the writer's node.
 
 use super::Session;
-use super::migration::{is_replaced, replaced, replaced_since, replaces_column};
+use trandb_sql_exec::kv::replaced;
+use super::migration::{is_replaced, replaced_since, replaces_column};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ use trandb_sql_catalog::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Begin, Lease, Mutation};
 use trandb_sql_exec::exec::dml::catch_up;
-use trandb_sql_exec::kv::{Database, SqlTransaction, repeat_if_unknown};
+use trandb_sql_exec::kv::{Database, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::LockMode;
 
@@ -81,12 +82,7 @@ async fn abandon_missed_indexes(
     let mut puts = Vec::new();
     for table in then.tables_in(written) {
         let indexes = now.table(table.id).into_iter().flat_map(|later| later.automatic_indexes());
-        puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Mutation {
-            keyspace: index.keyspace.clone(),
-            key: markers::of_transaction(database.random()),
-            value: Some(Bytes::new()),
-            is_new: false,
-        }));
+        puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Mutation::new(index.keyspace.clone(), markers::of_transaction(database.random()), Some(Bytes::new()), false)));
     }
     if puts.is_empty() {
         return Ok(());

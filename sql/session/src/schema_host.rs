@@ -5,7 +5,6 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_ddl::SchemaHost;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::{Result, SqlError};

@@ -5,7 +5,6 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;

@@ -7,7 +7,6 @@ use super::{Prepared, Session};
 use std::sync::PoisonError;
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, ReadAt, ReadScope};
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::catalog::read_version;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;

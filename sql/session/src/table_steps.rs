@@ -107,14 +107,7 @@ impl Session {
     /// Begins the transaction of a step. At this level, its lock on the version succeeds after other schema changes.
     pub(super) async fn begin_step(&self) -> Result<Box<SqlTransaction>> {
         let begin = Begin { isolation: Isolation::ReadCommitted, ..Begin::default() };
-        let mut store = self.shared.database.begin(begin).await?;
-        match store.begin_statement().await {
-            Ok(()) => Ok(store),
-            Err(error) => {
-                store.abort().await;
-                Err(error)
-            }
-        }
+        self.shared.database.begin(begin).await
     }
 
     /// Writes the next version, and returns the catalog that it follows.

@@ -1,5 +1,6 @@
 //! The small transactions that build an index beside the writers of its table.
 
+use trandb_sql_catalog::large::limit_values;
 use super::fill::{Functions, entries_of, indexed_columns, needed_columns, rows_from, write_entries};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -9,7 +10,7 @@ use trandb_sql_catalog::encoding::rows_per_page;
 use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::store::{Begin, Lock, LockMode, Mutation, ReadMode, TransactionList};
 use trandb_sql_exec::kv::large::load;
-use trandb_sql_exec::kv::{Database, KvTransaction};
+use trandb_sql_exec::kv::{Database, SqlTransaction};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -107,7 +108,7 @@ async fn fill_locked(
     let (mut keys, mut next): (Vec<Bytes>, _) = match work {
         Backfill::Rows(start, limit) | Backfill::Expressions(start, limit) => {
             let mut page = store.scan(rows_from(table, start, limit)).await?;
-            trandb_sql_catalog::large::limit_values(&mut page, false, &|column| needed.contains(&column))?;
+            limit_values(&mut page, false, &|column| needed.contains(&column))?;
             (page.entries.into_iter().map(|(key, _)| key).collect(), page.next)
         }
         Backfill::Keys(keys) => (keys, None),

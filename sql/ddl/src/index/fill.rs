@@ -87,12 +87,7 @@ pub(super) async fn entries_of(
         for entry in entries(table, index, &row.values, &row.key) {
             reserve(size_of::<Mutation>() + entry.key.len())?;
             let is_new = entry.is_unique();
-            puts.push(Mutation {
-                keyspace: index.keyspace.clone(),
-                key: entry.key,
-                value: Some(entry.value),
-                is_new,
-            });
+            puts.push(Mutation::new(index.keyspace.clone(), entry.key, Some(entry.value), is_new));
         }
     }
     Ok(puts)

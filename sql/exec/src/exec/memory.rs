@@ -2,7 +2,6 @@
 
 use super::Exec;
 pub use crate::kv::{out_of_memory, spill_bytes};
-use trandb_memory::{Charge, Exhausted};
 use trandb_sql_types::budget::{Allowance, TURN, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 

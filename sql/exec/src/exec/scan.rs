@@ -1,5 +1,6 @@
 //! Executes a scan: reads the keys of its access path page by page, fetches their rows and filters these.
 
+use trandb_sql_catalog::large::limit_values;
 use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_in_range, keys_of};
@@ -274,7 +275,7 @@ impl<'p> ScanState<'p> {
         };
         let scan = self.scan;
         for page in pages.iter_mut().filter(|_| access.index.is_none()) {
-            if trandb_sql_catalog::large::limit_values(&mut page, is_backward, &|column| scan.loads(column))?
+            if limit_values(page, is_backward, &|column| scan.loads(column))?
             {
                 self.page_size = page.entries.len();
             }

@@ -1,5 +1,6 @@
 //! Loads and writes the large values of rows. `trandb_sql_catalog::large` decides which values these are.
 
+use trandb_sql_catalog::large::limit_values;
 use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -164,7 +165,7 @@ pub fn load_page<'f>(
         if !page.entries.iter().any(|(_, row)| has_pointers(row)) {
             return Ok(page);
         }
-        trandb_sql_catalog::large::limit_values(&mut page, false, is_wanted)?;
+        limit_values(&mut page, false, is_wanted)?;
         let (keys, mut rows): (Vec<Bytes>, Vec<Option<Bytes>>) =
             page.entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
         follow_pointers(store, keyspace, &keys, &mut rows, how, &|_, column| is_wanted(column)).await?;

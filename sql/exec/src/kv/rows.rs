@@ -17,7 +17,7 @@ const YIELDING_ROWS: usize = 256;
 /// Marks a cursor as the key of a batch. No row key begins with it.
 const IN_BATCHES: &[u8] = &[u8::MAX];
 
-/// [`KvTransaction::scan`] for an unbounded range of a table's rows. The compressed rows follow the others, in no order.
+/// [`SqlTransaction::scan`] for an unbounded range of a table's rows. The compressed rows follow the others, in no order.
 pub fn scan_rows<'f>(
     store: &'f mut SqlTransaction,
     table: &'f Table,
@@ -26,7 +26,7 @@ pub fn scan_rows<'f>(
     Box::pin(async move { scan_columns(store, table, range, &|column| !table.has_dropped(column)).await })
 }
 
-/// [`KvTransaction::scan`] for rows that are stored under their keys. Loads the wanted ones among their large values.
+/// [`SqlTransaction::scan`] for rows that are stored under their keys. Loads the wanted ones among their large values.
 pub fn scan_stored<'f>(
     store: &'f mut SqlTransaction,
     range: Range,

@@ -2,7 +2,7 @@
 
 use super::catalog::corrupt;
 use super::jobs::read_committed;
-use super::{Database, KvTransaction};
+use super::{Database, SqlTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};

@@ -167,7 +167,7 @@ async fn read_here(
         let scan = request_of(range, at);
         let page = match backend.scan_packed(&scan, context) {
             Some(page) => unpacked(page),
-            None => page_of(backend.scan(scan, context).await?),
+            None => page_of(backend.scan(scan, context).await?, false),
         };
         bytes += page_bytes(&page);
         pages.push(page);

@@ -1,5 +1,6 @@
 //! The counters of sequences and OIDs.
 
+use trandb_sql::kv::SnapshotReader;
 use super::reader::{Reader, read_key};
 use super::store::Source;
 use bytes::Bytes;
@@ -9,8 +10,8 @@ use tokio::time::timeout;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, WriteOutcome};
 use trandb_sql::Result;
-use trandb_sql::kv::{Counters, GuardedAdd, SqlTransaction, counter_value};
-use trandb_sql::store::{CATALOG, ReadMode, ReadScope};
+use trandb_sql::kv::{Counters, GuardedAdd, counter_value};
+use trandb_sql::store::{CATALOG, ReadScope};
 
 /// How often a guarded addition is tried while other nodes change the counter.
 const ATTEMPTS_MAX: usize = 4;
@@ -61,7 +62,7 @@ impl Counters for Source {
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         let mut store = Reader::new(self.clone(), ReadScope::Key, None);
         Box::pin(async move {
-            counter_value(store.get(&CATALOG.into(), key, ReadMode::Snapshot).await?.as_deref())
+            counter_value(store.get(CATALOG, key).await?.as_deref())
         })
     }
 

@@ -1,5 +1,6 @@
 //! Bulk ingest for SQL: sorted batches and plain writes for keyspaces that only one transaction knows, and the list for dropping orphans.
 
+use trandb_sql::kv::Transactions;
 use super::store::{REQUEST_MAX, Source};
 use crate::kv::store::unexpected;
 use bytes::Bytes;

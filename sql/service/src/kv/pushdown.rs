@@ -171,7 +171,7 @@ async fn read(
 ) -> Result<PackedPage, Error> {
     match backend.scan_packed(&scan, context) {
         Some(wire::PackedPage { bytes, ends, more }) => Ok(PackedPage::new(bytes, ends, more)),
-        None => Ok(page_of(backend.scan(scan, context).await?).into()),
+        None => Ok(page_of(backend.scan(scan, context).await?, false).into()),
     }
 }
 

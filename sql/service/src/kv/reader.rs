@@ -6,7 +6,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::slice::from_ref;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::task::JoinHandle;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
@@ -16,7 +15,7 @@ use trandb_sql::kv::SnapshotReader;
 use trandb_sql::kv::Transactions;
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{Answers, Fragment};
-use trandb_sql::store::{Page, Range, ReadMode, ReadScope, Values, stored_range};
+use trandb_sql::store::{Page, Range, ReadMode, ReadScope, stored_range};
 use trandb_sql::{Result, SqlError};
 
 /// See the [module](self).

@@ -24,7 +24,7 @@ use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement 
 use trandb_cluster::regions::{Compliance, Policy};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Reason, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_memory::{Account, Owner};
 use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, metered};
 use trandb_sql::budget::check_cancelled;
@@ -37,11 +37,14 @@ use trandb_sql::kv::{
 use trandb_sql::kv::{Database, ForwardedCommit, SnapshotReader};
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement,
-    PolicyOptions, ReadAt, Signal, Snapshot, TransactionSize, WeakLock,
+    Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement,
+    PolicyOptions, Signal, Snapshot, TransactionSize, WeakLock,
 };
 use trandb_sql::store::{ReadScope, TO_2000};
 use trandb_sql::{Result, SqlError, state};
+
+/// How long `VACUUM` waits for the nodes to start their compactions.
+const COMPACT_REQUEST_MAX: Duration = Duration::from_secs(3);
 
 /// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
 const AHEAD_MICROS_MAX: i64 = 100_000;
@@ -498,7 +501,7 @@ impl Resources for Source {
 
     fn compact(&self, keyspaces: Vec<String>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            self.backend.compact(keyspaces, self.user.context(FAILOVER)).await.map_err(translated)
+            self.backend.compact(keyspaces, self.user.context(COMPACT_REQUEST_MAX)).await.map_err(translated)
         })
     }
 

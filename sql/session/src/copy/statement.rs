@@ -6,7 +6,6 @@ use crate::{Answer, Receiver, Session, without_transaction};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_exec::exec::dml::run_copy_batch;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_planner::bind::{Binder, Field, Query, settle};

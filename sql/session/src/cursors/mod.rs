@@ -20,7 +20,6 @@ use rows::CursorRows;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::catalog::ObjectId;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};

@@ -120,7 +120,7 @@ impl Session {
         let CursorQuery { query, environment, params, view, has_locks, .. } = cursor;
         self.given.expire_reserves();
         self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
-        self.transaction().store.resume_cursor(view).await?;
+        self.transaction().store.resume_cursor(view)?;
         environment.follow_settings(self.settings.all());
         let (acting, outside) = (self.acting.clone(), self.nesting.clone());
         (self.nesting.targets, self.nesting.cursor_catalog) =
@@ -142,7 +142,7 @@ impl Session {
         if checked_catalog.is_some() {
             self.transaction().store.catalog = checked_catalog;
         }
-        self.transaction().store.suspend_cursor(view).await?;
+        self.transaction().store.suspend_cursor(view);
         fetched
     }
 }

@@ -2,12 +2,11 @@
 
 use super::aggregates::chunked_relation;
 use crate::Session;
-use crate::migration::replaced;
+use trandb_sql_exec::kv::replaced;
 use trandb_sql_catalog::catalog::{Table, TimeSpan};
 use trandb_sql_catalog::store::{Isolation, LockTimeout};
 use trandb_sql_exec::exec::chunks::{Operation, Task};
 use trandb_sql_exec::exec::continuous::LockedState;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
 

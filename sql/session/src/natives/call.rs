@@ -7,7 +7,6 @@ use crate::routines::{Demand, Outcome, Typed};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_ddl::Schema;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::RoutineCall;
 use trandb_sql_types::error::{Result, SqlError, state};

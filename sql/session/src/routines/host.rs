@@ -135,7 +135,7 @@ impl Session {
         }
         let (catalog, version) = (open.catalog.clone(), open.written_by.version);
         if is_volatile {
-            open.store.enter_function().await?;
+            open.store.enter_function();
         }
 
         let outside = self.nesting.clone();
@@ -149,7 +149,7 @@ impl Session {
         self.nesting = outside;
 
         if is_volatile {
-            self.transaction().store.leave_function().await?;
+            self.transaction().store.leave_function();
         }
         caller.follow_settings(self.settings.all());
         if result.is_ok() && caller_writes && !Arc::ptr_eq(&catalog, &self.transaction().catalog) {

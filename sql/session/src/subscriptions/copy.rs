@@ -10,7 +10,7 @@ use crate::Answer;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::CATALOG;
 use trandb_sql_exec::kv::subscriptions::copy_key;
-use trandb_sql_exec::kv::{CopyOutput, SqlTransaction};
+use trandb_sql_exec::kv::CopyOutput;
 use trandb_sql_types::error::{Result, SqlError};
 
 impl Worker<'_> {

@@ -350,7 +350,7 @@ impl Session {
     /// Releases the locks of a transaction that has ended.
     pub(crate) async fn release_table_locks(&self, mut held: HeldTables) {
         held.end_uses();
-        if let Some(companion) = held.companion.take() {
+        if let Some(mut companion) = held.companion.take() {
             Box::pin(self.withdraw(&Vec::from_iter(held.grants()))).await;
             companion.abort().await;
         }

@@ -7,6 +7,7 @@
 //! Ranges and entries are ranked by a lower bound of the distance, and rows by the distance itself. A row is returned once it is nearer than
 //! every range and entry. If the queues outgrow their memory, or the filter rejects too much, passes over the table find the remaining rows.
 
+use trandb_sql_catalog::large::limit_values;
 use super::{classes, range, regions_of};
 use crate::exec::fetch::{Entries, KEYS_AT_ONCE, rows_of};
 use crate::exec::gather::Each;
@@ -240,7 +241,7 @@ impl<'p> NearestScan<'p> {
                 .scan(Range { keyspace, start, end: None, limit: KEYS_AT_ONCE, how: ReadMode::Snapshot })
                 .await?;
             let scan = self.scan;
-            trandb_sql_catalog::large::limit_values(&mut page, false, &|column| scan.loads(column))?;
+            limit_values(&mut page, false, &|column| scan.loads(column))?;
             self.enqueue(&Access::WHOLE_TABLE, page.entries, evicted.as_ref(), exec).await?;
             while self.row_bytes > queue_bytes_max(exec)
                 && self.rows.len() > 1

@@ -19,7 +19,7 @@ const WAITING_BYTES_MAX: usize = 1 << 20;
 const DEFERRED_BYTES_MAX: usize = 32 << 10;
 
 /// New keys that a transaction locks. A large `COPY` would need much memory for more. Further keys are only checked, again at the commit.
-const LOCKED_NEW_MAX: usize = 10_000;
+pub(super) const LOCKED_NEW_MAX: usize = 10_000;
 
 /// New keys without a lock that are remembered up to the commit.
 const NEW_MAX: usize = 1024;

@@ -8,7 +8,6 @@ use trandb_sql_catalog::catalog::publications::{
 };
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Table};
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::transaction_id;
 use trandb_sql_types::error::{Result, SqlError};
