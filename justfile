@@ -63,36 +63,36 @@ coverage *ARGS:
 
 # Measures what is promised, on optimised programs, with one table at the end; estimated at three quarters of an hour
 proof *PATTERN:
-    bench/proof {{PATTERN}}
+    tests/bench/proof {{PATTERN}}
 
 # Profiles nodes under a workload with perf: puts, gets, pgbench, pgbench-select and others (--help lists the options)
 profile WORKLOAD *ARGS:
-    bench/profile_nodes.py {{WORKLOAD}} {{ARGS}}
+    tests/bench/profile_nodes.py {{WORKLOAD}} {{ARGS}}
 
 # The throughput of two trandb-node programs, in alternating runs (--help lists the options)
 compare BASELINE CANDIDATE *ARGS:
-    bench/compare.py {{BASELINE}} {{CANDIDATE}} {{ARGS}}
+    tests/bench/compare.py {{BASELINE}} {{CANDIDATE}} {{ARGS}}
 
 # Measures one commit, and regenerates docs/benchmarks.md and the README's table (--help lists the sections and options)
 benchmarks *ARGS:
-    bench/report/run {{ARGS}}
+    tests/bench/report/run {{ARGS}}
 
 # An hour of mixed load with backups, restarts, kills, sick disks and a user who hoards memory (--help lists the options)
 endurance *ARGS:
     cargo build --release --bin trandb-node --bin trandb
-    bench/endurance.py target/release {{ARGS}}
+    tests/bench/endurance.py target/release {{ARGS}}
 
-# TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (bench/race has the options)
+# TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (tests/bench/race has the options)
 race *ARGS:
-    bench/race {{ARGS}}
+    tests/bench/race {{ARGS}}
 
 # SQL workloads on a running TranDB and a running PostgreSQL (--help lists the options)
 sql-race *ARGS:
-    bench/sql/race.py {{ARGS}}
+    tests/bench/sql/race.py {{ARGS}}
 
 # Bulk jobs of applications and migrations at two sizes, on a running TranDB and a running PostgreSQL
 sql-bulk *ARGS:
-    bench/sql/bulk.py {{ARGS}}
+    tests/bench/sql/bulk.py {{ARGS}}
 
 # Migrations of real applications on TranDB and PostgreSQL
 sql-migrations *ARGS:
@@ -101,12 +101,12 @@ sql-migrations *ARGS:
 # Data larger than memory, and sustained overwrites (--help lists the workloads)
 storage *ARGS:
     cargo build --release --bin trandb-node --bin trandb
-    bench/storage.py {{ARGS}}
+    tests/bench/storage.py {{ARGS}}
 
 # What a person downloads, in target/dist: an archive, a Debian package, checksums; installed and run once
 dist:
-    packaging/dist
-    packaging/try
+    deploy/packaging/dist
+    deploy/packaging/try
 
 # Builds the image with buildah on a stand-in for its base, and queries every protocol; needs root
 image:

@@ -25,8 +25,8 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends postgresql
-      - run: packaging/dist
-      - run: packaging/try
+      - run: deploy/packaging/dist
+      - run: deploy/packaging/try
       - uses: actions/upload-artifact@v4
         with:
           name: packages

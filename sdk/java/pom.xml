@@ -89,7 +89,7 @@
             <directory>src/main/java</directory>
             <directory>tests</directory>
             <directory>../conformance/interpreters/java</directory>
-            <directory>../../bench/grpc-load</directory>
+            <directory>../../tests/bench/grpc-load</directory>
           </sourceDirectories>
         </configuration>
       </plugin>

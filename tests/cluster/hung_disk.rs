@@ -17,7 +17,7 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 /// Starts three nodes, each of which hangs while `faults` has a file `PID.hung`.
 fn start(faults: &Path) -> Cluster {
     let (source, library) = (faults.join("sync_faults.c"), faults.join("sync_faults.so"));
-    std::fs::write(&source, include_str!("../../bench/longrun/sync_faults.c")).expect("is writable");
+    std::fs::write(&source, include_str!("../bench/longrun/sync_faults.c")).expect("is writable");
     let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status();
     assert!(compiled.expect("cc runs").success());
 

@@ -1,4 +1,4 @@
-//! gRPC: tonic's generated services on hyper's HTTP/2 server. `proto/README.md` specifies the protocol.
+//! gRPC: tonic's generated services on hyper's HTTP/2 server. `gateway/proto/README.md` specifies the protocol.
 //!
 //! ```text
 //! server: one connection ─▶ call: user, deadline, trace ─▶ body: whole, budgeted messages ─▶ kv, sql, cluster

@@ -353,8 +353,8 @@ fn the_table_holds_the_metrics_that_are_recorded_and_no_others() {
         "gateway/src",
         "actors/src",
         "bin/src",
-        "backend/src",
-        "server/src",
+        "actors/backend/src",
+        "bin/server/src",
         "sql/service/src",
     ] {
         sources_below(&root.join(part), &mut sources);

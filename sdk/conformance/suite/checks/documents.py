@@ -41,7 +41,7 @@ def block(document: str, language: str) -> str:
 
 def grpcurl_calls_every_service(run: Run) -> None:
     address = run.cluster.addresses(GRPC)[0]
-    script = block("proto/README.md", "sh").replace("127.0.0.1:7404", address)
+    script = block("gateway/proto/README.md", "sh").replace("127.0.0.1:7404", address)
     assert "SELECT 1" in processes.run("bash", "-ec", f'PATH="$0:$PATH"\n{script}', GRPCURL.parent)
 
     services = processes.run(GRPCURL, "-plaintext", address, "list").split()
