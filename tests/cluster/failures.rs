@@ -121,10 +121,10 @@ fn killing_one_of_three_loses_nothing() {
 
 #[test]
 #[ignore = "ci"]
-fn by_default_calls_use_ractor_and_forwarded_requests_do_not() {
+fn with_auto_transport_forwarded_requests_bypass_ractor() {
     const REQUESTS: u32 = 300;
-    let default = vec![("TRANDB_PEER__TRANSPORT", "auto".to_owned())];
-    let cluster = Cluster::start_with(3, &["--partitions", "3"], default);
+    let auto = vec![("TRANDB_PEER__TRANSPORT", "auto".to_owned())];
+    let cluster = Cluster::start_with(3, &["--partitions", "3"], auto);
     cluster.wait_spread();
     let view = cluster.nodes[0].view();
     let oracle = view.partitions.iter().find(|group| group.id.is_system()).and_then(|group| group.leader);

@@ -16,13 +16,24 @@ const SIGNALS_WAITING: usize = 2;
 /// How long an orderly exit may take after the second signal. It is immediate unless the node blocks the thread that handles signals.
 const SECOND_SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
+/// Runs a task that outlasts the node's supervisors, which end with each failed start. Its panic ends the process.
+pub(super) fn supervise(name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+    let task = tokio::spawn(task);
+    tokio::spawn(async move {
+        if task.await.is_err_and(|error| error.is_panic()) {
+            tracing::error!(task = name, "a background task failed, the node is stopping");
+            std::process::exit(1);
+        }
+    });
+}
+
 /// Starts reporting SIGTERM and SIGINT, and forces an exit if the process is still running shortly after the second signal. Needs a
 /// runtime.
 pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let (sender, receiver) = mpsc::channel(SIGNALS_WAITING);
-    tokio::spawn(async move {
+    supervise("signals", async move {
         for count in 1_u32.. {
             let name = tokio::select! {
                 biased;
@@ -49,7 +60,7 @@ pub(super) fn catch_hangup() -> io::Result<Signal> {
 
 /// Reloads the configuration at each SIGHUP, also for one that has arrived during the start. Needs a runtime.
 pub(super) fn reload_on_hangup(mut hangup: Signal, control: Arc<ProcessControl>) {
-    tokio::spawn(async move {
+    supervise("reload", async move {
         while hangup.recv().await.is_some() {
             // The reload logs its outcome.
             let _ = control.reload().await;

@@ -111,7 +111,7 @@ where
                 return EX_IOERR;
             }
         };
-        tokio::spawn(metrics.clone().upkeep());
+        process::supervise("metrics", metrics.clone().upkeep());
         let mut repair = Repair::new(repair, &config);
         let launch = Launch { control, metrics, label, version: VERSION, commit: COMMIT };
         drive(|| start(launch.clone()), |failure| repair.attempt(failure), &mut signals, announce).await

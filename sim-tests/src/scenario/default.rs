@@ -4,7 +4,7 @@
 //!
 //! | bits | set | clear |
 //! |---|---|---|
-//! | 0 | everything travels over ractor_cluster | the default transport |
+//! | 0 | everything travels over ractor_cluster | `peer.transport = "auto"` |
 //! | 1 | the default placement | spread data |
 //! | 2 and 3 | both: splits and merges under SQL | |
 //! | 4 | their SQL includes schema changes and foreign keys | |

@@ -18,7 +18,7 @@ fn plain(node: &Node) -> Client {
 #[test]
 #[ignore = "ci"]
 fn a_forwarded_statement_has_its_callers_identity_and_settings() {
-    let cluster = start(vec![("TRANDB_PEER__TRANSPORT", "ractor".to_owned())]);
+    let cluster = start(vec![("TRANDB_PEER__TRANSPORT", "auto".to_owned())]);
     create_plain_owner(&cluster);
     run(&mut sign_in(&cluster.nodes[0], "ada", "trandb"), "CREATE ROLE clerk; GRANT clerk TO bob");
     let mut owner = sign_in(&cluster.nodes[0], "bob", "shop");

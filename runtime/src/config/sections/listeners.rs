@@ -45,9 +45,9 @@ pub struct PeerConfig {
 #[serde(rename_all = "lowercase")]
 pub enum Transport {
     /// Calls between actors use ractor_cluster. Raft messages, forwarded client requests and large messages bypass it.
-    #[default]
     Auto,
     /// All messages use ractor_cluster.
+    #[default]
     Ractor,
 }
 
