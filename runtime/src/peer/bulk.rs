@@ -17,8 +17,7 @@
 //! ```
 
 use super::envelope::Head;
-use super::hub::Hub;
-use super::link::{Link, lock};
+use super::lock::lock;
 use super::reassembly::{CHUNK_BYTES, Effect, Reassembly, Violation, WINDOW_CHUNKS};
 use crate::net::BoxedStream;
 use crate::rpc::RpcError;
@@ -76,8 +75,13 @@ enum Part {
 }
 
 impl Lane {
-    /// Runs a lane on `stream` until either side closes it or the link dies.
-    pub(super) fn start(hub: Arc<Hub>, link: &Arc<Link>, stream: BoxedStream) -> Arc<Self> {
+    /// Runs a lane on `stream` until either side closes it or `closed` is cancelled.
+    pub(super) fn start(
+        label: String,
+        closed: CancellationToken,
+        stream: BoxedStream,
+        receive: impl Fn(Head, Bytes) + Send + Sync + 'static,
+    ) -> Arc<Self> {
         let (control, controls) = mpsc::unbounded_channel();
         let (data, datas) = mpsc::channel(QUEUE_FRAMES);
         let lane = Arc::new(Self {
@@ -85,25 +89,24 @@ impl Lane {
             data,
             outgoing: Mutex::default(),
             next_transfer: AtomicU64::new(1),
-            closed: link.kill.child_token(),
+            closed,
         });
         let (read, write) = tokio::io::split(stream);
         let (reader, writer) = (lane.clone(), lane.clone());
-        let label = link.label();
+        let writer_label = label.clone();
         tokio::spawn(async move {
             let ended = tokio::select! {
                 biased;
                 () = writer.closed.cancelled() => Ok(()),
                 ended = writer.write(write, controls, datas) => ended,
             };
-            writer.close(&label, ended.err().map(|error| error.to_string()));
+            writer.close(&writer_label, ended.err().map(|error| error.to_string()));
         });
-        let label = link.label();
         tokio::spawn(async move {
             let ended = tokio::select! {
                 biased;
                 () = reader.closed.cancelled() => Ok(()),
-                ended = reader.read(&hub, read) => ended,
+                ended = reader.read(read, receive) => ended,
             };
             reader.close(&label, ended.err().map(|error| error.to_string()));
         });
@@ -199,7 +202,7 @@ impl Lane {
         }
     }
 
-    async fn read(&self, hub: &Arc<Hub>, read: ReadHalf<BoxedStream>) -> io::Result<()> {
+    async fn read(&self, read: ReadHalf<BoxedStream>, receive: impl Fn(Head, Bytes)) -> io::Result<()> {
         let codec = LengthDelimitedCodec::builder().max_frame_length(FRAME_BYTES_MAX).new_codec();
         let mut frames = FramedRead::new(read, codec);
         let mut reassembly = Reassembly::default();
@@ -220,7 +223,7 @@ impl Lane {
                         self.send_control(transfer, Part::Credit { chunks })
                     }
                     Effect::Refuse { transfer } => self.send_control(transfer, Part::Refuse),
-                    Effect::Deliver { head, body } => hub.received(head, body.into()),
+                    Effect::Deliver { head, body } => receive(head, body.into()),
                 }
             }
         }

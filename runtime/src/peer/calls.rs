@@ -4,13 +4,13 @@ use super::envelope::{self, Envelope, Head, Kind, Status};
 use super::hub::Hub;
 use super::link::{APPEAR_MAX, Link, Path, Peer};
 use super::reassembly::MESSAGE_BYTES_MAX;
-use super::relay;
+use super::registered::Request;
 use crate::fault::{Planted, is_planted};
 use crate::rpc::{PeerAnswer, PeerReply, Reply, RpcError, WireMessage};
 use crate::telemetry::RoundTrips;
 use bytes::Bytes;
 use ractor::concurrency::oneshot;
-use ractor::{ActorCell, ActorRef, ActorStatus};
+use ractor::{ActorRef, ActorStatus};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,7 +100,7 @@ impl Hub {
                 }
             }
             Kind::Timing(stamp) => link.timing().receive(stamp),
-            Kind::CallBack { token } => relay::call_back(self, link, token),
+            Kind::CallBack { token } => (self.call_back)(self, link, token),
             Kind::Part { offset, total } => {
                 let frame = link.assemble(offset, total, &body);
                 match frame.and_then(|mut frame| envelope::pop(&mut frame)) {
@@ -187,32 +187,6 @@ impl Hub {
                 return Err(request);
             }
         }
-    }
-}
-
-/// An incoming request, not yet decoded.
-pub(super) struct Request {
-    pub(super) variant: String,
-    pub(super) body: Bytes,
-    pub(super) reply: PeerReply,
-}
-
-/// An actor that calls can reach.
-#[derive(Clone)]
-pub(super) struct Registered {
-    pub(super) cell: ActorCell,
-    /// Decodes a request and hands it to the actor.
-    pub(super) deliver: Arc<dyn Fn(Request) + Send + Sync>,
-}
-
-impl Registered {
-    pub(super) fn new<M: WireMessage>(cell: ActorCell, take: impl Fn(M) + Send + Sync + 'static) -> Self {
-        let deliver = move |Request { variant, body, reply }: Request| {
-            if let Some(message) = M::from_wire(&variant, body, reply) {
-                take(message);
-            }
-        };
-        Self { cell, deliver: Arc::new(deliver) }
     }
 }
 

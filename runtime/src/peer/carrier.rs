@@ -7,15 +7,14 @@
 //! part    kind u8 │ length u32 │ session bytes, or one frame
 //! ```
 
-use super::envelope::Envelope;
-use super::hub::Hub;
-use super::link::{Link, Path};
 use crate::net::BoxedStream;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use trandb_cluster::NodeId;
 
 /// Maximum part size: an almost full frame plus one message of the maximum size.
 const PART_BYTES_MAX: usize = 1 << 20;
@@ -41,27 +40,32 @@ pub(super) struct Carrier {
 }
 
 impl Carrier {
-    /// Multiplexes a link's connection until the link is cut. Also returns the stream for the session.
-    pub(super) fn start(hub: &Arc<Hub>, link: &Arc<Link>, stream: BoxedStream) -> (Self, BoxedStream) {
+    /// Multiplexes a link's connection until `kill` is cancelled or the connection fails, and then calls `cut`. Also returns the stream for
+    /// the session.
+    pub(super) fn start(
+        peer: NodeId,
+        stream: BoxedStream,
+        kill: &CancellationToken,
+        receive: impl Fn(Vec<u8>) + Send + Sync + 'static,
+        cut: impl Fn() + Clone + Send + 'static,
+    ) -> (Self, BoxedStream) {
         let (frames, to_send) = mpsc::unbounded_channel();
         let waiting_bytes = Arc::new(AtomicUsize::new(0));
         let (session, ours) = tokio::io::duplex(SESSION_BYTES);
         let (from_session, to_session) = tokio::io::split(ours);
         let (read, write) = tokio::io::split(stream);
-        let (hub, reader) = (hub.clone(), link.clone());
+        let (reading, cut_reader) = (kill.clone(), cut.clone());
         tokio::spawn(async move {
-            let kill = reader.kill.clone();
             // The link is cut regardless of the result.
-            let _ = kill.run_until_cancelled(receive_parts(&hub, &reader, read, to_session)).await;
-            reader.cut();
+            let _ = reading.run_until_cancelled(receive_parts(peer, read, to_session, receive)).await;
+            cut_reader();
         });
         let session_bytes = watch::Sender::new(0);
-        let (writer, waiting, backlog) = (link.clone(), waiting_bytes.clone(), session_bytes.clone());
+        let (kill, waiting, backlog) = (kill.clone(), waiting_bytes.clone(), session_bytes.clone());
         tokio::spawn(async move {
-            let kill = writer.kill.clone();
             let _ =
                 kill.run_until_cancelled(send_parts(from_session, &backlog, to_send, &waiting, write)).await;
-            writer.cut();
+            cut();
         });
         (Self { frames, waiting_bytes, session_bytes }, Box::new(session))
     }
@@ -128,10 +132,10 @@ fn put(out: &mut Vec<u8>, kind: u8, content: &[u8]) {
 }
 
 async fn receive_parts(
-    hub: &Arc<Hub>,
-    link: &Link,
+    peer: NodeId,
     stream: ReadHalf<BoxedStream>,
     mut session: WriteHalf<DuplexStream>,
+    receive: impl Fn(Vec<u8>),
 ) -> io::Result<()> {
     let mut stream = BufReader::with_capacity(SESSION_BYTES, stream);
     loop {
@@ -140,21 +144,19 @@ async fn receive_parts(
         let [kind, bytes @ ..] = head;
         let bytes = u32::from_le_bytes(bytes) as usize;
         if bytes > PART_BYTES_MAX {
-            return Err(refused(link, format!("a part of {bytes} bytes, and {PART_BYTES_MAX} are allowed")));
+            return Err(refused(peer, format!("a part of {bytes} bytes, and {PART_BYTES_MAX} are allowed")));
         }
         let mut part = vec![0; bytes];
         stream.read_exact(&mut part).await?;
         match kind {
             SESSION => session.write_all(&part).await?,
-            FRAME => {
-                hub.received_frame(Path::Direct, Envelope { from: link.peer.id, link: link.id, frame: part })
-            }
-            _ => return Err(refused(link, format!("a part of the unknown kind {kind}"))),
+            FRAME => receive(part),
+            _ => return Err(refused(peer, format!("a part of the unknown kind {kind}"))),
         }
     }
 }
 
-fn refused(link: &Link, why: String) -> io::Error {
-    tracing::warn!(peer = %link.peer.id, why, "peer broke the protocol, link cut");
+fn refused(peer: NodeId, why: String) -> io::Error {
+    tracing::warn!(%peer, why, "peer broke the protocol, link cut");
     io::Error::new(io::ErrorKind::InvalidData, why)
 }

@@ -1,7 +1,7 @@
-//! Dials and accepts peer connections, and dispatches them by purpose.
+//! Accepts peer connections and dispatches them by purpose, and redials lost links.
 
-use super::ask::{ASK_BYTES_MAX, Answer, Ask};
-use super::bulk::Lane;
+use super::ask::ASK_BYTES_MAX;
+use super::dial::{BACKOFF_MS, Dialed, dial, report_failure};
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::{Hub, lost};
 use super::link::{Link, Origin, Peer};
@@ -11,7 +11,7 @@ use super::{frame, relay};
 use crate::foreign_clients::{ListenerKind, reject_protocol};
 use crate::monitoring::traffic::for_peers;
 use crate::net::{BoxedStream, Listener};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -21,16 +21,6 @@ use trandb_cluster::ids::NodeId;
 /// Maximum concurrent incoming handshakes. Further connections wait in the kernel's queue until a handshake ends, which takes at most
 /// [`HANDSHAKE_MAX`].
 const HANDSHAKES_MAX: usize = 128;
-
-/// Timeout for connecting, and again for the handshake on a fast network. It is well below the kernel's timeout, so that a peer is reached
-/// soon after a period of packet loss.
-pub(super) const DIAL_MAX: Duration = Duration::from_secs(2);
-
-/// Round trips added to the handshake timeout.
-pub(super) const HANDSHAKE_ROUND_TRIPS: u32 = 3;
-
-/// Initial and maximum backoff between attempts. The actual delay is random, between half the backoff and all of it.
-const BACKOFF_MS: (u64, u64) = (50, 500);
 
 /// Pause after a failed accept. The usual cause is too many open files, so an immediate retry would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -63,7 +53,7 @@ pub(super) async fn listen(hub: Arc<Hub>, listener: Box<dyn Listener>) {
 }
 
 /// Runs the handshake of an incoming connection and serves it. Repeated failures are logged once.
-pub(super) async fn handle_incoming(
+async fn handle_incoming(
     hub: Arc<Hub>,
     slot: OwnedSemaphorePermit,
     mut stream: BoxedStream,
@@ -192,7 +182,7 @@ async fn serve(
         (Purpose::Bulk { link: wanted }, Ok(Some(peer))) => {
             drop(slot);
             if let Some(link) = peer.link().filter(|link| link.id == wanted) {
-                link.set_lane(Some(Lane::start(hub.clone(), &link, stream)));
+                hub.attach_lane(&link, stream);
             }
         }
         // The peer or the link has disappeared since the handshake admitted it.
@@ -278,125 +268,15 @@ async fn reach(
     Some((dialed, Some(relay)))
 }
 
-/// Maintains the bulk lane of a link that this node dialed, until the link ends.
-pub(super) async fn keep_lane(hub: Arc<Hub>, link: Arc<Link>) {
-    let peer = link.peer.clone();
-    let mut backoff_ms = BACKOFF_MS.0;
-    loop {
-        let (addr, purpose) = (peer.addr(), Purpose::Bulk { link: link.id });
-        let dialing = async {
-            match link.relay.and_then(|relay| hub.peer(relay)) {
-                Some(relay) => relay::dial_through(&hub, &relay, &peer, purpose, Duration::ZERO).await,
-                None => dial(&hub, &addr, Some(peer.id), purpose).await,
-            }
-        };
-        let dialed = tokio::select! {
-            biased;
-            () = link.kill.cancelled() => return,
-            dialed = dialing => dialed,
-        };
-        match dialed {
-            Ok(Dialed { stream, .. }) => {
-                let lane = Lane::start(hub.clone(), &link, stream);
-                link.set_lane(Some(lane.clone()));
-                lane.closed.cancelled().await;
-            }
-            Err(error) => report_failure(&hub, &peer, &error),
-        }
-        let wait = Duration::from_millis(hub.random.between(backoff_ms / 2, backoff_ms));
-        backoff_ms = (backoff_ms * 2).min(BACKOFF_MS.1);
-        tokio::select! {
-            biased;
-            () = link.kill.cancelled() => return,
-            () = tokio::time::sleep(wait) => {}
-        }
-    }
-}
-
-fn report_failure(hub: &Hub, peer: &Peer, error: &PeerError) {
-    let kind = match error {
-        PeerError::Handshake { reason, .. } => reason.kind(),
-        _ => "dial",
-    };
-    handshake_failed(kind);
-    if !hub.complaints.should_log(&peer.id.to_string(), kind) {
-        return;
-    }
-    match error {
-        // The peer is starting, or has not yet learned of this node.
-        PeerError::Handshake { reason: HandshakeError::RefusedByPeer(Refusal::NotMember), .. } => {
-            tracing::info!(peer = %peer.id, %error, "peer cannot be reached");
-        }
-        _ => tracing::warn!(peer = %peer.id, %error, "peer cannot be reached"),
-    }
-}
-
-/// Sends a request to the node at `addr`.
-pub(super) async fn ask(hub: &Hub, addr: &str, ask: &Ask) -> Result<Answer, PeerError> {
-    let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
-    let asked = timeout(HANDSHAKE_MAX, async {
-        frame::write(&mut stream, &frame::encode(ask)).await?;
-        frame::decode(&frame::read(&mut stream, ASK_BYTES_MAX).await?)
-    });
-    asked
-        .await
-        .unwrap_or(Err(HandshakeError::Timeout))
-        .map_err(|reason| PeerError::Handshake { addr: addr.to_owned(), reason })
-}
-
-/// A connection whose handshake is done.
-pub(super) struct Dialed {
-    pub(super) stream: BoxedStream,
-    pub(super) them: handshake::Identity,
-    /// The round trip during the handshake.
-    pub(super) round_trip: Duration,
-}
-
-/// Connects to `addr` and performs the handshake.
-pub(super) async fn dial(
-    hub: &Hub,
-    addr: &str,
-    to: Option<NodeId>,
-    purpose: Purpose,
-) -> Result<Dialed, PeerError> {
-    let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
-    let began = Instant::now();
-    let stream = timeout(DIAL_MAX, for_peers(hub.net.dial(addr)))
-        .await
-        .map_err(|_| failed(std::io::ErrorKind::TimedOut))?
-        .map_err(|error| failed(error.kind()))?;
-    handshake_as_dialer(hub, stream, addr, to, purpose, began.elapsed()).await
-}
-
-/// Performs the handshake on a connection to `addr` whose round trip is about `expected`.
-pub(super) async fn handshake_as_dialer(
-    hub: &Hub,
-    mut stream: BoxedStream,
-    addr: &str,
-    to: Option<NodeId>,
-    purpose: Purpose,
-    expected: Duration,
-) -> Result<Dialed, PeerError> {
-    let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
-    let began = Instant::now();
-    let dialed = timeout((DIAL_MAX + expected * HANDSHAKE_ROUND_TRIPS).min(HANDSHAKE_MAX), async {
-        let knows = to.and_then(|to| hub.known_log(to));
-        let hello =
-            Hello::new(purpose, hub.me(), to, hub.nonce()).knowing(knows).requiring(hub.oldest_version());
-        let them = handshake::dial(&mut stream, &hub.secret, &hello).await.and_then(|them| match to {
-            Some(to) if !hub.instance_matches(to, them.instance) => {
-                Err(HandshakeError::Refused(Refusal::OtherInstance))
-            }
-            _ => Ok(them),
-        });
-        if let (Some(to), Err(HandshakeError::RefusedByPeer(Refusal::OlderCopy(known)))) = (to, &them) {
-            hub.mark_reverted(to, *known);
-        }
-        match them {
-            // A handshake takes two round trips.
-            Ok(them) => Ok(Dialed { stream, them, round_trip: began.elapsed() / 2 }),
-            Err(reason) => Err(PeerError::Handshake { addr: addr.to_owned(), reason }),
+/// Dials the relay at the other end of `link`, and treats the connection as an accepted one.
+pub(super) fn call_back(hub: &Arc<Hub>, link: &Link, token: u64) {
+    let Ok(slot) = hub.relays.slots.clone().try_acquire_owned() else { return };
+    let (hub, relay, addr) = (hub.clone(), link.peer.id, link.peer.addr());
+    tokio::spawn(async move {
+        // If this fails, the node that asked for the relay times out and tries again.
+        if let Ok(Dialed { stream, .. }) = dial(&hub, &addr, Some(relay), Purpose::CallBack { token }).await {
+            let from = addr.parse().unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
+            handle_incoming(hub, slot, stream, from).await;
         }
     });
-    dialed.await.unwrap_or_else(|_| Err(failed(std::io::ErrorKind::TimedOut)))
 }

@@ -5,15 +5,12 @@
 //! message  head bytes u32 │ body bytes u32 │ head │ body    the head is the message's kind, the body is the target's own encoding
 //! ```
 
-use super::hub::Hub;
-use super::link::Path;
 use super::timing::Stamp;
 use crate::rpc::RpcError;
 use bytes::{Buf, Bytes};
+use ractor::Message;
 use ractor::message::{BoxedDowncastErr, SerializedMessage};
-use ractor::{Actor, ActorProcessingErr, ActorRef, Message};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use trandb_cluster::ids::{NodeId, PartitionId};
 
 /// The header of a message.
@@ -172,32 +169,6 @@ impl Message for Envelope {
         };
         let (from, link) = rmp_serde::from_slice(&head).map_err(|_| BoxedDowncastErr)?;
         Ok(Self { from, link, frame })
-    }
-}
-
-/// The actor that receives all session messages from peers. It never blocks: it passes calls to their actors and responses to their
-/// callers, and records heartbeats.
-pub(super) struct Port {
-    pub(super) hub: Arc<Hub>,
-}
-
-impl Actor for Port {
-    type Msg = Envelope;
-    type State = ();
-    type Arguments = ();
-
-    async fn pre_start(&self, _: ActorRef<Envelope>, (): ()) -> Result<(), ActorProcessingErr> {
-        Ok(())
-    }
-
-    async fn handle(
-        &self,
-        _: ActorRef<Envelope>,
-        message: Envelope,
-        (): &mut (),
-    ) -> Result<(), ActorProcessingErr> {
-        self.hub.received_frame(Path::Session, message);
-        Ok(())
     }
 }
 

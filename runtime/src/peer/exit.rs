@@ -4,7 +4,7 @@
 //! so other members must confirm that they have no link to the peer either. They are asked to relay a connection, which they
 //! refuse without a link.
 
-use super::connect::dial;
+use super::dial::dial;
 use super::handshake::{HandshakeError, Purpose, Refusal};
 use super::hub::Hub;
 use super::link::{Link, Peer};

@@ -15,7 +15,7 @@
 //! **Caveat**: this authenticates the start of a connection; it does not encrypt or sign what follows.
 //! Networks where others can inject into a TCP stream need TLS beneath, at [`crate::net`].
 
-use super::frame;
+use super::frame::{self, FrameError};
 use hmac::{Hmac, KeyInit, Mac};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -253,6 +253,30 @@ pub enum HandshakeError {
     RefusedByPeer(Refusal),
 }
 
+impl From<FrameError> for HandshakeError {
+    fn from(error: FrameError) -> Self {
+        match error {
+            FrameError::Io(error) => closed(error),
+            FrameError::TooLarge { bytes } => Self::FrameTooLarge { bytes },
+            FrameError::Malformed => Self::Malformed,
+        }
+    }
+}
+
+/// Converts an I/O error to a handshake error.
+fn closed(error: io::Error) -> HandshakeError {
+    match error.kind() {
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset => {
+            HandshakeError::Closed
+        }
+        // An operating system error has only a kind; an error from a higher layer, such as TLS, has a message.
+        kind => match error.get_ref() {
+            Some(why) => HandshakeError::Stream(why.to_string()),
+            None => HandshakeError::Io(kind),
+        },
+    }
+}
+
 impl HandshakeError {
     /// A short name that is independent of the error's values, for metric labels and log deduplication.
     pub fn kind(&self) -> &'static str {
@@ -290,8 +314,8 @@ where
     opening.extend_from_slice(&hello.oldest.to_be_bytes());
     opening.extend_from_slice(&(sent.len() as u32).to_be_bytes());
     opening.extend_from_slice(&sent);
-    stream.write_all(&opening).await.map_err(frame::closed)?;
-    stream.flush().await.map_err(frame::closed)?;
+    stream.write_all(&opening).await.map_err(closed)?;
+    stream.flush().await.map_err(closed)?;
 
     let received = frame::read(stream, FRAME_BYTES_MAX).await?;
     let challenge: Challenge = frame::decode(&received)?;
@@ -324,11 +348,11 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let mut magic = [0; 6];
-    stream.read_exact(&mut magic).await.map_err(frame::closed)?;
+    stream.read_exact(&mut magic).await.map_err(closed)?;
     if magic != MAGIC {
         return Err(HandshakeError::NotAPeer { first: magic });
     }
-    let version = stream.read_u16().await.map_err(frame::closed)?;
+    let version = stream.read_u16().await.map_err(closed)?;
     if version > VERSION {
         return Err(HandshakeError::Version(version));
     }

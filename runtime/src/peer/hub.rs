@@ -1,14 +1,13 @@
-//! The hub's state and the life cycle of its links.
+//! The state that the tasks of a hub share.
 
 use super::ask::AskHandler;
-use super::calls::Registered;
 use super::complaints::Complaints;
-use super::envelope::{Envelope, Kind, Port, port_name};
-use super::handshake::{Identity, VERSION_MIN, session_cookie};
-use super::link::{Link, Path, Peer, Sender, lock};
-use super::options::{PeerError, PeerOptions, PeerState, Reverted};
-use super::stream::LinkStream;
-use super::{beat, connect, exit, relay};
+use super::envelope::{Envelope, Kind};
+use super::handshake::Identity;
+use super::link::{Link, Peer, Sender};
+use super::lock::lock;
+use super::options::{PeerState, Reverted};
+use super::registered::Registered;
 use crate::clock::Clock;
 use crate::config::Transport;
 use crate::fault::{Planted, is_planted};
@@ -17,34 +16,24 @@ use crate::net::{BoxedStream, Net};
 use crate::random::Random;
 use crate::wal::Durable;
 use bytes::Bytes;
-use ractor::{Actor, ActorCell, ActorRef, ActorStatus};
-use ractor_cluster::node::{NodeConnectionMode, NodeServerSessionInformation};
-use ractor_cluster::{NodeEventSubscription, NodeServer, NodeServerMessage};
+use ractor::ActorRef;
+use ractor_cluster::NodeServerMessage;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::exits::Exits;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::known_logs::{KnownLogs, LogExtent};
 
-/// Maximum size of a session frame; a larger one closes the session. A chunk with its head, and actor announcements, are much smaller.
-const SESSION_FRAME_BYTES_MAX: u64 = 1 << 20;
-
-/// How long a session may take to become ready after its handshake, and to end after being cut.
-const SESSION_STEP_MAX: Duration = Duration::from_secs(2);
-
-/// Round trips added to the time allowed for becoming ready.
-const SESSION_ROUND_TRIPS: u32 = 3;
-
 /// The state that exists once the node has an ID.
-struct Member {
-    node: NodeId,
-    server: ActorRef<NodeServerMessage>,
-    port: ActorRef<Envelope>,
+pub(super) struct Member {
+    pub(super) node: NodeId,
+    pub(super) server: ActorRef<NodeServerMessage>,
+    pub(super) port: ActorRef<Envelope>,
 }
 
 /// The state shared by all tasks of a hub.
@@ -59,8 +48,10 @@ pub(super) struct Hub {
     /// The slowest link's round trip in microseconds, as of the last heartbeat.
     pub(super) round_trip_us: AtomicU64,
     /// Connections that are relayed for other nodes.
-    pub(super) relays: relay::Relays,
-    clock: Arc<dyn Clock>,
+    pub(super) relays: Relays,
+    /// Dials a relay that has asked for it, and serves that connection.
+    pub(super) call_back: fn(&Arc<Self>, &Link, u64),
+    pub(super) clock: Arc<dyn Clock>,
     pub(super) complaints: Complaints,
     /// Stops all tasks of the hub when cancelled.
     pub(super) stop: CancellationToken,
@@ -79,131 +70,39 @@ pub(super) struct Hub {
     /// How far this node's log is durable.
     pub(super) durable: Durable,
     /// The last durable batch when the hub started, before anything was written.
-    began: u64,
+    pub(super) began: u64,
     /// Set once a peer reports that this node's log has lost batches.
     pub(super) reverted: watch::Sender<Option<Reverted>>,
-    version: u16,
+    pub(super) version: u16,
     /// Peers that do not speak this protocol version are refused.
-    oldest_version: AtomicU16,
-    instance: InstanceId,
-    boot: u64,
-    park: SocketAddr,
-    calls_in_flight: usize,
-    bytes_in_flight: usize,
-    transport: Transport,
-    cluster: Mutex<Option<ClusterId>>,
-    member: OnceLock<Member>,
+    pub(super) oldest_version: AtomicU16,
+    pub(super) instance: InstanceId,
+    pub(super) boot: u64,
+    pub(super) park: SocketAddr,
+    pub(super) calls_in_flight: usize,
+    pub(super) bytes_in_flight: usize,
+    pub(super) transport: Transport,
+    pub(super) cluster: Mutex<Option<ClusterId>>,
+    pub(super) member: OnceLock<Member>,
     /// Held while the node's ID is set, so that it is set only once.
-    identifying: tokio::sync::Mutex<()>,
-    peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
+    pub(super) identifying: tokio::sync::Mutex<()>,
+    pub(super) peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
     /// The requested peers and their addresses; applied once the node has an ID.
-    wanted: Mutex<BTreeMap<NodeId, String>>,
+    pub(super) wanted: Mutex<BTreeMap<NodeId, String>>,
     /// The members' data directories, as far as they are known.
-    instances: Mutex<BTreeMap<NodeId, InstanceId>>,
+    pub(super) instances: Mutex<BTreeMap<NodeId, InstanceId>>,
     /// The known extents of the peers' logs.
-    logs: Mutex<KnownLogs>,
-    lease_ms: u64,
+    pub(super) logs: Mutex<KnownLogs>,
+    pub(super) lease_ms: u64,
     /// The lease promised by each peer that has been linked since startup. It is recorded before any message is received on the link.
-    leases_ms: Mutex<BTreeMap<NodeId, u64>>,
+    pub(super) leases_ms: Mutex<BTreeMap<NodeId, u64>>,
     /// The shortest of these and of this node's own.
-    shortest_lease_ms: AtomicU64,
+    pub(super) shortest_lease_ms: AtomicU64,
     /// Links whose session has not ended yet, by label.
-    links: Mutex<BTreeMap<String, Arc<Link>>>,
+    pub(super) links: Mutex<BTreeMap<String, Arc<Link>>>,
 }
 
 impl Hub {
-    /// Starts listening. If the options include a node ID, the hub is ready for links immediately.
-    pub(super) async fn start(options: PeerOptions) -> Result<Arc<Self>, PeerError> {
-        let hub = Arc::new(Self {
-            net: options.net,
-            boot: options.random.next_u64(),
-            random: options.random,
-            secret: options.secret,
-            ask: options.ask,
-            places: options.places,
-            heartbeat: Duration::from_millis(options.heartbeat_ms.max(1)),
-            heartbeats_missed: options.heartbeats_missed.max(1),
-            round_trip_us: AtomicU64::new(0),
-            relays: relay::Relays::default(),
-            clock: options.clock,
-            complaints: Complaints::default(),
-            stop: CancellationToken::new(),
-            states: watch::Sender::default(),
-            exits: watch::Sender::default(),
-            gossip: watch::Sender::default(),
-            expedited: Notify::new(),
-            heard: watch::Sender::default(),
-            actors: watch::Sender::default(),
-            posts: OnceLock::new(),
-            flush: Arc::default(),
-            began: options.durable.batch(),
-            durable: options.durable,
-            reverted: watch::Sender::default(),
-            version: options.version,
-            oldest_version: AtomicU16::new(VERSION_MIN),
-            instance: options.instance,
-            park: options.park,
-            calls_in_flight: options.calls_in_flight,
-            bytes_in_flight: options.bytes_in_flight,
-            transport: options.transport,
-            cluster: Mutex::new(options.cluster),
-            member: OnceLock::new(),
-            identifying: tokio::sync::Mutex::default(),
-            peers: Mutex::default(),
-            wanted: Mutex::default(),
-            instances: Mutex::default(),
-            logs: Mutex::default(),
-            lease_ms: options.lease_ms,
-            leases_ms: Mutex::default(),
-            shortest_lease_ms: AtomicU64::new(options.lease_ms),
-            links: Mutex::default(),
-        });
-        if let Some(node) = options.node {
-            hub.identify(node).await?;
-        }
-        tokio::spawn(connect::listen(hub.clone(), options.listener));
-        tokio::spawn(beat::run(hub.clone()));
-        tokio::spawn(flush(hub.clone()));
-        Ok(hub)
-    }
-
-    /// Sets the node's ID and starts the actors that links require.
-    pub(super) async fn identify(self: &Arc<Self>, node: NodeId) -> Result<(), PeerError> {
-        let _one_at_a_time = self.identifying.lock().await;
-        if let Some(taken) = self.node() {
-            return if taken == node { Ok(()) } else { Err(PeerError::Identified(taken)) };
-        }
-        let failed = |error: ractor::SpawnErr| PeerError::Start(error.to_string());
-        let name = port_name(node, self.boot);
-        let (port, _) = Actor::spawn(Some(name), Port { hub: self.clone() }, ()).await.map_err(failed)?;
-        let server = NodeServer::new(
-            self.park.port(),
-            session_cookie(&self.secret),
-            node.to_string(),
-            node.to_string(),
-            None,
-            Some(NodeConnectionMode::Isolated),
-        )
-        .with_listen_addr(self.park.ip())
-        .with_max_inbound_frame_size(SESSION_FRAME_BYTES_MAX);
-        let server = match Actor::spawn(None, server, ()).await {
-            Ok((server, _)) => server,
-            Err(error) => {
-                port.stop(None);
-                return Err(failed(error));
-            }
-        };
-        let events = Box::new(SessionEvents { hub: self.clone() });
-        let subscribe = NodeServerMessage::SubscribeToEvents { id: "hub".into(), subscription: events };
-        server.cast(subscribe).map_err(|error| PeerError::Start(error.to_string()))?;
-        let member = Member { node, server, port };
-        if self.member.set(member).is_err() {
-            unreachable!("only the holder of `identifying` sets it");
-        }
-        self.reconcile();
-        Ok(())
-    }
-
     pub(super) fn node(&self) -> Option<NodeId> {
         self.member.get().map(|member| member.node)
     }
@@ -265,11 +164,6 @@ impl Hub {
         lock(&self.peers).values().cloned().collect()
     }
 
-    pub(super) fn set_peers(self: &Arc<Self>, peers: BTreeMap<NodeId, String>) {
-        *lock(&self.wanted) = peers;
-        self.reconcile();
-    }
-
     pub(super) fn set_instances(&self, instances: BTreeMap<NodeId, InstanceId>) {
         *lock(&self.instances) = instances;
     }
@@ -307,7 +201,7 @@ impl Hub {
         Duration::from_millis(self.shortest_lease_ms.load(Ordering::SeqCst))
     }
 
-    fn record_lease(&self, node: NodeId, lease_ms: u64) {
+    pub(super) fn record_lease(&self, node: NodeId, lease_ms: u64) {
         let mut leases = lock(&self.leases_ms);
         if leases.insert(node, lease_ms).is_none() && lease_ms != self.lease_ms {
             tracing::warn!(peer = %node, theirs = lease_ms, ours = self.lease_ms, "raft.election_max_ms differs: leases last as long \
@@ -321,67 +215,6 @@ impl Hub {
         lock(&self.wanted).clone()
     }
 
-    /// Adds and removes peers to match `wanted`.
-    fn reconcile(self: &Arc<Self>) {
-        let Some(me) = self.node() else { return };
-        let mut peers = lock(&self.peers);
-        let wanted = lock(&self.wanted).clone();
-        lock(&self.logs).retain(|node| wanted.contains_key(&node));
-        self.exits.send_if_modified(|exits| {
-            exits.retain(|node| wanted.contains_key(&node));
-            false
-        });
-        peers.retain(|node, peer| {
-            let stays = wanted.contains_key(node);
-            if !stays {
-                peer.gone.cancel();
-                if let Some(link) = peer.link() {
-                    link.cut();
-                }
-                peer.metrics.up(false);
-            }
-            stays
-        });
-        let mut to_dial = Vec::new();
-        for (node, addr) in wanted {
-            if node == me {
-                continue;
-            }
-            if let Some(peer) = peers.get(&node) {
-                peer.set_addr(addr);
-                continue;
-            }
-            let gone = self.stop.child_token();
-            let peer = Peer::new(node, addr, self.calls_in_flight, self.bytes_in_flight, gone);
-            peer.metrics.up(false);
-            peers.insert(node, peer.clone());
-            if me < node {
-                to_dial.push(peer);
-            }
-        }
-        self.states.send_if_modified(|states| {
-            let before = states.len();
-            states.retain(|node, _| peers.contains_key(node));
-            let mut changed = states.len() != before;
-            for node in peers.keys() {
-                states.entry(*node).or_insert_with(|| {
-                    changed = true;
-                    PeerState::Down
-                });
-            }
-            changed
-        });
-        self.heard.send_if_modified(|heard| {
-            let before = heard.len();
-            heard.retain(|node, _| peers.contains_key(node));
-            heard.len() != before
-        });
-        // Dial last: a link may be up before this function returns, and its entry in `states` must exist by then.
-        for peer in to_dial {
-            tokio::spawn(connect::keep_linked(self.clone(), peer));
-        }
-    }
-
     /// Applies `change` to a peer's state and publishes the result.
     pub(super) fn change_state(&self, node: NodeId, change: impl FnOnce(PeerState) -> PeerState) {
         self.states.send_if_modified(|states| {
@@ -392,165 +225,38 @@ impl Hub {
             changed
         });
     }
-
-    /// Passes an authenticated stream to ractor_cluster as the only link to its peer. An existing link is cut and awaited first, because
-    /// ractor_cluster would keep an arbitrary one of two sessions with the same peer.
-    pub(super) async fn attach(self: &Arc<Self>, link: Arc<Link>, stream: BoxedStream) {
-        let Some(member) = self.member.get() else { return };
-        while let Err(other) = link.peer.occupy(&link) {
-            other.cut();
-            if tokio::time::timeout(SESSION_STEP_MAX, other.closed.cancelled()).await.is_err() {
-                self.ended(&other);
-            }
-        }
-        self.note_process(&link);
-        self.record_lease(link.peer.id, link.them.lease_ms);
-        self.record_log(link.peer.id, link.them.log());
-        let label = link.label();
-        lock(&self.links).insert(label.clone(), link.clone());
-        if link.peer.gone.is_cancelled() || link.them.version < self.oldest_version() {
-            return self.ended(&link);
-        }
-        let stream = link.carry_frames(self, stream);
-        let stream = Box::new(LinkStream { stream, label, kill: link.kill.clone() });
-        let opened = NodeServerMessage::ConnectionOpenedExternal { stream, is_server: !link.dialer };
-        if member.server.cast(opened).is_err() {
-            return self.ended(&link);
-        }
-        tokio::spawn(watch_session(self.clone(), link));
-    }
-
-    /// Handles a session that has become ready.
-    fn opened(self: &Arc<Self>, label: &str, session: &ActorCell) {
-        let Some(link) = lock(&self.links).get(label).cloned() else { return };
-        let name = port_name(link.peer.id, link.them.boot);
-        let port = session.get_children().into_iter().find(|child| {
-            !child.get_id().is_local()
-                && child.get_status() < ActorStatus::Draining
-                && child.get_name().as_deref() == Some(name.as_str())
-        });
-        let Some(port) = port else {
-            tracing::warn!(peer = %link.peer.id, "peer shows no port actor, link cut");
-            return link.cut();
-        };
-        link.open(port);
-        link.heard();
-        self.round_trip_us.fetch_max(link.timing().round_trip().as_micros() as u64, Ordering::Relaxed);
-        // Timestamps wait for a clock reading, so send one before the first heartbeat. A failed link needs none.
-        let _ = link.send(Path::Direct, &self.timing_for(&link), &[]);
-        self.complaints.reset(&link.peer.id.to_string());
-        link.peer.metrics.up(true);
-        self.change_state(link.peer.id, |_| PeerState::Up);
-        tracing::info!(peer = %link.peer.id, "peer link up");
-        if link.dialer {
-            tokio::spawn(connect::keep_lane(self.clone(), link));
-        }
-    }
-
-    /// Cleans up a link whose session has ended or been abandoned.
-    fn ended(self: &Arc<Self>, link: &Arc<Link>) {
-        lock(&self.links).remove(&link.label());
-        link.cut();
-        link.set_lane(None);
-        if link.peer.vacate(link) {
-            link.peer.metrics.up(false);
-            let mut was_up = false;
-            self.change_state(link.peer.id, |state| {
-                was_up = state.is_up();
-                if was_up { PeerState::Down } else { state }
-            });
-            // A link that was cut for missed heartbeats is no evidence that the process has exited.
-            if was_up {
-                tokio::spawn(exit::investigate(self.clone(), link.clone()));
-            }
-            if link.opened.is_cancelled() {
-                tracing::warn!(peer = %link.peer.id, "peer link lost");
-            }
-        }
-        link.closed.cancel();
-    }
-
-    /// Stops the hub. Links are cut, not drained: anything that must not be lost has already been handed over.
-    pub(super) async fn shutdown(&self) {
-        self.stop.cancel();
-        let links: Vec<_> = lock(&self.links).values().cloned().collect();
-        for link in links {
-            link.cut();
-            let _ = tokio::time::timeout(SESSION_STEP_MAX, link.closed.cancelled()).await;
-        }
-        if let Some(member) = self.member.get() {
-            // An error is harmless if the server or port has already stopped.
-            let _ = member.server.stop_and_wait(None, Some(SESSION_STEP_MAX)).await;
-            let _ = member.port.stop_and_wait(None, Some(SESSION_STEP_MAX)).await;
-        }
-    }
 }
 
 /// Handles a message from a replica on another node.
 pub(super) type Posts = Box<dyn Fn(PartitionId, NodeId, &Bytes) + Send + Sync>;
 
-/// Flushes each peer's buffered frames after all other runnable tasks have run. Under load a frame thus batches many messages, and an idle
-/// node adds no delay.
-async fn flush(hub: Arc<Hub>) {
-    loop {
-        tokio::select! {
-            biased;
-            () = hub.stop.cancelled() => return,
-            () = hub.flush.notified() => {}
-        }
-        tokio::task::yield_now().await;
-        for link in hub.peers().iter().filter_map(|peer| peer.link()) {
-            link.flush();
-        }
-    }
-}
-
-/// Cuts a link whose session does not become ready in time, and cleans up a cut link whose session does not end.
-async fn watch_session(hub: Arc<Hub>, link: Arc<Link>) {
-    let ready_max = SESSION_STEP_MAX + link.timing().round_trip() * SESSION_ROUND_TRIPS;
-    tokio::select! {
-        biased;
-        () = link.closed.cancelled() => return,
-        () = link.opened.cancelled() => {}
-        () = tokio::time::sleep(ready_max) => {
-            tracing::warn!(peer = %link.peer.id, "peer session did not get ready in time");
-            link.cut();
-        }
-    }
-    tokio::select! {
-        biased;
-        () = link.closed.cancelled() => return,
-        () = link.kill.cancelled() => {}
-    }
-    if tokio::time::timeout(SESSION_STEP_MAX, link.closed.cancelled()).await.is_err() {
-        hub.ended(&link);
-    }
-}
-
-/// Receives session events, and matches them to links by the stream's label.
-struct SessionEvents {
-    hub: Arc<Hub>,
-}
-
-impl NodeEventSubscription for SessionEvents {
-    fn node_session_opened(&self, _: NodeServerSessionInformation) {}
-
-    fn node_session_authenticated(&self, _: NodeServerSessionInformation) {}
-
-    fn node_session_ready(&self, session: NodeServerSessionInformation) {
-        self.hub.opened(&session.peer_addr, &session.actor.get_cell());
-    }
-
-    fn node_session_disconnected(&self, session: NodeServerSessionInformation) {
-        let link = lock(&self.hub.links).get(&session.peer_addr).cloned();
-        if let Some(link) = link {
-            self.hub.ended(&link);
-        }
-    }
-}
-
 /// The batch that a log is known to have reached, if the log now ends before it.
 pub(super) fn lost(log: LogExtent, known: Option<LogExtent>) -> Option<u64> {
     let known = known.filter(|known| log.lacks(known))?;
     (!is_planted(Planted::OlderCopyUnnoticed)).then_some(known.batch)
+}
+
+/// Maximum connections that one node relays at a time; a link needs two. Further connections are closed.
+const RELAYED_MAX: usize = 128;
+
+/// The state of the connections that this node relays.
+pub(super) struct Relays {
+    pub(super) slots: Arc<Semaphore>,
+    /// Relayed connections that wait for their target to call back, each holding a slot.
+    pub(super) waiting: Mutex<BTreeMap<u64, oneshot::Sender<BoxedStream>>>,
+}
+
+impl Default for Relays {
+    fn default() -> Self {
+        Self { slots: Arc::new(Semaphore::new(RELAYED_MAX)), waiting: Mutex::default() }
+    }
+}
+
+impl Relays {
+    /// Accepts the second hop that a target has dialed. A late one is closed.
+    pub(super) fn called_back(&self, token: u64, stream: BoxedStream) {
+        if let Some(waiting) = lock(&self.waiting).remove(&token) {
+            let _ = waiting.send(stream);
+        }
+    }
 }

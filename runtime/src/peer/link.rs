@@ -4,7 +4,7 @@ use super::bulk::Lane;
 use super::carrier::Carrier;
 use super::envelope::{self, Envelope, Head, Kind};
 use super::handshake::Identity;
-use super::hub::Hub;
+use super::lock::lock;
 use super::metrics::{PeerMetrics, Route};
 use super::parts::{self, Assembly};
 use super::reassembly::CHUNK_BYTES;
@@ -16,7 +16,7 @@ use bytes::Bytes;
 use ractor::ActorCell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -259,9 +259,15 @@ impl Link {
         }
     }
 
-    /// Starts the carrier for frames that bypass the session, and returns the session's stream.
-    pub(super) fn carry_frames(self: &Arc<Self>, hub: &Arc<Hub>, stream: BoxedStream) -> BoxedStream {
-        let (carrier, session) = Carrier::start(hub, self, stream);
+    /// Starts the carrier for frames that bypass the session, and returns the session's stream. Incoming frames go to `receive`.
+    pub(super) fn carry_frames(
+        self: &Arc<Self>,
+        stream: BoxedStream,
+        receive: impl Fn(Envelope) + Send + Sync + 'static,
+    ) -> BoxedStream {
+        let (from, id, link) = (self.peer.id, self.id, self.clone());
+        let receive = move |frame| receive(Envelope { from, link: id, frame });
+        let (carrier, session) = Carrier::start(from, stream, &self.kill, receive, move || link.cut());
         // A link is attached once.
         let _ = self.carrier.set(carrier);
         session
@@ -431,6 +437,17 @@ impl Link {
         lock(&self.assembly).add(offset, total, part)
     }
 
+    /// Makes `stream` the bulk lane. Incoming messages go to `receive`.
+    pub(super) fn start_lane(
+        &self,
+        stream: BoxedStream,
+        receive: impl Fn(Head, Bytes) + Send + Sync + 'static,
+    ) -> Arc<Lane> {
+        let lane = Lane::start(self.label(), self.kill.child_token(), stream, receive);
+        self.set_lane(Some(lane.clone()));
+        lane
+    }
+
     /// Sets or clears the bulk lane. The previous lane is closed on both sides, so that they soon agree on the current one.
     pub(super) fn set_lane(&self, lane: Option<Arc<Lane>>) {
         if let Some(before) = self.lane.send_replace(lane) {
@@ -488,11 +505,6 @@ impl Drop for Expected<'_> {
 fn next_frame(frame: &mut Vec<u8>) -> Vec<u8> {
     let capacity = frame.len().min(FRAME_CAPACITY_MAX);
     std::mem::replace(frame, Vec::with_capacity(capacity))
-}
-
-/// Locks a mutex, ignoring poisoning: the critical sections are short and cannot panic halfway.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

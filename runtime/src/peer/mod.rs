@@ -26,6 +26,8 @@
 //! response is cast back. A request that has no actor, cannot be decoded or is dropped gets an error response, so the caller need not wait
 //! for its deadline. Every call has a response, because only then can it be counted against the budget.
 //!
+//! **Modules.** Each imports only later ones: `start`, `connect`, `session`, `calls` and `exit`, `relay`, `dial`, `hub`, `link`, and the formats.
+//!
 //! # Why calls go through one port actor
 //!
 //! ractor_cluster can call any remotable actor directly, but that has three drawbacks. It sends a reply as one frame, with no way to divert
@@ -54,17 +56,22 @@ mod calls;
 mod carrier;
 mod complaints;
 mod connect;
+mod dial;
 mod envelope;
 mod exit;
 mod frame;
 mod handshake;
 mod hub;
 mod link;
+mod lock;
 mod metrics;
 mod options;
 mod parts;
 mod reassembly;
+mod registered;
 mod relay;
+mod session;
+mod start;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -81,10 +88,10 @@ pub use token::Token;
 
 use crate::rpc::{Reply, RpcError, WireMessage};
 use bytes::Bytes;
-use calls::Registered;
 use futures_util::future::BoxFuture;
 use hub::Hub;
 use ractor::{ActorCell, ActorRef};
+use registered::Registered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -258,7 +265,7 @@ impl PeerHub {
     ///
     /// Errors: the node is unreachable, has a different secret or cluster, or times out.
     pub fn ask<'a>(&'a self, addr: &'a str, ask: Ask) -> BoxFuture<'a, Result<Answer, PeerError>> {
-        Box::pin(async move { connect::ask(&self.hub, addr, &ask).await })
+        Box::pin(async move { dial::ask(&self.hub, addr, &ask).await })
     }
 
     /// The gossip that peers receive with the next heartbeat, and again on every new link: at most [`GOSSIP_BYTES_MAX`].

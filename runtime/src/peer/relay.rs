@@ -14,57 +14,31 @@
 //! **Caveats.** A link has at most one relay. TLS protects each hop, so the relay sees the traffic, as any member could. Returning to
 //! the direct path replaces the link, and calls under way fail as they do when a link breaks.
 
-use super::connect::{DIAL_MAX, Dialed, HANDSHAKE_ROUND_TRIPS, dial, handle_incoming, handshake_as_dialer};
+use super::dial::{DIAL_MAX, Dialed, HANDSHAKE_ROUND_TRIPS, dial, handshake_as_dialer};
 use super::envelope::Kind;
 use super::handshake::{Hello, Purpose, Refusal};
 use super::hub::Hub;
-use super::link::{Link, Path, Peer, lock};
+use super::link::{Link, Path, Peer};
+use super::lock::lock;
 use super::options::PeerError;
 use crate::fault::{Planted, is_planted};
 use crate::monitoring::traffic::for_peers;
 use crate::net::BoxedStream;
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{copy, split};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use trandb_cluster::ids::NodeId;
 
 /// How long the direct path must have failed before a relay is tried. Shorter interruptions need no relay.
 pub(super) const RELAY_AFTER: Duration = Duration::from_secs(1);
 
-/// Maximum connections that one node relays at a time; a link needs two. Further connections are closed.
-const RELAYED_MAX: usize = 128;
-
 /// The interval between probes of the direct path.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Probes in a row that must succeed, so that a flapping path does not keep replacing a working link.
 const PROBES: u32 = 3;
-
-/// The state of the connections that this node relays.
-pub(super) struct Relays {
-    slots: Arc<Semaphore>,
-    /// Relayed connections that wait for their target to call back, each holding a slot.
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<BoxedStream>>>,
-}
-
-impl Default for Relays {
-    fn default() -> Self {
-        Self { slots: Arc::new(Semaphore::new(RELAYED_MAX)), waiting: Mutex::default() }
-    }
-}
-
-impl Relays {
-    /// Accepts the second hop that a target has dialed. A late one is closed.
-    pub(super) fn called_back(&self, token: u64, stream: BoxedStream) {
-        if let Some(waiting) = lock(&self.waiting).remove(&token) {
-            let _ = waiting.send(stream);
-        }
-    }
-}
 
 /// Whether the node at the other end of a link can be asked to relay.
 pub(super) fn can_relay(link: &Link) -> bool {
@@ -164,17 +138,4 @@ async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
     let stream = timeout(wait_max, called).await;
     lock(&hub.relays.waiting).remove(&token);
     stream.ok()?.ok()
-}
-
-/// Dials the relay at the other end of `link`, and treats the connection as an accepted one.
-pub(super) fn call_back(hub: &Arc<Hub>, link: &Link, token: u64) {
-    let Ok(slot) = hub.relays.slots.clone().try_acquire_owned() else { return };
-    let (hub, relay, addr) = (hub.clone(), link.peer.id, link.peer.addr());
-    tokio::spawn(async move {
-        // If this fails, the node that asked for the relay times out and tries again.
-        if let Ok(Dialed { stream, .. }) = dial(&hub, &addr, Some(relay), Purpose::CallBack { token }).await {
-            let from = addr.parse().unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
-            handle_incoming(hub, slot, stream, from).await;
-        }
-    });
 }

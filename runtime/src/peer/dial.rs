@@ -1,0 +1,112 @@
+//! Outgoing connections.
+
+use super::ask::{ASK_BYTES_MAX, Answer, Ask};
+use super::frame;
+use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
+use super::hub::Hub;
+use super::link::Peer;
+use super::metrics::handshake_failed;
+use super::options::PeerError;
+use crate::monitoring::traffic::for_peers;
+use crate::net::BoxedStream;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use trandb_cluster::ids::NodeId;
+
+/// Timeout for connecting, and again for the handshake on a fast network. It is well below the kernel's timeout, so that a peer is reached
+/// soon after a period of packet loss.
+pub(super) const DIAL_MAX: Duration = Duration::from_secs(2);
+
+/// Round trips added to the handshake timeout.
+pub(super) const HANDSHAKE_ROUND_TRIPS: u32 = 3;
+
+/// Initial and maximum backoff between attempts. The actual delay is random, between half the backoff and all of it.
+pub(super) const BACKOFF_MS: (u64, u64) = (50, 500);
+
+/// A connection whose handshake is done.
+pub(super) struct Dialed {
+    pub(super) stream: BoxedStream,
+    pub(super) them: handshake::Identity,
+    /// The round trip during the handshake.
+    pub(super) round_trip: Duration,
+}
+
+/// Connects to `addr` and performs the handshake.
+pub(super) async fn dial(
+    hub: &Hub,
+    addr: &str,
+    to: Option<NodeId>,
+    purpose: Purpose,
+) -> Result<Dialed, PeerError> {
+    let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
+    let began = Instant::now();
+    let stream = timeout(DIAL_MAX, for_peers(hub.net.dial(addr)))
+        .await
+        .map_err(|_| failed(std::io::ErrorKind::TimedOut))?
+        .map_err(|error| failed(error.kind()))?;
+    handshake_as_dialer(hub, stream, addr, to, purpose, began.elapsed()).await
+}
+
+/// Performs the handshake on a connection to `addr` whose round trip is about `expected`.
+pub(super) async fn handshake_as_dialer(
+    hub: &Hub,
+    mut stream: BoxedStream,
+    addr: &str,
+    to: Option<NodeId>,
+    purpose: Purpose,
+    expected: Duration,
+) -> Result<Dialed, PeerError> {
+    let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
+    let began = Instant::now();
+    let dialed = timeout((DIAL_MAX + expected * HANDSHAKE_ROUND_TRIPS).min(HANDSHAKE_MAX), async {
+        let knows = to.and_then(|to| hub.known_log(to));
+        let hello =
+            Hello::new(purpose, hub.me(), to, hub.nonce()).knowing(knows).requiring(hub.oldest_version());
+        let them = handshake::dial(&mut stream, &hub.secret, &hello).await.and_then(|them| match to {
+            Some(to) if !hub.instance_matches(to, them.instance) => {
+                Err(HandshakeError::Refused(Refusal::OtherInstance))
+            }
+            _ => Ok(them),
+        });
+        if let (Some(to), Err(HandshakeError::RefusedByPeer(Refusal::OlderCopy(known)))) = (to, &them) {
+            hub.mark_reverted(to, *known);
+        }
+        match them {
+            // A handshake takes two round trips.
+            Ok(them) => Ok(Dialed { stream, them, round_trip: began.elapsed() / 2 }),
+            Err(reason) => Err(PeerError::Handshake { addr: addr.to_owned(), reason }),
+        }
+    });
+    dialed.await.unwrap_or_else(|_| Err(failed(std::io::ErrorKind::TimedOut)))
+}
+
+/// Sends a request to the node at `addr`.
+pub(super) async fn ask(hub: &Hub, addr: &str, ask: &Ask) -> Result<Answer, PeerError> {
+    let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
+    let asked = timeout(HANDSHAKE_MAX, async {
+        frame::write(&mut stream, &frame::encode(ask)).await?;
+        Ok(frame::decode(&frame::read(&mut stream, ASK_BYTES_MAX).await?)?)
+    });
+    asked
+        .await
+        .unwrap_or(Err(HandshakeError::Timeout))
+        .map_err(|reason| PeerError::Handshake { addr: addr.to_owned(), reason })
+}
+
+pub(super) fn report_failure(hub: &Hub, peer: &Peer, error: &PeerError) {
+    let kind = match error {
+        PeerError::Handshake { reason, .. } => reason.kind(),
+        _ => "dial",
+    };
+    handshake_failed(kind);
+    if !hub.complaints.should_log(&peer.id.to_string(), kind) {
+        return;
+    }
+    match error {
+        // The peer is starting, or has not yet learned of this node.
+        PeerError::Handshake { reason: HandshakeError::RefusedByPeer(Refusal::NotMember), .. } => {
+            tracing::info!(peer = %peer.id, %error, "peer cannot be reached");
+        }
+        _ => tracing::warn!(peer = %peer.id, %error, "peer cannot be reached"),
+    }
+}
