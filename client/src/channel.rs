@@ -21,10 +21,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
-use trandb_cluster::NodeId;
-use trandb_cluster::extension::{Extension, ExtensionFrame};
-use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_cluster::wire::{self, Request, RequestFrame, Response, ServerFrame, TraceContext};
+use trandb_protocol::NodeId;
+use trandb_protocol::codec;
+use trandb_protocol::extension::{Extension, ExtensionFrame};
+use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_protocol::wire::{Request, RequestFrame, Response, ServerFrame, TraceContext};
 
 /// The limit of requests in flight on one connection, even if the node allows more. It bounds the requests that are lost with a connection.
 const IN_FLIGHT_MAX: usize = 4096;
@@ -191,9 +192,9 @@ impl Channel {
         // Zero would mean the node's default.
         let deadline_ms = u32::try_from(deadline_ms).unwrap_or(u32::MAX).max(1);
         let frame = Bytes::from(match body {
-            Body::Request(body) => wire::encode(&RequestFrame { id, deadline_ms, trace, body }),
+            Body::Request(body) => codec::encode(&RequestFrame { id, deadline_ms, trace, body }),
             Body::Extension(extension) => {
-                wire::encode(&ExtensionFrame { id, deadline_ms, extension: *extension })
+                codec::encode(&ExtensionFrame { id, deadline_ms, extension: *extension })
             }
         });
         if frame.len() > CLIENT_FRAME_BYTES_MAX {

@@ -9,18 +9,18 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::access::{AccessRequest, AccessResponse};
-use trandb_cluster::change::{Append, Change, Increment};
-use trandb_cluster::command::Condition;
-use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
-use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
-use trandb_cluster::limits::VALUE_BYTES_MAX;
-use trandb_cluster::times::Lifetime;
-use trandb_cluster::wire::{
+use trandb_protocol::access::{AccessRequest, AccessResponse};
+use trandb_protocol::change::{Append, Change, Increment};
+use trandb_protocol::condition::Condition;
+use trandb_protocol::invitations::{InvitationRequest, InvitationResponse};
+use trandb_protocol::keyspace::{KeyspaceRequest, KeyspaceResponse};
+use trandb_protocol::limits::VALUE_BYTES_MAX;
+use trandb_protocol::times::Lifetime;
+use trandb_protocol::wire::{
     CheckpointReport, ClusterView, Page, Request, Response, ScanRequest, Topology, TraceContext,
     VerifyReport, Versioned,
 };
-use trandb_cluster::{NodeId, Timestamp};
+use trandb_protocol::{NodeId, Timestamp};
 
 /// A handle to a cluster. Clones are cheap and share connections; use one from as many tasks as you like.
 ///

@@ -19,10 +19,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio_util::codec::{Decoder, Encoder, LengthDelimitedCodec};
-use trandb_cluster::ErrorCode;
-use trandb_cluster::access::Credentials;
-use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_cluster::wire::{self, Hello, PROTOCOL, Request, RequestFrame, ServerFrame, Welcome};
+use trandb_protocol::ErrorCode;
+use trandb_protocol::access::Credentials;
+use trandb_protocol::codec;
+use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_protocol::wire::{Hello, PROTOCOL, Request, RequestFrame, ServerFrame, Welcome};
 
 /// The capacity reserved for a read. It is large enough that a pipelined burst costs one system call.
 const READ_BYTES: usize = 32 << 10;
@@ -135,7 +136,7 @@ impl Connection {
                 },
             };
             let hello = Hello { protocol: PROTOCOL, client: client.to_owned() };
-            connection.queue_encoded(wire::encode(&hello).into())?;
+            connection.queue_encoded(codec::encode(&hello).into())?;
             match connection.receive().await? {
                 ServerFrame::Welcome(welcome) if welcome.in_flight_max > 0 => connection.welcome = welcome,
                 ServerFrame::Refused(error) => {
@@ -160,7 +161,9 @@ impl Connection {
     /// Switches to the PostgreSQL protocol.
     #[cfg(feature = "sql")]
     pub(crate) async fn into_sql(mut self) -> Result<BoxedStream, ConnectionError> {
-        self.queue_encoded(wire::encode(&trandb_cluster::extension::SqlFrame { id: 0, postgres: 3 }).into())?;
+        self.queue_encoded(
+            codec::encode(&trandb_protocol::extension::SqlFrame { id: 0, postgres: 3 }).into(),
+        )?;
         match self.expect_success().await {
             Err(ConnectionError::Refused { error, .. }) if error.code == ErrorCode::Invalid => {
                 Err(broken(&self.addr, "its release does not serve SQL on the native port"))
@@ -194,7 +197,7 @@ impl Connection {
     /// # Errors
     /// As [`queue_encoded`](Self::queue_encoded).
     pub fn queue(&mut self, frame: &RequestFrame) -> Result<(), ConnectionError> {
-        self.queue_encoded(wire::encode(frame).into())
+        self.queue_encoded(codec::encode(frame).into())
     }
 
     /// Queues a frame that is encoded already, without its length.
@@ -271,7 +274,7 @@ impl Connection {
     /// As [`receive`](Self::receive).
     pub fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<ServerFrame, ConnectionError>> {
         let frame = ready!(self.poll_receive_encoded(cx))?;
-        Poll::Ready(wire::decode(&frame).map_err(|error| garbled(&self.addr, error.message)))
+        Poll::Ready(codec::decode(&frame).map_err(|error| garbled(&self.addr, error.message)))
     }
 
     fn poll_receive_encoded(&mut self, cx: &mut Context<'_>) -> Poll<Result<BytesMut, ConnectionError>> {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncRead, DuplexStream, ReadBuf, duplex};
 use tokio_util::codec::Framed;
-use trandb_cluster::wire::Response;
+use trandb_protocol::wire::Response;
 
 /// Counts the reads from a stream.
 struct Counting {
@@ -51,7 +51,7 @@ impl Dialer for SingleStream {
 }
 
 fn encoded(frame: &ServerFrame) -> Bytes {
-    wire::encode(frame).into()
+    codec::encode(frame).into()
 }
 
 #[tokio::test]

@@ -19,11 +19,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Instrument;
-use trandb_cluster::extension::Extension;
-use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_cluster::txn::{TxnBatch, TxnOp, TxnRequest};
-use trandb_cluster::wire::{Request, Response, Topology, TraceContext};
-use trandb_cluster::{ErrorCode, NodeId};
+use trandb_protocol::extension::Extension;
+use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_protocol::txn::{TxnBatch, TxnOp, TxnRequest};
+use trandb_protocol::wire::{Request, Response, Topology, TraceContext};
+use trandb_protocol::{ErrorCode, NodeId};
 
 /// The minimum interval between fetches of the partition map. After a failover, every response triggers one.
 const REFRESH_GAP: Duration = Duration::from_millis(250);

@@ -9,14 +9,15 @@ use crate::scan::{Pages, Source};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
-use trandb_cluster::extension::{Extension, Part, PartRequest};
-use trandb_cluster::jobs::{JobRequest, JobResponse};
-use trandb_cluster::layout::{FollowerRead, LayoutReport, LayoutRequest};
-use trandb_cluster::regions::{PolicyReport, PolicyRequest};
-use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
-use trandb_cluster::wire::{self, Page, Response, ScanRequest, Versioned};
-use trandb_cluster::{ErrorCode, NodeId, Timestamp};
+use trandb_protocol::codec;
+use trandb_protocol::colocation::{DatabasePlacement, DatabaseRequest};
+use trandb_protocol::extension::{Extension, Part, PartRequest};
+use trandb_protocol::jobs::{JobRequest, JobResponse};
+use trandb_protocol::layout::{FollowerRead, LayoutReport, LayoutRequest};
+use trandb_protocol::regions::{PolicyReport, PolicyRequest};
+use trandb_protocol::replication::{ReplicationRequest, ReplicationResponse};
+use trandb_protocol::wire::{Page, Response, ScanRequest, Versioned};
+use trandb_protocol::{ErrorCode, NodeId, Timestamp};
 
 /// The size of a response that arrives in parts. A larger one is `too_large`.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
@@ -50,7 +51,7 @@ impl Client {
         for _ in 0..STARTS_MAX {
             let first: Part = match self.one_frame(Extension::Part(request.clone()), node).await {
                 Err(error) if error.code == ErrorCode::Invalid => return Err(refusal),
-                first => wire::decode(&first?)?,
+                first => codec::decode(&first?)?,
             };
             if first.total > RESPONSE_BYTES_MAX {
                 return Err(refusal);
@@ -68,7 +69,7 @@ impl Client {
         response.extend_from_slice(&first.bytes);
         while (response.len() as u64) < first.total {
             let next = Extension::Part(PartRequest::Next(first.id, response.len() as u64));
-            let part: Part = wire::decode(&self.one_frame(next, Some(first.node)).await?)?;
+            let part: Part = codec::decode(&self.one_frame(next, Some(first.node)).await?)?;
             if part.bytes.is_empty() {
                 return Err(Error::internal("the node sent an empty part of a response"));
             }
@@ -92,25 +93,25 @@ impl Client {
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn job(&self, request: JobRequest) -> Result<JobResponse, Error> {
-        Ok(wire::decode(&self.extension(Extension::Job(request), None).await?)?)
+        Ok(codec::decode(&self.extension(Extension::Job(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn layout(&self, request: LayoutRequest) -> Result<LayoutReport, Error> {
-        Ok(wire::decode(&self.extension(Extension::Layout(request), None).await?)?)
+        Ok(codec::decode(&self.extension(Extension::Layout(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn databases(&self, request: DatabaseRequest) -> Result<Vec<DatabasePlacement>, Error> {
-        Ok(wire::decode(&self.extension(Extension::Databases(request), None).await?)?)
+        Ok(codec::decode(&self.extension(Extension::Databases(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn policies(&self, request: PolicyRequest) -> Result<Vec<PolicyReport>, Error> {
-        Ok(wire::decode(&self.extension(Extension::Policies(request), None).await?)?)
+        Ok(codec::decode(&self.extension(Extension::Policies(request), None).await?)?)
     }
 
     /// For the command line; not a stable interface.
@@ -135,7 +136,7 @@ impl Client {
             key: Bytes::copy_from_slice(key.as_ref()),
             staleness_ms: millis(staleness),
         };
-        Ok(wire::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)?)
+        Ok(codec::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)?)
     }
 
     /// Returns one page of a range, through the same node as [`get_nearby`](Self::get_nearby). All pages of a scan read the same
@@ -150,7 +151,7 @@ impl Client {
         if scan.keyspace.is_none() {
             scan.keyspace.clone_from(&self.keyspace);
         }
-        Ok(wire::decode(
+        Ok(codec::decode(
             &self.frame_to(Extension::StaleScan(scan, millis(staleness)), Target::FirstSeed).await?,
         )?)
     }
@@ -162,7 +163,7 @@ impl Client {
 
     /// A snapshot that the nearest replicas can serve, if one is recent enough.
     pub(crate) async fn stale_snapshot(&self, staleness: Duration) -> Result<Option<Timestamp>, Error> {
-        Ok(wire::decode(
+        Ok(codec::decode(
             &self.frame_to(Extension::StaleSnapshot(millis(staleness)), Target::FirstSeed).await?,
         )?)
     }
@@ -174,6 +175,6 @@ impl Client {
         request: ReplicationRequest,
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
-        Ok(wire::decode(&self.extension(Extension::Replication(request), node).await?)?)
+        Ok(codec::decode(&self.extension(Extension::Replication(request), node).await?)?)
     }
 }

@@ -9,8 +9,8 @@ use crate::routing::Target;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_cluster::extension::{Extension, Import};
-use trandb_cluster::{ErrorCode, Timestamp, wire};
+use trandb_protocol::extension::{Extension, Import};
+use trandb_protocol::{ErrorCode, Timestamp, codec};
 
 /// How long after it is sent a batch may still be applied.
 const LEASE_MS: u64 = 3000;
@@ -39,12 +39,12 @@ impl Client {
                 let has_ended = self.wait_past(before).await;
                 Err(if has_ended { Error::unavailable(error.message) } else { Error::unknown(error.message) })
             }
-            response => Ok(wire::decode(&response?)?),
+            response => Ok(codec::decode(&response?)?),
         }
     }
 
     async fn import_clock(&self) -> Result<Timestamp, Error> {
-        Ok(Timestamp(wire::decode(&self.frame_to(Extension::ImportClock, Target::Any).await?)?))
+        Ok(Timestamp(codec::decode(&self.frame_to(Extension::ImportClock, Target::Any).await?)?))
     }
 
     /// False if the cluster has issued no later timestamp within [`SETTLE_MAX`].

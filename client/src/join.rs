@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout_at};
-use trandb_cluster::ClusterId;
+use trandb_protocol::ClusterId;
 
 /// The response of an address: its cluster, if it has one yet.
 type Answer = Result<Option<ClusterId>, ConnectionError>;

@@ -82,27 +82,27 @@ pub use txn::{Batch, BatchResult, Committed, Txn, TxnOptions};
 pub use value::{FromValue, ToValue};
 pub use watch::{Watch, WatchEvent};
 
-pub use trandb_cluster::access::{
+pub use trandb_protocol::access::{
     AccessRequest, AccessResponse, AccessView, Credentials, Grant, Hidden, Right, TokenView, UserLimits,
     UserView,
 };
-pub use trandb_cluster::change::{Append, Change, Increment, Overwrite};
-pub use trandb_cluster::command::Condition;
-pub use trandb_cluster::compression::Compression;
-pub use trandb_cluster::feed::FeedChange;
-pub use trandb_cluster::invitations::{
+pub use trandb_protocol::change::{Append, Change, Increment, Overwrite};
+pub use trandb_protocol::compression::Compression;
+pub use trandb_protocol::condition::Condition;
+pub use trandb_protocol::feed::FeedChange;
+pub use trandb_protocol::invitations::{
     InvitationRequest, InvitationResponse, InvitationView, MadeInvitation,
 };
-pub use trandb_cluster::keyspace::{
+pub use trandb_protocol::keyspace::{
     KeyKind, KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, Placement,
 };
-pub use trandb_cluster::times::Lifetime;
-pub use trandb_cluster::txn::{Isolation, TxnId, TxnOutcome};
-pub use trandb_cluster::wire::{
+pub use trandb_protocol::times::Lifetime;
+pub use trandb_protocol::txn::{Isolation, TxnId, TxnOutcome};
+pub use trandb_protocol::wire::{
     CheckpointReport, ClusterView, Entry, Error, NodeView, Page, PartitionLoad, PartitionView, Request,
     RequestFrame, Response, ScanRequest, ServerFrame, Topology, TraceContext, VerifiedPartition,
     VerifyReport, Versioned, Welcome,
 };
-pub use trandb_cluster::{
+pub use trandb_protocol::{
     ClusterId, Epoch, ErrorCode, InstanceId, KeyspaceId, NodeId, PartitionId, Timestamp, Token,
 };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use trandb_cluster::ErrorCode;
+use trandb_protocol::ErrorCode;
 
 /// A holder gives up this long before the TTL ends. A key may expire early by half a second plus the nodes' clock skew.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(1);
@@ -147,7 +147,7 @@ impl Lock {
 impl Claim {
     /// Returns the key's value if it is still this claim's.
     async fn read(&self, txn: &Txn) -> Result<Bytes, Error> {
-        let keyspace = self.client.keyspace.as_deref().unwrap_or(trandb_cluster::keyspace::DEFAULT_KEYSPACE);
+        let keyspace = self.client.keyspace.as_deref().unwrap_or(trandb_protocol::keyspace::DEFAULT_KEYSPACE);
         let value = txn.with_keyspace(keyspace).get_validated(&self.key).await?.map(|found| found.value);
         value
             .filter(|value| parse(value).is_ok_and(|(token, _)| token == self.token))

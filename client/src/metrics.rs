@@ -1,7 +1,7 @@
 //! Counters of a client's requests.
 
 use std::time::Duration;
-use trandb_cluster::ErrorCode;
+use trandb_protocol::ErrorCode;
 
 /// Totals over a client and its clones, from [`Client::metrics`](crate::Client::metrics).
 ///

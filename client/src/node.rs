@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
-use trandb_cluster::{ClusterId, NodeId};
+use trandb_protocol::{ClusterId, NodeId};
 
 /// With this many requests in flight on a connection, a second one is worth opening. Below it, one connection batches better than two.
 const BUSY_REQUESTS: usize = 64;

@@ -7,7 +7,7 @@ use crate::dial::{Dialer, TcpDialer};
 use crate::retry::RetryBudget;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::access::{Credentials, Hidden};
+use trandb_protocol::access::{Credentials, Hidden};
 
 /// Longer durations, such as `Duration::MAX`, are shortened to this, so that adding one to an instant cannot overflow.
 pub(crate) const DURATION_MAX: Duration = Duration::from_secs(10 * 365 * 86_400);

@@ -6,11 +6,11 @@ use crate::options::Options;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_cluster::keyspace::DEFAULT_KEYSPACE;
-use trandb_cluster::keyspace::KeyKind;
-use trandb_cluster::partition_map::PartitionMap;
-use trandb_cluster::wire::Topology;
-use trandb_cluster::{EncodedKey, Key, KeyspaceId, NodeId, PartitionId};
+use trandb_protocol::keyspace::DEFAULT_KEYSPACE;
+use trandb_protocol::keyspace::KeyKind;
+use trandb_protocol::partition_map::PartitionMap;
+use trandb_protocol::wire::Topology;
+use trandb_protocol::{EncodedKey, Key, KeyspaceId, NodeId, PartitionId};
 
 /// The preferred node for a request. Any other node can forward it there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,9 +132,9 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use trandb_cluster::keyspace::Placement;
-    use trandb_cluster::partition_map::Territory;
-    use trandb_cluster::{Epoch, Token};
+    use trandb_protocol::keyspace::Placement;
+    use trandb_protocol::partition_map::Territory;
+    use trandb_protocol::{Epoch, Token};
 
     fn topology(nodes: &[(u64, &str)]) -> Topology {
         Topology {

@@ -5,7 +5,7 @@ use crate::client::Client;
 use crate::txn::Txn;
 use futures_util::stream::{self, Stream};
 use std::time::Duration;
-use trandb_cluster::wire::{Entry, Page, ScanRequest};
+use trandb_protocol::wire::{Entry, Page, ScanRequest};
 
 /// The pages of one scan, see [`Client::pages`] and [`Txn::pages`]. Fetches a page when asked for it, never ahead.
 pub struct Pages {

@@ -5,9 +5,9 @@ use crate::client::Client;
 use bytes::Bytes;
 use futures_util::stream::{self, Stream};
 use std::collections::VecDeque;
-use trandb_cluster::extension::Extension;
-use trandb_cluster::feed::{FeedChange, FeedPosition, WatchPage, WatchRequest, Watched};
-use trandb_cluster::{NodeId, Timestamp, wire};
+use trandb_protocol::extension::Extension;
+use trandb_protocol::feed::{FeedChange, FeedPosition, WatchPage, WatchRequest, Watched};
+use trandb_protocol::{NodeId, Timestamp, codec};
 
 /// The interval of progress events on an idle feed, unless the client's timeout is short.
 const PROGRESS_MS: u128 = 1000;
@@ -99,7 +99,7 @@ impl Watch {
                 return Ok(event);
             }
             let page = self.client.extension(Extension::Watch(self.request.clone()), self.node).await?;
-            let page: WatchPage = wire::decode(&page)?;
+            let page: WatchPage = codec::decode(&page)?;
             if self.request.schema_events && !page.schema_events {
                 return Err(Error::invalid(format!("{} has no schema events: upgrade it", page.node)));
             }

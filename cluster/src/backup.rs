@@ -122,3 +122,6 @@ pub fn metadata_at(chain: &[Manifest], at: Timestamp) -> Result<Metadata, String
     }
     Ok(metadata)
 }
+
+crate::messages!(Vec<Record>);
+crate::messages!(rare: Manifest);

@@ -1,5 +1,7 @@
 //! The log entries of a data partition, and the results of applying them.
 
+pub use trandb_protocol::condition::Condition;
+
 use crate::change::{Change, Misfit};
 use crate::key::EncodedKey;
 use crate::times::Lifetime;
@@ -7,27 +9,6 @@ use crate::timestamp::Timestamp;
 use crate::txn::{Blocker, TxnApplied, TxnEntry};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-/// The precondition of a write.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Condition {
-    /// The write is unconditional.
-    #[default]
-    Any,
-    /// The key has no live value.
-    Absent,
-    /// The key has a live value of any version.
-    Present,
-    /// The key's live value has exactly this version.
-    Version(Timestamp),
-}
-
-impl Condition {
-    /// Whether the write is unconditional. Messages and logs then omit the condition.
-    pub fn is_any(&self) -> bool {
-        *self == Self::Any
-    }
-}
 
 /// One write of a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,6 @@
 //! keyspaces separate these ranges, and their count does not grow with the drops.
 
 use crate::ids::KeyspaceId;
-use crate::system::SystemState;
 use serde::{Deserialize, Serialize};
 
 /// See the [module](self). The ranges include both ends, are in order, and are not adjacent.
@@ -12,12 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct Forgotten(Vec<(u32, u32)>);
 
 impl Forgotten {
-    /// All keyspaces that a state of the system group has forgotten.
-    pub fn of(state: &SystemState) -> Self {
-        let listed = state.keyspaces.iter().map(|(_, id)| id).chain(state.dropped_keyspaces.iter());
-        Self::up_to(state.last_keyspace, listed.copied())
-    }
-
     /// The numbers from 1 to `last`, except those of the listed keyspaces.
     pub(crate) fn up_to(last: u32, listed: impl Iterator<Item = KeyspaceId>) -> Self {
         let numbers = listed.map(KeyspaceId::number).filter(|number| *number <= last);

@@ -9,8 +9,8 @@
 //! serde cannot pass the message's buffer down to a field, so the buffer is stored in a thread-local for the
 //! duration of the call. Fields that are decoded without it, or from text formats, are copied.
 
+use crate::codec::{Message, decode};
 use crate::error::Error;
-use crate::wire::Message;
 use bytes::Bytes;
 use serde::de::{Deserializer, Visitor};
 use serde::ser::Serializer;
@@ -38,11 +38,11 @@ pub fn decode_sharing<T: Message>(message: &Bytes) -> Result<T, Error> {
     }
     // Nearly all messages are small, and have nothing that could be shared.
     if message.len() < SHARE_BYTES_MIN {
-        return crate::wire::decode(message);
+        return decode(message);
     }
     MESSAGE.set(Some(message.clone()));
     let _cleared = Cleared;
-    crate::wire::decode(message)
+    decode(message)
 }
 
 fn share(bytes: &[u8]) -> Bytes {
@@ -174,9 +174,7 @@ mod tests {
     fn nothing_is_shared_with_a_message_that_was_decoded_before() {
         assert_eq!(shared(&[SHARE_BYTES_MIN]), [true]);
         let message = Bytes::from(encode(&command(&[SHARE_BYTES_MIN])));
-        let Command::Write(batch) = crate::wire::decode(&message).expect("decodes") else {
-            panic!("another kind")
-        };
+        let Command::Write(batch) = decode(&message).expect("decodes") else { panic!("another kind") };
         let value = batch.writes[0].value.as_ref().expect("a value");
         assert!(!message.as_ptr_range().contains(&value.as_ptr()));
     }

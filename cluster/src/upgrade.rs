@@ -81,6 +81,8 @@ impl UpgradeStatus {
     }
 }
 
+crate::messages!(rare: UpgradeFrame, UpgradeStatus);
+
 #[cfg(test)]
 mod tests {
     use super::*;

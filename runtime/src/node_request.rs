@@ -156,4 +156,4 @@ pub struct Profile {
     pub bytes: Bytes,
 }
 
-trandb_cluster::messages!(NodeRequest, ReloadReport, LogPage, Profile);
+trandb_cluster::messages!(rare: NodeRequest, ReloadReport, LogPage, Profile);

@@ -14,7 +14,7 @@ use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::tls::NoTlsStream;
 use tokio_postgres::types::{BorrowToSql, ToSql, Type};
 use tokio_postgres::{Config, NoTls, Row, Statement};
-use trandb_cluster::extension::{SESSION_STATE, TRANSACTION_STATUS};
+use trandb_protocol::extension::{SESSION_STATE, TRANSACTION_STATUS};
 
 /// Prepared statements that a connection keeps. At the limit it closes them all.
 const STATEMENTS_MAX: usize = 256;
@@ -170,7 +170,7 @@ impl Connection {
                     .is_some_and(|report| report.routine() == Some("RevalidateCachedQuery")) =>
             {
                 self.statements.clear();
-                error.code = trandb_cluster::ErrorCode::Conflict;
+                error.code = trandb_protocol::ErrorCode::Conflict;
             }
             _ => {}
         }

@@ -3,7 +3,7 @@
 use crate::Error;
 use std::error::Error as _;
 use tokio_postgres::error::DbError;
-use trandb_cluster::ErrorCode;
+use trandb_protocol::ErrorCode;
 
 /// A failed SQL call.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_postgres::types::BorrowToSql;
-use trandb_cluster::ErrorCode;
+use trandb_protocol::ErrorCode;
 
 /// The SQLSTATE of statements that follow a failed one.
 const IN_FAILED_TRANSACTION: &str = "25P02";

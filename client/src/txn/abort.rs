@@ -15,9 +15,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
-use trandb_cluster::NodeId;
-use trandb_cluster::txn::{TxnId, TxnRequest};
-use trandb_cluster::wire::{Request, TraceContext};
+use trandb_protocol::NodeId;
+use trandb_protocol::txn::{TxnId, TxnRequest};
+use trandb_protocol::wire::{Request, TraceContext};
 
 /// How long one attempt to abort may take, and how long a blocking caller waits for it.
 pub(super) const ABORT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -10,13 +10,13 @@ use crate::routing::Target;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::command::Condition;
-use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{
+use trandb_protocol::condition::Condition;
+use trandb_protocol::times::Lifetime;
+use trandb_protocol::txn::{
     Isolation, TxnBatch, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite,
 };
-use trandb_cluster::wire::{Page, Request, Response, ScanRequest, Versioned};
-use trandb_cluster::{ErrorCode, NodeId, Timestamp};
+use trandb_protocol::wire::{Page, Request, Response, ScanRequest, Versioned};
+use trandb_protocol::{ErrorCode, NodeId, Timestamp};
 
 /// Operations for [`Client::batch`], in order; each sees those before it.
 ///

@@ -18,9 +18,9 @@ use crate::dispatch::mismatch;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::txn::{TxnOutcome, TxnRequest, TxnResponse};
-use trandb_cluster::wire::Response;
-use trandb_cluster::{ErrorCode, Timestamp};
+use trandb_protocol::txn::{TxnOutcome, TxnRequest, TxnResponse};
+use trandb_protocol::wire::Response;
+use trandb_protocol::{ErrorCode, Timestamp};
 
 /// The delay between an outcome that is still open and the next commit. The coordinator may still be committing.
 pub(super) const OPEN_PAUSE: Duration = Duration::from_millis(20);

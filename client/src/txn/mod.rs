@@ -40,12 +40,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
-use trandb_cluster::change::Change;
-use trandb_cluster::command::Condition;
-use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Isolation, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
-use trandb_cluster::wire::{Page, Request, Response, ScanRequest, TraceContext, Versioned};
-use trandb_cluster::{ErrorCode, Timestamp};
+use trandb_protocol::change::Change;
+use trandb_protocol::condition::Condition;
+use trandb_protocol::times::Lifetime;
+use trandb_protocol::txn::{Isolation, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
+use trandb_protocol::wire::{Page, Request, Response, ScanRequest, TraceContext, Versioned};
+use trandb_protocol::{ErrorCode, Timestamp};
 
 /// An open transaction. Clones are handles to the same one; when the last is dropped before a commit has returned, it is
 /// aborted in the background.

@@ -11,10 +11,10 @@ use crate::routing::Target;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-use trandb_cluster::Timestamp;
-use trandb_cluster::limits::TXN_NAME_MS_MAX;
-use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::wire::Response;
+use trandb_protocol::Timestamp;
+use trandb_protocol::limits::TXN_NAME_MS_MAX;
+use trandb_protocol::txn::{TxnRequest, TxnResponse};
+use trandb_protocol::wire::Response;
 
 /// The number of IDs that are fetched at once.
 const BLOCK_SIZE: u32 = 256;

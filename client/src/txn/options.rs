@@ -1,8 +1,8 @@
 //! The options of a transaction.
 
 use std::time::Duration;
-use trandb_cluster::Timestamp;
-use trandb_cluster::txn::{Isolation, TxnRequest};
+use trandb_protocol::Timestamp;
+use trandb_protocol::txn::{Isolation, TxnRequest};
 
 /// The options of a transaction. The default is strictly serializable and read-write.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use super::{Txn, WriteGuard};
 use crate::Error;
 use crate::client::Client;
-use trandb_cluster::ErrorCode;
-use trandb_cluster::txn::TxnOp;
-use trandb_cluster::wire::ScanRequest;
+use trandb_protocol::ErrorCode;
+use trandb_protocol::txn::TxnOp;
+use trandb_protocol::wire::ScanRequest;
 
 impl Client {
     /// Deletes a range in one serializable transaction, and returns the number of deleted keys. The range needs a prefix or a bound.

@@ -7,7 +7,7 @@ use crate::client::Client;
 use crate::routing::Target;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::ErrorCode;
+use trandb_protocol::ErrorCode;
 
 impl Client {
     /// Runs a closure in a strictly serializable transaction and commits it. After a conflict or the loss of a node, it backs off and

@@ -94,7 +94,7 @@ async fn a_frozen_first_address_delays_nothing() {
 #[tokio::test(start_paused = true)]
 async fn follower_reads_go_to_the_first_address_unless_it_is_slow() {
     // The fake returns the key as the response.
-    let key = trandb_cluster::wire::encode(&None::<trandb_client::Versioned>);
+    let key = trandb_protocol::codec::encode(&None::<trandb_client::Versioned>);
     for leader_hints in [true, false] {
         for (delay_ms, is_used) in [(0, true), (100, true), (1500, false)] {
             let net = net_of(&[("a", 7), ("b", 7), ("c", 7)]);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_client::{Entry, Error, NodeId, Page, Request, Response, Timestamp, TxnId, TxnOutcome, Versioned};
-use trandb_cluster::txn::{TxnOp, TxnRequest, TxnResponse};
+use trandb_protocol::txn::{TxnOp, TxnRequest, TxnResponse};
 
 /// Clones share their state.
 #[derive(Clone)]

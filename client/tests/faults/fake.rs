@@ -16,9 +16,10 @@ use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use trandb_client::*;
-use trandb_cluster::extension::{Extension, ExtensionFrame};
-use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_cluster::wire::{self, Hello, PROTOCOL};
+use trandb_protocol::codec;
+use trandb_protocol::extension::{Extension, ExtensionFrame};
+use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_protocol::wire::{Hello, PROTOCOL};
 
 /// A node's reaction to a frame.
 pub(crate) enum Reaction {
@@ -150,7 +151,7 @@ impl Net {
             let (node, script) =
                 self.nodes.lock().expect("no test thread panics with it").get(&addr)?.clone();
             if !greeted {
-                let hello: Hello = wire::decode(&frame).expect("a hello comes first");
+                let hello: Hello = codec::decode(&frame).expect("a hello comes first");
                 assert_eq!(hello.protocol, PROTOCOL);
                 let welcome = match script(None) {
                     Reaction::Answer(_) => ServerFrame::Welcome(Welcome {
@@ -209,12 +210,12 @@ impl Net {
 
 /// Scripts see a follower read as a get.
 fn decode_request(frame: &[u8]) -> RequestFrame {
-    match wire::decode(frame) {
+    match codec::decode(frame) {
         Ok(ExtensionFrame { id, deadline_ms, extension: Extension::Read(read) }) => {
             let body = Request::Get { key: read.key, at: None, keyspace: read.keyspace };
             RequestFrame { id, deadline_ms, trace: None, body }
         }
-        _ => wire::decode(frame).expect("a request"),
+        _ => codec::decode(frame).expect("a request"),
     }
 }
 
@@ -232,7 +233,7 @@ async fn release<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 async fn send<S: AsyncRead + AsyncWrite + Unpin>(framed: &mut Server<S>, frame: ServerFrame) -> Option<()> {
-    framed.send(Bytes::from(wire::encode(&frame))).await.ok()
+    framed.send(Bytes::from(codec::encode(&frame))).await.ok()
 }
 
 /// An answer that shows which request it belongs to: a get's value is its key.

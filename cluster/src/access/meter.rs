@@ -3,24 +3,8 @@
 //! A user may burst one second's allowance beyond the limit, and must then wait. A single request is admitted
 //! regardless of its size; a larger one lengthens the following wait.
 
-use serde::{Deserialize, Serialize};
+use super::Rate;
 use std::time::Duration;
-
-/// Per-second limits on one node; none means unlimited.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rate {
-    /// Operations.
-    pub requests: Option<u64>,
-    /// Bytes of keys and values, written and read.
-    pub bytes: Option<u64>,
-}
-
-impl Rate {
-    /// Whether there is no limit.
-    pub fn is_unlimited(&self) -> bool {
-        *self == Self::default()
-    }
-}
 
 /// The remaining allowance under one rate limit.
 #[derive(Debug, Default, Clone, Copy)]

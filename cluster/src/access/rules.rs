@@ -1,13 +1,12 @@
 //! The access rules against which requests are checked. They are rebuilt with each partition map.
 
-use super::{Access, Login, Proof, Rate, Right, SignedIn, UserId, UserLimits};
+use super::{Access, Login, Proof, Rate, Right, SignedIn, TokenDigest, UserId, UserLimits};
 use crate::change::Change;
 use crate::command::Write;
 use crate::error::Error;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::keyspace::{KeyspaceNames, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
-use crate::system::TokenDigest;
 use crate::version::ClusterVersion;
 use crate::wire::KeyOp;
 use std::collections::BTreeMap;

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
 // Requests.
-crate::messages!(ControlCall);
+crate::messages!(rare: ControlCall);
 
 // Answers.
-crate::messages!(Result<ControlAnswer, String>);
+crate::messages!(rare: Result<ControlAnswer, String>);
 
 /// A control request to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]

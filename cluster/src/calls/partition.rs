@@ -14,22 +14,19 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 // Requests.
-crate::messages!(
-    Execute,
-    ScanCall,
-    HistoryScan,
-    TxnCall,
-    LockCall,
-    GroupMessage,
-    PeerCall,
-    DigestCall,
-    NodeId,
-    SuspectCall,
-    TransferCall
-);
+crate::messages!(Execute, ScanCall, HistoryScan, TxnCall, LockCall, GroupMessage, PeerCall, NodeId);
+crate::messages!(rare: DigestCall, SuspectCall, TransferCall);
 
 // Answers.
-crate::messages!(Answer<Vec<Result<KeyResult, Error>>>, Answer<RangePage>, Answer<HistoryPage>, Answer<TxnApplied>, Answer<LockAnswer>, Option<(u64, Timestamp)>, DigestReply, Result<TransferAnswer, String>);
+crate::messages!(
+    Answer<Vec<Result<KeyResult, Error>>>,
+    Answer<RangePage>,
+    Answer<HistoryPage>,
+    Answer<TxnApplied>,
+    Answer<LockAnswer>,
+    Option<(u64, Timestamp)>
+);
+crate::messages!(rare: DigestReply, Result<TransferAnswer, String>);
 
 /// A message between replicas.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -5,23 +5,18 @@
 
 mod checkpoint;
 mod holds;
-mod request;
 mod slots;
-mod spec;
 mod standby;
 
 pub use checkpoint::{BackupCheckpoint, Checkpoint, RestoreCheckpoint, ScanCursor};
 pub use holds::{HoldExpiry, LossReason, LostHold, Shortage};
 pub(crate) use holds::{is_job_hold, is_standby_hold};
-pub use request::{BackupView, JobRequest, JobResponse, JobView};
 pub use slots::{Consumed, SLOT_LEASE_MS, SLOTS_MAX, Slot, SlotCommand, SlotOwner, SlotProgress, Slots};
 pub(crate) use slots::{slot_hold, slot_of_hold};
-pub use spec::{
-    COMPRESSION_LEVELS, Destination, HOLD_MS_DEFAULT, JobOptions, JobSpec, Primary, Recurrence, RestorePoint,
-    RestoreScope, S3Credentials, Schedule,
-};
-pub use standby::{StandbyAlert, StandbyChange, StandbyState, replicated_name};
+pub use standby::{StandbyState, replicated_name};
 pub use trandb_api::SlotRefusal;
+pub use trandb_protocol::jobs::*;
+pub use trandb_protocol::replication::Primary;
 
 use crate::access::Access;
 use crate::ids::{ClusterId, KeyspaceId, NodeId};
@@ -36,54 +31,6 @@ use std::collections::BTreeMap;
 
 /// How long the hold of a running job lasts after its last progress report.
 pub const JOB_HOLD_MS: u64 = 120_000;
-
-/// The state of a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum JobState {
-    /// It runs, or waits for a node to claim it.
-    Running,
-    /// A standby applies its last changes.
-    Promoting,
-    /// It is complete.
-    Succeeded,
-    /// It ended with an error.
-    Failed,
-    /// An administrator ended it.
-    Canceled,
-}
-
-impl JobState {
-    /// All states.
-    pub const ALL: [Self; 5] =
-        [Self::Running, Self::Promoting, Self::Succeeded, Self::Failed, Self::Canceled];
-
-    /// Whether the job has not ended.
-    pub fn is_active(self) -> bool {
-        matches!(self, Self::Running | Self::Promoting)
-    }
-
-    /// The name that users see.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Promoting => "promoting",
-            Self::Succeeded => "succeeded",
-            Self::Failed => "failed",
-            Self::Canceled => "canceled",
-        }
-    }
-}
-
-/// The progress of a job.
-#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
-    /// Bytes processed.
-    pub done: u64,
-    /// An estimate of all bytes; zero if unknown.
-    pub total: u64,
-    /// The current step, the last error, or the result.
-    pub message: String,
-}
 
 /// The state of a standby after its initial copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -267,15 +214,6 @@ pub enum JobCommand {
     Role(u128, RoleCommand),
     /// A session changes the replication slot with this name. Needs cluster version 11.
     Slot(String, SlotOwner, SlotCommand),
-}
-
-/// One attempt of one job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attempt {
-    /// The job's ID.
-    pub job: u64,
-    /// From 1 on.
-    pub number: u32,
 }
 
 /// A change by the node that runs a job.

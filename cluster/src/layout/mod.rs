@@ -1,12 +1,12 @@
 //! The system group's record of splits, merges, zones, drains and settings. Needs cluster version 5.
 
-mod request;
 mod sharing;
 
-pub use request::{
-    FollowerRead, LayoutReport, LayoutRequest, MoveReport, NodeReport, PartitionReport, ReshapeReport,
-};
 pub use sharing::{Base, Sharing};
+pub use trandb_protocol::layout::{
+    Departure, FollowerRead, LayoutReport, LayoutRequest, MoveReport, NodeReport, PartitionReport,
+    ReshapeReport,
+};
 
 use crate::colocation::{Colocation, Relocation};
 use crate::ids::{KeyspaceId, NodeId, PartitionId};
@@ -67,16 +67,6 @@ pub struct Reshape {
     /// None if all data is copied, as before cluster version 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sharing: Option<Sharing>,
-}
-
-/// Why a node gives up its replicas.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Departure {
-    /// It stays a member.
-    Drain,
-    /// It then stops, and is removed.
-    Decommission,
 }
 
 /// A change of the [`Layout`]. Applying one twice in a row is the same as once.

@@ -2,26 +2,14 @@
 //!
 //! Leaders spread as soon as size or load calls for it. They return only once both have been far lower for `merge.idle_after`.
 
+use crate::colocation::Spread;
 use crate::ids::PartitionId;
 use crate::settings::{MERGE_AFTER, SPLIT_BYTES, SPLIT_RATE, Settings};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The pause before a leadership transfer is repeated. It doubles up to the maximum, because each attempt delays the partition's writes.
 const PAUSE_MS: u64 = 1000;
 const PAUSE_MS_MAX: u64 = 64_000;
-
-/// Why leaders have left the oracle's node. Later variants spread more.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Spread {
-    /// They have not.
-    #[default]
-    No,
-    /// The cluster has much data. The leaders of databases that have one partition stay.
-    BySize,
-    /// The node was overloaded at so many requests per second.
-    ByLoad(u64),
-}
 
 /// The measurements that [`Spread`] depends on.
 #[derive(Debug, Clone, Copy, Default)]
@@ -34,16 +22,14 @@ pub struct ClusterLoad {
     pub is_overloaded: bool,
 }
 
-impl Spread {
-    fn wanted(self, load: ClusterLoad, settings: &Settings) -> Self {
-        let is_busy = load.is_overloaded || settings.explicit(SPLIT_RATE).is_some_and(|max| load.rate > max);
-        let bytes_max = settings.get(SPLIT_BYTES) / if self == Self::No { 1 } else { 2 };
-        match self {
-            Self::ByLoad(peak) if is_busy || load.rate * 4 > peak => self,
-            _ if is_busy => Self::ByLoad(load.rate),
-            _ if load.bytes > bytes_max => Self::BySize,
-            _ => Self::No,
-        }
+fn wanted(current: Spread, load: ClusterLoad, settings: &Settings) -> Spread {
+    let is_busy = load.is_overloaded || settings.explicit(SPLIT_RATE).is_some_and(|max| load.rate > max);
+    let bytes_max = settings.get(SPLIT_BYTES) / if current == Spread::No { 1 } else { 2 };
+    match current {
+        Spread::ByLoad(peak) if is_busy || load.rate * 4 > peak => current,
+        _ if is_busy => Spread::ByLoad(load.rate),
+        _ if load.bytes > bytes_max => Spread::BySize,
+        _ => Spread::No,
     }
 }
 
@@ -65,7 +51,7 @@ impl Gathering {
         load: ClusterLoad,
         settings: &Settings,
     ) -> Option<Spread> {
-        let wanted = current.wanted(load, settings);
+        let wanted = wanted(current, load, settings);
         if wanted >= current {
             self.calm_since = None;
             return (wanted > current).then_some(wanted);

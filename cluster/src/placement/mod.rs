@@ -6,17 +6,17 @@
 mod balance;
 mod cpu;
 mod gathering;
-mod moves;
 mod ring;
 mod shape;
 
 pub use cpu::{CpuMeter, CpuReport, CpuUse};
-pub use gathering::{ClusterLoad, Gathering, Spread};
-pub use moves::{Move, Reason};
+pub use gathering::{ClusterLoad, Gathering};
 pub use shape::{
     Members, Presence, STAY_MS, SYSTEM_VOTERS_MAX, is_overtaken, shape_partition, shape_system,
     shape_system_among,
 };
+pub use trandb_protocol::colocation::Spread;
+pub use trandb_protocol::layout::{Move, Reason};
 
 use crate::ids::{NodeId, PartitionId};
 use crate::key::Token;

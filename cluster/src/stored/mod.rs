@@ -10,7 +10,8 @@ use crate::{Error, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-crate::messages!(Applied, MembershipAt, StoredMeta, StoredVote);
+crate::messages!(Applied, StoredVote);
+crate::messages!(rare: MembershipAt, StoredMeta);
 
 /// A vote as stored in the log.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use crate::system::SystemState;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-crate::messages!(Meta, OldLogId, OldMembership, OldVote);
+crate::messages!(rare: Meta, OldLogId, OldMembership, OldVote);
 
 /// The entry that every group's log begins after.
 pub const FOUNDING: LogId = LogId { term: 1, index: 1 };

@@ -4,9 +4,9 @@
 //! moment at which a write gets its timestamp. The oracle issues timestamps only to nodes that know the current fence. Every accepted
 //! write therefore has a timestamp from before the fence, and a history scan up to any later timestamp includes it.
 
-use super::Roles;
+use super::{FenceState, Roles};
 use crate::ids::{ClusterId, KeyspaceId};
-use crate::jobs::Primary;
+use crate::replication::Primary;
 use crate::timeline::Origin;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -63,19 +63,6 @@ impl WriteFence {
     pub fn admits(self, keyspace: KeyspaceId) -> bool {
         keyspace.number() > self.last_keyspace
     }
-}
-
-/// The state of one switchover at the primary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FenceState {
-    /// It has had no effect.
-    Open,
-    /// The primary is read-only.
-    Fenced,
-    /// The primary is a standby.
-    Demoted,
-    /// It has ended, and can have no further effect.
-    Released,
 }
 
 impl Roles {

@@ -16,20 +16,17 @@
 
 mod driver;
 mod fence;
-mod request;
 
 pub use driver::{Step, Switchover};
-pub use fence::{Demoted, FENCE_MS, FENCED, Fence, FenceState, WriteFence};
-pub use request::{
-    Awaited, Demotion, NEEDS_VERSION_8, PromotionRequest, Reverse, SwitchoverCall, SwitchoverReply,
-    SwitchoverRequest, explain_old_release,
-};
+pub use fence::{Demoted, FENCE_MS, FENCED, Fence, WriteFence};
+pub use trandb_protocol::replication::switchover::*;
 
 use crate::ids::{ClusterId, NodeId};
-use crate::jobs::{Attempt, Primary};
+use crate::replication::Primary;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
+use trandb_protocol::jobs::Attempt;
 
 /// The system group's state of promotions and switchovers.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,13 +15,10 @@
 //! out nodes that connect by mistake; the secret protects against attackers.
 
 use super::{NodeInfo, SystemState};
+use crate::access::TokenDigest;
 use crate::ids::{InstanceId, NodeId};
 use crate::limits::INVITATIONS_MAX;
 use serde::{Deserialize, Serialize};
-
-/// The SHA-256 digest of a token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TokenDigest(pub [u8; 32]);
 
 /// The invitee of an invitation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

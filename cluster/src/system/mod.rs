@@ -16,8 +16,10 @@ mod standby;
 mod switchover;
 mod timelines;
 
+pub use crate::access::TokenDigest;
+use crate::forgotten::Forgotten;
 pub use crate::keyspace::DEFAULT_KEYSPACE;
-pub use admission::{Admission, Guest, Invitation, Shown, TokenDigest};
+pub use admission::{Admission, Guest, Invitation, Shown};
 pub use dropped_names::DroppedNames;
 
 use crate::access::{Access, AccessCommand};
@@ -361,4 +363,14 @@ pub enum SystemApplied {
     LayoutChanged(Epoch),
     /// All revocations, with the new one.
     LocksRevoked(Arc<Revocations>),
+}
+
+crate::messages!(rare: SystemCommand);
+
+impl Forgotten {
+    /// All keyspaces that a state of the system group has forgotten.
+    pub fn of(state: &SystemState) -> Self {
+        let listed = state.keyspaces.iter().map(|(_, id)| id).chain(state.dropped_keyspaces.iter());
+        Self::up_to(state.last_keyspace, listed.copied())
+    }
 }

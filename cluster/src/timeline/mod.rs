@@ -22,6 +22,7 @@ mod tag;
 mod tests;
 
 pub use tag::{Side, TAGGED_GRANT_MAX, Tag};
+pub use trandb_protocol::timeline::{Origin, TimelineId};
 
 use crate::fault::{Planted, is_planted};
 use crate::timestamp::Timestamp;
@@ -33,20 +34,6 @@ const KEPT_MIN: usize = 256;
 
 /// Timelines that are kept at most. Positions in older ones are refused as [`Foreign::Forgotten`].
 const KEPT_MAX: usize = 4096;
-
-/// A timeline's random ID.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct TimelineId(pub u64);
-
-/// The history in which a position was taken.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
-    /// A timeline that had not ended at the position.
-    pub timeline: TimelineId,
-    /// The log index of a job command that was applied before that timeline ended, or zero.
-    pub revision: u64,
-}
 
 /// The timestamps that one leader of the system group has issued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,9 +4,9 @@ use super::{Grant, Keep, LockMode, TxnId};
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
-use crate::wire::Versioned;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use trandb_protocol::read::Versioned;
 
 /// The lock requested on one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

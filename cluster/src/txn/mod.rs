@@ -1,4 +1,4 @@
-//! Transactions: the types shared by clients, gateways, coordinators and partitions.
+//! Transactions: coordinators, locks, and the steps of a commit. [`trandb_protocol::txn`] has the client's requests.
 
 pub mod commit;
 mod coordinator;
@@ -7,10 +7,7 @@ mod lock_request;
 mod lock_spans;
 mod locks;
 mod names;
-mod range_delete;
-mod request;
 mod revocations;
-mod sql_op;
 mod step;
 mod waits;
 
@@ -26,33 +23,16 @@ pub use lock_request::{
 pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
 pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
-pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
-pub use sql_op::SqlOp;
 pub use step::{
     Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
 };
-pub use trandb_api::txn::{Isolation, Keep, LockMode, TxnId};
 pub use trandb_api::{ABORTED_BY_INQUIRY, AbortCause};
+pub use trandb_protocol::txn::*;
 
 pub use waits::{PROBE_MAX, Probe, Probed, Tickets, Waits};
 
 use crate::timestamp::Timestamp;
-use serde::{Deserialize, Serialize};
 
 /// The version that a transaction sees for its own uncommitted writes.
 pub const OWN_VERSION: Timestamp = Timestamp::ZERO;
-
-/// The known status of a transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TxnOutcome {
-    /// It accepts operations, or its commit is in progress.
-    Open,
-    /// It committed at this timestamp.
-    Committed(Timestamp),
-    /// It was aborted for this reason, and has no effect.
-    Aborted(String),
-    /// It ended before the retention period for outcomes.
-    Unknown,
-}

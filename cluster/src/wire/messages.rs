@@ -1,29 +1,39 @@
-//! The public types that implement [`Message`](super::Message). `calls` and `stored` list those that need the `raft` feature.
+//! The public types that implement [`Message`]. `calls` and `stored` list those that need the `raft` feature.
 
-use super::{Hello, RequestFrame, Response, ServerFrame, Versioned};
+use super::{DecodeError, Fields, Hello, Message, Page, RequestFrame, Response, ServerFrame, Versioned};
 use crate::colocation::DatabasePlacement;
 use crate::command::Command;
-use crate::extension::{ExtensionFrame, SqlFrame};
-use crate::feed::WatchPage;
-use crate::jobs::{JobResponse, JobSpec};
-use crate::layout::LayoutReport;
-use crate::replication::ReplicationResponse;
-use crate::system::SystemCommand;
+use crate::extension::{ExtensionFrame, Part, SqlFrame};
+use crate::messages;
 use crate::timestamp::Timestamp;
-use crate::upgrade::{UpgradeFrame, UpgradeStatus};
-use crate::{backup, messages};
+use trandb_protocol::feed::WatchPage;
+use trandb_protocol::jobs::{JobResponse, JobSpec};
+use trandb_protocol::layout::LayoutReport;
+use trandb_protocol::regions::PolicyReport;
+use trandb_protocol::replication::ReplicationResponse;
 
-messages!((), bool, u8, u16, u32, u64, String, Option<Timestamp>);
+/// Reuses the codecs that `trandb-protocol` has compiled.
+macro_rules! reused {
+    ($($message:ty),*) => {$(
+        impl Message for $message {
+            #[inline]
+            fn encode_into(&self, out: &mut Vec<u8>, fields: Fields) {
+                trandb_protocol::codec::Message::encode_into(self, out, fields);
+            }
 
-// Frames of the native protocol.
-messages!(Hello, RequestFrame, ExtensionFrame, SqlFrame, UpgradeFrame, ServerFrame, Response);
+            #[inline]
+            fn decode_from(bytes: &[u8]) -> Result<Self, DecodeError> {
+                trandb_protocol::codec::Message::decode_from(bytes)
+            }
+        }
+    )*};
+}
 
-// Responses to extension and upgrade frames.
-messages!(JobResponse, LayoutReport, Option<Versioned>, ReplicationResponse, UpgradeStatus, WatchPage);
-messages!(Vec<DatabasePlacement>, Vec<crate::regions::PolicyReport>, super::Page);
+reused!(RequestFrame, ServerFrame, Response, Hello, ExtensionFrame, SqlFrame);
+reused!((), u32, u64, Option<Timestamp>, Option<Versioned>, Page, Part, WatchPage);
+reused!(JobResponse, LayoutReport, ReplicationResponse, Vec<DatabasePlacement>, Vec<PolicyReport>);
 
-// Log entries. A job specification is encoded by itself to check its size.
-messages!(Command, SystemCommand, JobSpec);
+messages!(bool, u8, u16, String, Command);
 
-// Backup files.
-messages!(backup::Manifest, Vec<backup::Record>);
+// A job specification is encoded by itself to check its size.
+messages!(rare: JobSpec);

@@ -45,4 +45,4 @@ impl MonitoringRequest {
     }
 }
 
-trandb_cluster::messages!(History, HotPartitions, Forecast);
+trandb_cluster::messages!(rare: History, HotPartitions, Forecast);

@@ -8,7 +8,7 @@ mod transact;
 use super::coordinator::Coordinator;
 use super::*;
 use trandb_client::{Batch, BatchResult, Txn, TxnOptions, TxnOutcome};
-use trandb_cluster::txn::{TxnOp, TxnRequest};
+use trandb_protocol::txn::{TxnOp, TxnRequest};
 
 /// A node with a coordinator. `intercept` can override the reaction to a transaction request: it gets the request and the number of earlier
 /// requests of the same kind.

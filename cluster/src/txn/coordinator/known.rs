@@ -4,7 +4,7 @@ use super::Coordinator;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use crate::txn::{LockMode, LockedValue, OWN_VERSION};
-use crate::wire::Versioned;
+use trandb_protocol::read::Versioned;
 
 /// Maximum number of cached locked values; the oldest are evicted first. The same limit applies to values read at the snapshot.
 pub const KNOWN_VALUES_MAX: usize = 64;

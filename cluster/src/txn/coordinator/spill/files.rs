@@ -3,13 +3,13 @@
 //! Reads and writes block on the storage, so the coordinator describes them and another thread runs them.
 
 use super::layers::{Layer, Layers, Undone};
+use crate::codec::{self, Fields, Message};
 use crate::history::HistoryScan;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::run::{self, Access, Entry, Run, RunBuilder, RunError, RunScan};
 use crate::timestamp::Timestamp;
 use crate::txn::KeySpan;
-use crate::wire::{self, Fields, Message};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::slice::from_ref;
@@ -57,7 +57,7 @@ impl SpillFile {
     }
 
     fn decode(&self, record: &[u8]) -> Result<Vec<Layer>, RunError> {
-        let layers = wire::decode::<Layers>(record);
+        let layers = codec::decode::<Layers>(record);
         layers.map(|layers| layers.0).map_err(|error| RunError::damaged(self.run.id(), error.message))
     }
 }
