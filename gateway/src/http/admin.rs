@@ -14,7 +14,7 @@ use trandb_cluster::jobs::{JobRequest, JobResponse, JobView};
 use trandb_cluster::layout::{LayoutReport, LayoutRequest};
 use trandb_cluster::regions::{Compliance, PolicyReport, PolicyRequest};
 use trandb_cluster::upgrade::UpgradeRequest;
-use trandb_cluster::wire::{VerifiedPartition, VerifyReport, decode};
+use trandb_cluster::wire::{CheckpointReport, VerifiedPartition, VerifyReport, decode};
 use trandb_cluster::{Error, NodeId};
 
 /// The document at `/openapi.json`.
@@ -144,19 +144,14 @@ pub(super) async fn verify(State(http): State<Arc<Http>>, request: Request) -> R
     no_parameters(&request)?;
     let info = RequestInfo::of(&request);
     let report = info.run(&http, false, |context| http.backend.verify(context)).await??;
-    Ok(json(StatusCode::OK, &report_body(&report)))
+    Ok(json(StatusCode::OK, &verify_body(&report)))
 }
 
 pub(super) async fn checkpoint(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let info = RequestInfo::of(&request);
     let report = info.run(&http, false, |context| http.backend.checkpoint(context)).await??;
-    let replicas = report.replicas.iter().map(|(partition, node, reached)| match reached {
-        Ok(index) => json!({ "partition": partition, "node": node, "index": index }),
-        Err(reason) => json!({ "partition": partition, "node": node, "error": reason }),
-    });
-    let body = json!({ "complete": report.complete, "replicas": replicas.collect::<Vec<_>>() });
-    Ok(json(StatusCode::OK, &body))
+    Ok(json(StatusCode::OK, &checkpoint_body(&report)))
 }
 
 pub(super) async fn upgrade_status(
@@ -194,7 +189,15 @@ pub(super) async fn remove_node(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn report_body(report: &VerifyReport) -> Value {
+fn checkpoint_body(report: &CheckpointReport) -> Value {
+    let replicas = report.replicas.iter().map(|(partition, node, reached)| match reached {
+        Ok(index) => json!({ "partition": partition, "node": node, "index": index }),
+        Err(reason) => json!({ "partition": partition, "node": node, "error": reason }),
+    });
+    json!({ "complete": report.complete, "replicas": replicas.collect::<Vec<_>>() })
+}
+
+fn verify_body(report: &VerifyReport) -> Value {
     let partition = |partition: &VerifiedPartition| {
         let replicas = partition.replicas.iter().map(|(node, digest)| match digest {
             Ok(digest) => json!({ "node": node, "digest": digest }),
@@ -216,4 +219,29 @@ fn report_body(report: &VerifyReport) -> Value {
 
 fn no_parameters(request: &Request) -> Result<(), Failure> {
     Query::parse(request.uri().query(), &[]).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use trandb_cluster::PartitionId;
+
+    #[test]
+    fn reports_show_the_error_of_a_replica_that_is_down() {
+        let id = PartitionId(1);
+        let replicas = vec![(NodeId(1), Ok("00ff".to_owned())), (NodeId(2), Err("down".to_owned()))];
+        let partitions = vec![VerifiedPartition { id, applied: 9, replicas, keys: 3, identical: false }];
+        assert_eq!(
+            verify_body(&VerifyReport { identical: false, partitions })["partitions"][0]["replicas"],
+            json!([{"node": 1, "digest": "00ff"}, {"node": 2, "error": "down"}])
+        );
+
+        let replicas = vec![(id, NodeId(1), Ok(7)), (id, NodeId(2), Err("down".to_owned()))];
+        assert_eq!(
+            checkpoint_body(&CheckpointReport { complete: false, replicas }),
+            json!({"complete": false, "replicas": [
+                {"partition": 1, "node": 1, "index": 7}, {"partition": 1, "node": 2, "error": "down"}
+            ]})
+        );
+    }
 }

@@ -1,14 +1,16 @@
-//! Tests of the HTTP listener over real sockets, with an in-memory database.
+//! Tests of the HTTP listener over real sockets, with a single node.
 
 use super::*;
-use crate::testing::{FakeDatabase, filled};
+use crate::testing::{STARTING, TestBackend, filled};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use trandb_cluster::Timestamp;
 use trandb_cluster::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
+mod admin;
 mod admission;
 mod changes;
 mod invitations;
@@ -18,30 +20,32 @@ mod txn;
 
 struct TestServer {
     addr: SocketAddr,
-    database: FakeDatabase,
+    database: Arc<TestBackend>,
     shutdown: CancellationToken,
     ended: tokio::task::JoinHandle<()>,
 }
 
-async fn open_with(gateway: GatewayOptions) -> TestServer {
-    open_for(gateway, Admission::default()).await
-}
-
-async fn open_for(gateway: GatewayOptions, admission: Admission) -> TestServer {
-    let database = FakeDatabase::new();
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback binds");
-    let addr = listener.local_addr().expect("bound");
-    let shutdown = CancellationToken::new();
-    let options = HttpOptions {
-        admission,
+fn http_options(gateway: GatewayOptions) -> HttpOptions {
+    HttpOptions {
+        admission: Admission::default(),
         gateway,
         metrics: Arc::new(|| "trandb_up 1\n".to_owned()),
         version: "1.2.3".to_owned(),
         commit: "abc".to_owned(),
-    };
-    let backend = Arc::new(database.clone());
-    let ended = tokio::spawn(serve(Box::new(listener), Http::new(backend, options), shutdown.clone()));
+    }
+}
+
+async fn open_on(database: Arc<TestBackend>, options: HttpOptions) -> TestServer {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback binds");
+    let addr = listener.local_addr().expect("bound");
+    let shutdown = CancellationToken::new();
+    let ended =
+        tokio::spawn(serve(Box::new(listener), Http::new(database.clone(), options), shutdown.clone()));
     TestServer { addr, database, shutdown, ended }
+}
+
+async fn open_with(gateway: GatewayOptions) -> TestServer {
+    open_on(TestBackend::serving().await, http_options(gateway)).await
 }
 
 async fn open() -> TestServer {
@@ -255,19 +259,18 @@ async fn pages_follow_their_cursor() {
 #[tokio::test]
 async fn get_reports_the_expiry_time() {
     let listener = open().await;
-    for (ttl, ends) in [("?ttl=1.5s", Some("1500")), ("?ttl=0", None), ("", None)] {
-        assert_eq!(send(&listener, "PUT", &format!("/keys/k{ttl}"), &[], b"v").await.status, 200);
-        assert_eq!(
-            get(&listener, "/keys/k").await.headers.get("x-trandb-ends").map(String::as_str),
-            ends,
-            "{ttl}"
-        );
+    for (ttl, lifetime_ms) in [("?ttl=100.5s", Some(100_500)), ("?ttl=0", None), ("", None)] {
+        let put = send(&listener, "PUT", &format!("/keys/k{ttl}"), &[], b"v").await.json();
+        let version: Timestamp = put["version"].as_str().expect("text").parse().expect("a version");
+        let ends = lifetime_ms.map(|ms: u64| (version.millis() + ms).to_string());
+        assert_eq!(get(&listener, "/keys/k").await.headers.get("x-trandb-ends"), ends.as_ref(), "{ttl}");
     }
 }
 
 #[tokio::test]
 async fn keyspaces_are_isolated() {
     let listener = open().await;
+    assert_eq!(send(&listener, "PUT", "/admin/keyspaces/other", &[], b"").await.status, 200);
     assert_eq!(send(&listener, "PUT", "/keys/k?keyspace=other", &[], b"v").await.status, 200);
     assert_eq!(get(&listener, "/keys/k").await.status, 404);
     assert_eq!(send(&listener, "GET", "/keys/k", &[("x-trandb-keyspace", "other")], b"").await.status, 200);
@@ -290,20 +293,25 @@ async fn unknown_paths_and_methods_return_problem_details() {
 
 #[tokio::test]
 async fn retryable_errors_have_retry_after() {
-    let listener = open().await;
-    let set = |error| *listener.database.failure.lock().expect("no panic") = Some(error);
-    set(Error::unavailable("partition p3 has no leader"));
-    let answer = get(&listener, "/keys/k").await;
+    let starting = open_on(TestBackend::starting(), http_options(GatewayOptions::default())).await;
+    let answer = get(&starting, "/keys/k").await;
     assert_eq!((answer.status, answer.problem()), (503, "unavailable".to_owned()));
     assert_eq!(answer.headers["retry-after"], "1");
-    let answer = get(&listener, "/readyz").await;
+    let answer = get(&starting, "/readyz").await;
     assert_eq!(answer.status, 503);
-    assert_eq!(answer.json()["reasons"][0], "partition p3 has no leader");
-    set(Error::overloaded("full"));
-    let answer = get(&listener, "/keys/k").await;
-    assert_eq!((answer.status, answer.headers["retry-after"].as_str()), (429, "1"));
-    set(Error::unknown("no answer"));
-    assert_eq!(send(&listener, "PUT", "/keys/k", &[], b"v").await.status, 504);
+    assert_eq!(answer.json()["reasons"][0], STARTING);
+
+    let listener = open().await;
+    let limit = br#"{"requests_per_second": 1}"#;
+    assert_eq!(send(&listener, "PUT", "/admin/keyspaces/slow", &[], limit).await.status, 200);
+    for _ in 0..100 {
+        let answer = get(&listener, "/keys/k?keyspace=slow").await;
+        if answer.status != 404 {
+            assert_eq!((answer.status, answer.headers["retry-after"].as_str()), (429, "1"));
+            return;
+        }
+    }
+    panic!("the rate limit was not reached");
 }
 
 #[tokio::test]
@@ -319,57 +327,10 @@ async fn requests_have_ids_and_traces() {
     let answer = send(&listener, "GET", "/keys/k", &headers, b"").await;
     assert_eq!(answer.headers["x-request-id"], "mine-7");
     assert_eq!(answer.json()["request_id"], "mine-7");
-    let trace = listener.database.last_trace.lock().expect("no panic").expect("passed on");
+    let trace = listener.database.calls.borrow()[0].trace.expect("passed on");
     assert_eq!(trace.span_id, 0x00f0_67aa_0ba9_02b7);
     let answer = send(&listener, "GET", "/healthz", &[("x-request-id", "two words")], b"").await;
     assert!(answer.headers["x-request-id"].starts_with("n1-"));
-}
-
-#[tokio::test]
-async fn a_member_is_removed_by_its_id() {
-    let listener = open().await;
-    let remove =
-        async |node: &str| send(&listener, "DELETE", &format!("/admin/nodes/{node}"), &[], b"").await;
-    assert_eq!((remove("n3").await.status, remove("3").await.status), (204, 204));
-    let refused = remove("n2").await;
-    assert_eq!((refused.status, refused.problem()), (412, "condition_failed".to_owned()));
-    assert_eq!(refused.json()["detail"], "n2 is up");
-    for nobody in ["n0", "three"] {
-        assert_eq!(remove(nobody).await.status, 400, "{nobody}");
-    }
-}
-
-#[tokio::test]
-async fn admin_endpoints_respond() {
-    let listener = open().await;
-    assert_eq!(get(&listener, "/healthz").await.json()["status"], "ok");
-    assert_eq!(get(&listener, "/readyz").await.json()["ready"], true);
-    assert_eq!(get(&listener, "/metrics").await.body, b"trandb_up 1\n");
-    assert_eq!(
-        get(&listener, "/version").await.json(),
-        serde_json::json!({"version": "1.2.3", "commit": "abc"})
-    );
-    let cluster = get(&listener, "/admin/cluster").await.json();
-    assert_eq!(cluster["cluster_id"], "0000000000000000000000000000000a");
-    assert_eq!(cluster["nodes"][0]["id"], 1);
-    let verified = get(&listener, "/admin/verify").await.json();
-    assert_eq!(
-        verified["partitions"][0]["replicas"],
-        serde_json::json!([{"node": 1, "digest": "00ff"}, {"node": 2, "error": "down"}])
-    );
-}
-
-#[tokio::test]
-async fn checkpoint_requires_post() {
-    let listener = open().await;
-    let report = send(&listener, "POST", "/admin/checkpoint", &[], b"").await.json();
-    assert_eq!(
-        report,
-        serde_json::json!({"complete": false, "replicas": [
-            {"partition": 1, "node": 1, "index": 7}, {"partition": 1, "node": 2, "error": "down"}
-        ]})
-    );
-    assert_eq!(get(&listener, "/admin/checkpoint").await.status, 405);
 }
 
 #[tokio::test]
@@ -464,7 +425,7 @@ async fn shutdown_answers_requests_in_flight() {
     let mut idle = TcpStream::connect(listener.addr).await.expect("connects");
     let mut busy = TcpStream::connect(listener.addr).await.expect("connects");
     busy.write_all(b"GET /keys/k HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
-    listener.database.called(1).await;
+    listener.database.called().await;
     listener.shutdown.cancel();
     let mut rest = Vec::new();
     let closed = tokio::time::timeout(Duration::from_secs(5), idle.read_to_end(&mut rest)).await;
@@ -483,7 +444,7 @@ async fn shutdown_aborts_requests_after_the_drain_timeout() {
     listener.database.gate.send_replace(false);
     let mut busy = TcpStream::connect(listener.addr).await.expect("connects");
     busy.write_all(b"GET /keys/k HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("writes");
-    listener.database.called(1).await;
+    listener.database.called().await;
     listener.shutdown.cancel();
     tokio::time::timeout(Duration::from_secs(5), listener.ended).await.expect("in time").expect("no panic");
     let mut rest = Vec::new();
@@ -492,15 +453,8 @@ async fn shutdown_aborts_requests_after_the_drain_timeout() {
 }
 
 /// Returns the client's end of an in-memory connection, which allows pausing time, and the server's task.
-fn served() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
-    let options = HttpOptions {
-        admission: Admission::default(),
-        gateway: GatewayOptions::default(),
-        metrics: Arc::new(String::new),
-        version: String::new(),
-        commit: String::new(),
-    };
-    let http = Arc::new(Http::new(Arc::new(FakeDatabase::new()), options));
+fn served(database: Arc<TestBackend>) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
+    let http = Arc::new(Http::new(database, http_options(GatewayOptions::default())));
     let router = routes::router(Arc::clone(&http));
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (order, close) = tokio::sync::oneshot::channel();
@@ -534,7 +488,7 @@ async fn read_some(stream: &mut tokio::io::DuplexStream) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn slow_head_times_out_but_idle_connection_does_not() {
-    let (mut stream, task) = served();
+    let (mut stream, task) = served(TestBackend::starting());
     for _ in 0..2 {
         tokio::time::sleep(Duration::from_secs(3600)).await;
         stream.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n").await.expect("writes");
@@ -556,19 +510,22 @@ async fn slow_head_times_out_but_idle_connection_does_not() {
 
 #[tokio::test(start_paused = true)]
 async fn request_timeout_starts_after_the_body() {
-    let (mut stream, _task) = served();
+    let database = TestBackend::starting();
+    let (mut stream, _task) = served(database.clone());
     stream
         .write_all(b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n1")
         .await
         .expect("writes");
     tokio::time::sleep(Duration::from_secs(20)).await;
+    let completed = Instant::now();
     stream.write_all(b"2").await.expect("writes");
-    assert!(read_some(&mut stream).await.starts_with("HTTP/1.1 200"));
+    assert!(read_some(&mut stream).await.contains(STARTING), "the response is the backend's");
+    assert_eq!(database.calls.borrow()[0].deadline, completed + Duration::from_secs(10));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_body_is_a_timeout() {
-    let (mut stream, task) = served();
+    let (mut stream, task) = served(TestBackend::starting());
     let started = Instant::now();
     stream
         .write_all(b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nhalf")

@@ -1,10 +1,10 @@
-//! Tests of the native listener over real sockets, with an in-memory database.
+//! Tests of the native listener over real sockets, with a single node.
 
 mod txn;
 
 use super::input::HEADER_BYTES;
 use super::*;
-use crate::testing::{FakeDatabase, filled};
+use crate::testing::{LOST_MEMBER, TestBackend, filled};
 use bytes::Bytes;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,18 +19,17 @@ use trandb_cluster::{ErrorCode, NodeId, Timestamp};
 
 struct TestServer {
     addr: SocketAddr,
-    database: FakeDatabase,
+    database: Arc<TestBackend>,
     shutdown: CancellationToken,
     ended: tokio::task::JoinHandle<()>,
 }
 
 async fn open_with(options: GatewayOptions) -> TestServer {
-    let database = FakeDatabase::new();
+    let database = TestBackend::serving().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback binds");
     let addr = listener.local_addr().expect("bound");
     let shutdown = CancellationToken::new();
-    let backend = Arc::new(database.clone());
-    let ended = tokio::spawn(serve(Box::new(listener), backend, None, options, shutdown.clone()));
+    let ended = tokio::spawn(serve(Box::new(listener), database.clone(), None, options, shutdown.clone()));
     TestServer { addr, database, shutdown, ended }
 }
 
@@ -150,14 +149,14 @@ async fn every_request_is_answered() {
     client.ask(9, Request::ClusterStatus).await;
     assert!(matches!(client.answer(9).await, Ok(Response::Cluster(view)) if view.nodes.len() == 1));
     client.ask(10, Request::Verify).await;
-    assert!(matches!(client.answer(10).await, Ok(Response::Verified(_))));
+    assert!(matches!(client.answer(10).await, Ok(Response::Verified(report)) if report.identical));
     client.ask(11, Request::Ping).await;
     assert_eq!(client.answer(11).await, Ok(Response::Pong));
     client.ask(12, Request::Checkpoint).await;
     assert!(
-        matches!(client.answer(12).await, Ok(Response::Checkpointed(report)) if report.replicas.len() == 2)
+        matches!(client.answer(12).await, Ok(Response::Checkpointed(report)) if report.complete && report.replicas.len() == 1)
     );
-    client.ask(13, Request::RemoveNode(NodeId(3))).await;
+    client.ask(13, Request::RemoveNode(LOST_MEMBER)).await;
     assert_eq!(client.answer(13).await, Ok(Response::NodeRemoved));
 }
 
@@ -223,7 +222,7 @@ async fn pipelined_requests_are_batched_and_all_answered() {
         };
         assert!(seen.insert(id), "{id} was answered twice");
     }
-    let calls = *listener.database.calls.borrow();
+    let calls = listener.database.calls.borrow().len();
     assert!(calls < 500, "2500 gets took {calls} calls");
     drop(write.await);
 }
@@ -236,9 +235,10 @@ async fn reading_stops_at_the_bound_of_requests_in_flight() {
     for id in 0..6 {
         client.ask(id, get("k")).await;
     }
-    listener.database.called(1).await;
+    listener.database.called().await;
     tokio::time::sleep(Duration::from_millis(50)).await;
-    assert!(*listener.database.calls.borrow() <= 2, "{}", *listener.database.calls.borrow());
+    let calls = listener.database.calls.borrow().len();
+    assert!(calls <= 2, "{calls}");
     listener.database.gate.send_replace(true);
     for _ in 0..6 {
         assert!(matches!(client.receive().await, ServerFrame::Response { result: Ok(_), .. }));
@@ -252,7 +252,7 @@ async fn traces_stay_with_their_request() {
     let trace = Some(TraceContext { trace_id: 5, span_id: 6, sampled: true });
     client.send(&RequestFrame { id: 1, deadline_ms: 0, trace, body: get("k") }).await;
     assert!(client.answer(1).await.is_ok());
-    assert_eq!(*listener.database.last_trace.lock().expect("no panic"), trace);
+    assert_eq!(listener.database.calls.borrow()[0].trace, trace);
 }
 
 #[tokio::test]
@@ -298,11 +298,8 @@ async fn protocol_errors_close_only_their_connection_with_a_reason() {
 }
 
 /// Returns the client's end of an in-memory connection, which allows pausing time, and the pump's task.
-fn pumped(
-    options: GatewayOptions,
-) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>, FakeDatabase) {
-    let database = FakeDatabase::new();
-    let native = Arc::new(Native::new(Arc::new(database.clone()), options));
+fn pumped() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
+    let native = Arc::new(Native::new(TestBackend::starting(), GatewayOptions::default()));
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (order, close) = tokio::sync::oneshot::channel();
     let slot = crate::connection::Slots::new(metrics::Gauge::noop()).take(1).expect("free");
@@ -321,7 +318,7 @@ fn pumped(
         let _order = order;
         pump.run().await
     });
-    (ours, task, database)
+    (ours, task)
 }
 
 async fn hello(stream: &mut tokio::io::DuplexStream) {
@@ -336,7 +333,7 @@ async fn hello(stream: &mut tokio::io::DuplexStream) {
 #[tokio::test(start_paused = true)]
 async fn a_silent_client_is_refused_after_ten_seconds() {
     let started = tokio::time::Instant::now();
-    let (stream, task, _) = pumped(GatewayOptions::default());
+    let (stream, task) = pumped();
     let closed = task.await.expect("no panic");
     assert!(matches!(&closed, Closed::Fault(error) if error.message == "no hello within 10 s"), "{closed:?}");
     // Then it lingers, since the client neither reads nor closes.
@@ -346,7 +343,7 @@ async fn a_silent_client_is_refused_after_ten_seconds() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_frame_times_out_but_idle_connection_does_not() {
-    let (mut stream, task, _) = pumped(GatewayOptions::default());
+    let (mut stream, task) = pumped();
     hello(&mut stream).await;
     tokio::time::sleep(Duration::from_secs(3600)).await;
     assert!(!task.is_finished());
@@ -367,7 +364,7 @@ async fn slow_frame_times_out_but_idle_connection_does_not() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_is_disconnected() {
-    let (mut stream, task, database) = pumped(GatewayOptions::default());
+    let (mut stream, task) = pumped();
     hello(&mut stream).await;
     let ping = framed(&encode(&RequestFrame { id: 1, deadline_ms: 0, trace: None, body: get("k") }));
     let mut sent = 0;
@@ -380,7 +377,7 @@ async fn a_client_that_does_not_read_is_disconnected() {
         matches!(&closed, Closed::Io(error) if error.kind() == std::io::ErrorKind::TimedOut),
         "{closed:?}"
     );
-    drop((stream, database));
+    drop(stream);
 }
 
 #[tokio::test]
@@ -482,7 +479,7 @@ async fn shutdown_answers_requests_in_flight_and_notifies_clients() {
     let mut busy = Client::enter(listener.addr).await;
     listener.database.gate.send_replace(false);
     busy.ask(1, get("k")).await;
-    listener.database.called(1).await;
+    listener.database.called().await;
     listener.shutdown.cancel();
     assert_eq!(idle.refusal().await, Error::node_stopping());
     assert!(!listener.ended.is_finished());

@@ -52,7 +52,9 @@ async fn only_http_1_0_may_leave_out_the_host() {
 async fn trusted_origins_get_cors_headers() {
     let mut config = trandb_runtime::config::Config::default();
     config.http.hosts = vec!["console.example".to_owned()];
-    let listener = open_for(GatewayOptions::default(), Admission::new(&config, "")).await;
+    let options =
+        HttpOptions { admission: Admission::new(&config, ""), ..http_options(GatewayOptions::default()) };
+    let listener = open_on(TestBackend::serving().await, options).await;
     let own = listener.addr.to_string();
     let page = "origin: https://console.example\r\nsec-fetch-site: cross-site\r\n";
     let preflight = format!("{page}access-control-request-method: PUT\r\n");

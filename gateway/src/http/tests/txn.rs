@@ -2,16 +2,48 @@
 
 use super::*;
 use goldenscript::{Command, Context, Runner};
+use regex::Regex;
 use std::error::Error as StdError;
 use std::fmt::Write as _;
 
 /// The headers that a client must act on.
 const SHOWN_HEADERS: [&str; 4] = ["location", "etag", "retry-after", "allow"];
 
-/// Sends each request `METHOD "path" [header=value]… [body="…"]` and prints its response. `idle ID` makes a transaction time out.
+/// The values that differ from run to run: cursors and current timestamps.
+const VARIABLE_VALUES: &str = r#""cursor":"([^"]+)|([0-9]{18,})"#;
+
+/// Sends each request `METHOD "path" [header=value]… [body="…"] [as=NAME]…` and prints its response. `idle "path"` waits until a
+/// transaction has timed out.
+///
+/// Each `as` names the next new timestamp or cursor in the response. From then on, `<NAME>` stands for it in requests and responses.
 struct Script {
     runtime: tokio::runtime::Runtime,
     listener: TestServer,
+    variable_values: Regex,
+    /// Each `<NAME>` and its value.
+    named: BTreeMap<String, String>,
+}
+
+impl Script {
+    fn with_values(&self, text: &str) -> String {
+        self.named.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+    }
+
+    fn with_names(&self, text: String) -> String {
+        self.named.iter().fold(text, |text, (name, value)| text.replace(value, name))
+    }
+
+    fn name_new_values(&mut self, text: &str, names: &[&str]) {
+        let mut names = names.iter();
+        for found in self.variable_values.captures_iter(text) {
+            let (_, [value]) = found.extract();
+            if self.named.values().all(|known| known != value)
+                && let Some(name) = names.next()
+            {
+                self.named.insert(format!("<{name}>"), value.to_owned());
+            }
+        }
+    }
 }
 
 impl Runner for Script {
@@ -19,22 +51,32 @@ impl Runner for Script {
 
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn StdError>> {
         let mut args = command.consume_args();
-        let target = args.next_pos().ok_or("no path")?.to_owned();
+        let target = self.with_values(args.next_pos().ok_or("no path")?);
         if command.name == "idle" {
-            self.listener.database.abort_idle(target.parse()?);
+            self.runtime.block_on(async {
+                while get(&self.listener, &target).await.json()["outcome"] == "open" {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            });
             return Ok(String::new());
         }
-        let (mut headers, mut body) = (Vec::new(), String::new());
+
+        let (mut headers, mut body, mut names) = (Vec::new(), String::new(), Vec::new());
         while let Some((name, value)) = args.next_key() {
             match name {
-                "body" => value.clone_into(&mut body),
-                name => headers.push((name, value)),
+                "as" => names.push(value),
+                "body" => body = self.with_values(value),
+                name => headers.push((name, self.with_values(value))),
             }
         }
         args.reject_next()?;
+
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let answer =
             self.runtime.block_on(send(&self.listener, &command.name, &target, &headers, body.as_bytes()));
-        Ok(show(&answer))
+        let shown = show(&answer);
+        self.name_new_values(&shown, &names);
+        Ok(self.with_names(shown))
     }
 }
 
@@ -68,8 +110,10 @@ fn responses_match_the_golden_script() {
         .build()
         .expect("a runtime");
     let listener = runtime.block_on(open());
+    let variable_values = Regex::new(VARIABLE_VALUES).expect("a valid pattern");
+    let mut script = Script { runtime, listener, variable_values, named: BTreeMap::new() };
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/tests/txn_answers.golden");
-    if let Err(error) = goldenscript::run(&mut Script { runtime, listener }, path) {
+    if let Err(error) = goldenscript::run(&mut script, path) {
         panic!("{error}");
     }
 }
@@ -88,7 +132,8 @@ async fn lock_wait_times_out_after_one_second() {
     assert_eq!((answer.status, answer.problem()), (503, "unavailable".to_owned()));
     assert_eq!(answer.headers["retry-after"], "1");
     let waited_ms = started.elapsed().as_millis();
-    assert!((1000..3000).contains(&waited_ms), "{waited_ms} ms");
+    // The node stops waiting 50 ms before the deadline, so that its response arrives in time.
+    assert!((900..3000).contains(&waited_ms), "{waited_ms} ms");
 
     let path = format!("{waiter}/keys/k/lock");
     let waiting = send(&listener, "POST", &path, &[], b"");
@@ -176,24 +221,18 @@ async fn bodies_accept_exactly_the_documented_fields() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn timeout_is_unknown_for_writes_and_unavailable_for_reads() {
-    let database = FakeDatabase::new();
+    let database = TestBackend::starting();
     database.gate.send_replace(false);
-    let gateway = GatewayOptions::with(|config| config.limits.request_timeout_ms = 10);
-    let options = HttpOptions {
-        admission: Admission::default(),
-        gateway,
-        metrics: Arc::new(String::new),
-        version: String::new(),
-        commit: String::new(),
-    };
-    let http = Http::new(Arc::new(database), options);
+    let http = Http::new(database.clone(), http_options(GatewayOptions::default()));
     let router = || routes::router(Arc::new(Http::new(http.backend.clone(), http.options.clone())));
     for (method, path, status) in [
+        ("PUT", "/keys/k", 504),
         ("POST", "/txn/1-1/commit", 504),
         ("PUT", "/txn/1-1/keys/k", 504),
         ("POST", "/batch", 504),
+        ("GET", "/keys/k", 503),
         ("GET", "/txn/1-1/keys/k", 503),
         ("POST", "/txn/1-1/abort", 503),
         ("GET", "/txn/1-1", 503),
@@ -205,4 +244,5 @@ async fn timeout_is_unknown_for_writes_and_unavailable_for_reads() {
         let response = answer::answer(&http, router(), request).await;
         assert_eq!(response.status().as_u16(), status, "{method} {path}");
     }
+    assert_eq!(database.calls.borrow().len(), 9, "each request has waited at the gate");
 }

@@ -140,7 +140,10 @@ async fn invalid_requests_never_reach_the_database() {
         |ops| TxnRequest::Batch(TxnBatch { id: None, run: 0, isolation: Isolation::Serializable, ops });
     let cases = [
         (TxnRequest::Op { txn, op: TxnOp::Get(key("")) }, "invalid: the key is empty"),
-        (TxnRequest::Op { txn, op: TxnOp::Lock(elsewhere) }, "not_found: no keyspace \"nowhere\""),
+        (
+            TxnRequest::Op { txn, op: TxnOp::Lock(elsewhere) },
+            "not_found: there is no keyspace called nowhere",
+        ),
         (
             TxnRequest::Op { txn, op: write("k", filled(VALUE_BYTES_MAX + 1)) },
             "too_large: the value has 4194305 bytes, the limit is 4194304",
@@ -167,7 +170,7 @@ async fn invalid_requests_never_reach_the_database() {
         let error = ask(&mut client, request).await.expect_err(message);
         assert_eq!(error.to_string(), message);
     }
-    assert_eq!(*listener.database.calls.borrow(), 0);
+    assert!(listener.database.calls.borrow().is_empty());
 }
 
 #[tokio::test]
@@ -216,11 +219,9 @@ async fn disconnect_reports_open_transactions() {
         ask(&mut client, TxnRequest::Op { txn, op }).await.expect("buffered");
     }
     ask(&mut client, TxnRequest::Commit { txn: txns[2] }).await.expect("committed");
-    assert!(listener.database.left.lock().expect("no holder panics").is_empty(), "the connection is there");
+    let mut left = listener.database.left.subscribe();
+    assert!(left.borrow().is_empty(), "the connection is there");
     drop(client);
-    let left = || listener.database.left.lock().expect("no holder panics").clone();
-    while left().is_empty() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    assert_eq!(left(), [txns[1], txns[3]], "one had nothing that others could wait for");
+    left.changed().await.expect("the sender lives");
+    assert_eq!(*left.borrow(), [txns[1], txns[3]], "one had nothing that others could wait for");
 }
