@@ -2,7 +2,7 @@
 //!
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 
-use crate::catalog::{Object, ObjectId, Table};
+use crate::definitions::{Object, ObjectId, Table};
 use crate::store::Mutation;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

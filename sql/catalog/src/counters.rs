@@ -4,7 +4,7 @@
 //!
 //! **Caveat:** a node counts only the statements that it executes, and starts from zero.
 
-use crate::catalog::{Catalog, Object, ObjectId, PUBLIC, TEMPORARY, Table};
+use crate::definitions::{Catalog, Object, ObjectId, PUBLIC, TEMPORARY, Table};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,6 +1,6 @@
 //! The constraint checks and triggers that a transaction has deferred.
 
-use crate::catalog::{Deferral, ForeignKey, ObjectId, Table, Trigger, TriggerEvent};
+use crate::definitions::{Deferral, ForeignKey, ObjectId, Table, Trigger, TriggerEvent};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};

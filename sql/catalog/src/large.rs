@@ -3,7 +3,7 @@
 //! A value is written with the first version of the row that points to it, and deleted with the first one that does not, in the same
 //! transaction. `encoding/row/pointers.rs` has the format.
 
-use crate::catalog::Table;
+use crate::definitions::Table;
 use crate::encoding::{Cell, LARGE_VALUES, Pointer, Wanted, encode_row, move_out, rows_per_page};
 use crate::row_version::RowVersion;
 use crate::store::{Page, is_temporary};
@@ -149,10 +149,10 @@ pub fn limit_values(page: &mut Page, is_reverse: bool, is_wanted: Wanted<'_>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Column;
+    use crate::definitions::Column;
     use crate::encoding::{Loaded, has_pointers, resolve, without_values};
     use crate::stored::{read_row, row_value};
-    use trandb_sql_types::types::Type;
+    use trandb_sql_types::data_types::Type;
 
     #[test]
     fn unchanged_values_keep_their_keys_and_others_are_freed() {

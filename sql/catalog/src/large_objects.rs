@@ -3,13 +3,13 @@
 //! They are encoded like the rows of two tables, so that plans can scan them and a restore can renumber their roles. The catalog does
 //! not hold these tables. The column numbers and the page size are part of the stored format.
 
-use crate::catalog::{
+use crate::definitions::{
     AclItem, BOOTSTRAP_ROLE, Column, Index, IndexColumn, LargeObjectStore, ObjectAccess, ObjectId,
     PG_CATALOG, PUBLIC_ROLE, Privileges, RoleId, Table,
 };
 use crate::privileges::{Directory, Rights};
 use std::sync::Arc;
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Array, Row, Value};
 
 /// The OID of `pg_largeobject`.

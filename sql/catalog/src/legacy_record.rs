@@ -1,4 +1,4 @@
-//! The changes of a published table that [legacy decoding](crate::catalog::Catalog::has_legacy_decoding) cannot derive from the committed rows.
+//! The changes of a published table that [legacy decoding](crate::definitions::Catalog::has_legacy_decoding) cannot derive from the committed rows.
 //!
 //! A record is written to its table's keyspace, and expires soon. Slots read it from the history.
 
@@ -26,7 +26,7 @@ pub type RecordedRow = (Bytes, Bytes);
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct LegacyRecord {
-    /// For a logged change, the number of the table's [late publications](crate::catalog::publications::LatePublications) that
+    /// For a logged change, the number of the table's [late publications](crate::definitions::publications::LatePublications) that
     /// send it. None for a transient row: the transaction has inserted `old`, and deleted it.
     pub late_publications: Option<u32>,
     pub old: Option<RecordedRow>,

@@ -1,5 +1,5 @@
 //! The SQL catalog, and the stored form of rows and indexes.
-//! [`catalog::Catalog`] holds all objects as of one version, and [`catalog::Table`] defines a table. Read `catalog/mod.rs` first.
+//! [`definitions::Catalog`] holds all objects as of one version, and [`definitions::Table`] defines a table. Read `definitions/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!
@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `encoding` | the stored encodings of keys and rows |
 //! | `store` | the arguments of key-value requests |
-//! | `catalog` | the definitions of objects |
+//! | `definitions` | the definitions of objects |
 //! | `row_version` | the versions of rows |
 //! | `stored` | the stored rows of a table |
 //! | `large` | values that are stored out of line |
@@ -27,7 +27,7 @@
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 pub mod advisor;
-pub mod catalog;
+pub mod definitions;
 pub mod change_log;
 pub mod columnar;
 pub mod counters;

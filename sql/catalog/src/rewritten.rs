@@ -1,6 +1,6 @@
 //! Bulk passes over a table that decode only the columns that they need.
 
-use crate::catalog::{Column, Table};
+use crate::definitions::{Column, Table};
 use crate::encoding::{Cell, append_row, copy_cells};
 use crate::row_version::VERSION_CELL;
 use crate::stored::RowReader;

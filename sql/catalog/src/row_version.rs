@@ -3,9 +3,9 @@
 //! It is stored as the cell of column number zero, which no other column uses: a row ID with that number is in the key.
 //! Compressed rows have no version, nor have those that were written below cluster version 8.
 
-use crate::catalog::{Column, Table};
+use crate::definitions::{Column, Table};
 use std::sync::LazyLock;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The name of the system column that shows the writing transaction.

@@ -3,7 +3,7 @@
 //! Statements that differ only in their constants count as one, so no values are kept. Each user's runs are counted separately.
 
 use crate::advisor::Workload;
-use crate::catalog::ObjectId;
+use crate::definitions::ObjectId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};

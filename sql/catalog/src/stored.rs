@@ -1,6 +1,6 @@
 //! Converts between SQL rows and stored key-value pairs.
 
-use crate::catalog::{Column, Index, IndexColumn, Table};
+use crate::definitions::{Column, Index, IndexColumn, Table};
 use crate::encoding::{
     Cell, KeyBuilder, Locator, Part, Pointer, append_row, decode_columns, decode_row, each_key_column,
     is_part_of_pointers, pointers,
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Row, Value, from_text};
 
 /// A key and its value.

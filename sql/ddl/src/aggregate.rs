@@ -3,7 +3,7 @@
 use super::Schema;
 use super::function_signature::check_replacement;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Object, Routine};
+use trandb_sql_catalog::definitions::{Object, Routine};
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::CreateAggregate;

@@ -10,7 +10,7 @@ use super::index::index_parameters;
 use super::names::Target;
 use super::placement::is_policy_option;
 use super::storage::{cluster_on, of_table, reset_parameters, set_parameters, set_replica_identity};
-use trandb_sql_catalog::catalog::{Index, Object, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Index, Object, ObjectId, Table};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, AlterColumn, AlterTableAction as Action, ConstraintKind};

@@ -8,7 +8,7 @@ use super::storage::{
 };
 use super::table::check_column_count;
 use super::validation::{contains_nulls, evaluate};
-use trandb_sql_catalog::catalog::{Column, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Column, ObjectId, Table};
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterColumn, ColumnDef};

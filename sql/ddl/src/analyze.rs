@@ -5,7 +5,7 @@ use super::{Schema, SchemaHost};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     ExtendedStatistics, Object, ObjectId, Sample, StatisticsObject, Table, TableStatistics,
 };
 use trandb_sql_catalog::store::{Range, ReadMode};

@@ -2,7 +2,7 @@
 
 use super::Schema;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Dependent, Object, ObjectId, Table, TypeKind, UserType};
+use trandb_sql_catalog::definitions::{Dependent, Object, ObjectId, Table, TypeKind, UserType};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The part of an object that cannot exist without another object.

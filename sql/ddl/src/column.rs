@@ -5,7 +5,7 @@ use super::cascade::Part;
 use super::errors::{column_error, invalid_table, place_of};
 use super::renames::with_column_renamed;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Dependent, Object, ObjectId, StatisticsObject, Table};
+use trandb_sql_catalog::definitions::{Dependent, Object, ObjectId, StatisticsObject, Table};
 use trandb_sql_planner::bind::{Stored, columns_in, map_definitions};
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -8,7 +8,7 @@ use super::index::{check_index, not_immutable};
 use super::references::check_key_types;
 use super::rewrite::Source;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Column, Dependent, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Column, Dependent, ObjectId, Table};
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_expr::functions::{CastKind, can_cast};
@@ -19,7 +19,7 @@ use trandb_sql_planner::bind::{
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, AlterColumn, AlterTableAction};
 use trandb_sql_types::parse::token::tokens;
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 /// One `ALTER COLUMN … TYPE` clause.
 pub(super) struct TypeChange<'a> {

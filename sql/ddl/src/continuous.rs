@@ -3,8 +3,8 @@
 use super::Schema;
 use super::column_definition::check_column_type;
 use super::errors::{fail, wrong_object};
-use trandb_sql_catalog::catalog::continuous::{BucketWidth, Continuous};
-use trandb_sql_catalog::catalog::{Column, IndexColumn, MaterializedView, TEMPORARY, Table};
+use trandb_sql_catalog::definitions::continuous::{BucketWidth, Continuous};
+use trandb_sql_catalog::definitions::{Column, IndexColumn, MaterializedView, TEMPORARY, Table};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
 use trandb_sql_planner::bind::continuous::{Bucketed, bucketed};

@@ -4,12 +4,12 @@ use super::Schema;
 use super::collation::{refresh_version, set_database_locale};
 use super::placement::is_policy_option;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Correction, DatabaseAccess, Object, Schema as Named};
+use trandb_sql_catalog::definitions::{Correction, DatabaseAccess, Object, Schema as Named};
 use trandb_sql_catalog::store::PolicyOptions;
 use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::from_text;
 
 fn is_built_in(name: &str) -> bool {

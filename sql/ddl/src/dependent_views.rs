@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Dependent, Mark, Object, ObjectId};
+use trandb_sql_catalog::definitions::{Catalog, Dependent, Mark, Object, ObjectId};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;

@@ -4,7 +4,7 @@ use super::Schema;
 use super::errors::missing_schema;
 use super::names::Target;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Index, Object, ObjectId, PUBLIC, Schema as Named, Table};
+use trandb_sql_catalog::definitions::{Index, Object, ObjectId, PUBLIC, Schema as Named, Table};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, DropObjects, ObjectKind};
 

@@ -1,7 +1,7 @@
 //! Errors that several statements share.
 
 use std::fmt::Display;
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 pub(super) fn fail<T>(state: &'static str, message: impl Into<String>) -> Result<T> {

@@ -2,15 +2,15 @@
 
 use super::Schema;
 use super::errors::fail;
-use trandb_sql_catalog::catalog::extensions::{AVAILABLE, Extension, Installed, PLPGSQL, extension_of};
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::extensions::{AVAILABLE, Extension, Installed, PLPGSQL, extension_of};
+use trandb_sql_catalog::definitions::{
     Catalog, Name, Object, ObjectId, OperatorClass, PG_CATALOG, Privileges, TEMPORARY,
 };
 use trandb_sql_planner::bind::function_ids;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
 use trandb_sql_types::parse::token::significant;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 fn check_version(extension: &Extension, version: Option<&str>) -> Result<()> {
     match version.filter(|version| *version != extension.version) {

@@ -5,9 +5,9 @@ use super::validation::{PAGE_ROWS, reader_of};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
-use trandb_sql_catalog::catalog::{ForeignKey, Index, ObjectId, Table};
+use trandb_sql_catalog::definitions::{ForeignKey, Index, ObjectId, Table};
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_exec::exec::dml::{
+use trandb_sql_exec::operators::dml::{
     columns, deferrable_key, entry_of, index_of, is_key_of, missing, to_partition,
 };
 use trandb_sql_types::budget::{STEP, reserve, spend};

@@ -3,8 +3,8 @@
 use super::Schema;
 use super::function_signature::{check_replacement, invalid, set_signature};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::routines::Language;
-use trandb_sql_catalog::catalog::{Name, Object, Routine, TEMPORARY, Volatility};
+use trandb_sql_catalog::definitions::routines::Language;
+use trandb_sql_catalog::definitions::{Name, Object, Routine, TEMPORARY, Volatility};
 use trandb_sql_expr::functions::routines::identity;
 use trandb_sql_planner::bind::{Binder, Stored};
 use trandb_sql_types::error::{Result, SqlError, state};

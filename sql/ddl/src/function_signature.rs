@@ -1,7 +1,7 @@
 //! Checks the parameters and the result type of a new function.
 
-use trandb_sql_catalog::catalog::Routine;
-use trandb_sql_catalog::catalog::routines::{Language, Mode, Parameter};
+use trandb_sql_catalog::definitions::Routine;
+use trandb_sql_catalog::definitions::routines::{Language, Mode, Parameter};
 use trandb_sql_expr::functions::routines::declared_type;
 use trandb_sql_expr::functions::{CastKind, Environment};
 use trandb_sql_expr::plan::Kind;
@@ -9,7 +9,7 @@ use trandb_sql_planner::bind::routines::{mode_of, variadic_element};
 use trandb_sql_planner::bind::{Binder, Scope, kept_default};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateFunction};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// As in PostgreSQL.
 const PARAMETERS_MAX: usize = 100;

@@ -2,8 +2,8 @@
 
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
-use trandb_sql_catalog::catalog::{ObjectId, Table};
-use trandb_sql_exec::exec::Host;
+use trandb_sql_catalog::definitions::{ObjectId, Table};
+use trandb_sql_exec::operators::Host;
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;

@@ -3,7 +3,7 @@
 use super::Schema;
 use super::errors::{duplicate_constraint, fail, mismatch, place_of, wrong_object};
 use super::table::check_column_count;
-use trandb_sql_catalog::catalog::{Check, Column, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::definitions::{Check, Column, ObjectId, TEMPORARY, Table};
 use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};

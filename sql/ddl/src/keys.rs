@@ -7,7 +7,7 @@ use super::errors::{duplicate_constraint, fail, invalid_table, wrong_object};
 use super::index::index_parameters;
 use super::partition_indexes::check_partitioned_key;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Deferral, Index, IndexColumn, Table};
+use trandb_sql_catalog::definitions::{Deferral, Index, IndexColumn, Table};
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_expr::functions::system::constraint_of;

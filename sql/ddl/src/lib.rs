@@ -76,7 +76,7 @@ pub use subscription::SubscriptionChange;
 pub use truncate::truncated_tables;
 pub use writers::Writers;
 
-use trandb_sql_catalog::catalog::{Catalog, Index, Name, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::definitions::{Catalog, Index, Name, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -88,7 +88,7 @@ use trandb_sql_catalog::store::{KeyspaceHome, Placement, PolicyOptions, temporar
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
 use trandb_sql_types::parse::ast::{LockMode, TypeName};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The key of the OID counter.
 pub const NEXT_ID: &[u8] = b"next-id";

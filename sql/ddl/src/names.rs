@@ -3,7 +3,7 @@
 use super::Schema;
 use super::errors::{fail, missing_relation, missing_schema, wrong_object};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Index, Name, Object, ObjectId, Relation, Schema as Named, TEMPORARY, Table,
 };
 use trandb_sql_types::error::{Result, SqlError, state};

@@ -4,7 +4,7 @@ use crate::NEXT_ID;
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::ops::Range;
-use trandb_sql_catalog::catalog::{FIRST_ID, OBJECT_ID_END, ObjectId};
+use trandb_sql_catalog::definitions::{FIRST_ID, OBJECT_ID_END, ObjectId};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_types::error::{Result, SqlError, state};
 

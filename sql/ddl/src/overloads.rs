@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::extensions::extension_of;
-use trandb_sql_catalog::catalog::{Catalog, Dependency, Object, ObjectId};
+use trandb_sql_catalog::definitions::extensions::extension_of;
+use trandb_sql_catalog::definitions::{Catalog, Dependency, Object, ObjectId};
 use trandb_sql_expr::functions::{Environment, exists, rows_named};
 use trandb_sql_planner::bind::{derive_dependencies, function_ids, map_definitions};
 use trandb_sql_types::error::{Result, SqlError};

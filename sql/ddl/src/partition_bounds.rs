@@ -5,7 +5,7 @@ use super::column_definition::refuse_set_functions;
 use super::errors::{fail, invalid_table, mismatch, wrong_object};
 use super::partition::require_partitioned;
 use super::validation::evaluate;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Column, PartitionBound, PartitionStrategy, RangeDatum, TEMPORARY, Table, compare_limits,
 };
 use trandb_sql_expr::functions::CastKind;

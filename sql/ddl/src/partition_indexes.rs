@@ -3,7 +3,7 @@
 use super::Schema;
 use super::errors::{fail, missing_relation};
 use super::keys::multiple_primary_keys;
-use trandb_sql_catalog::catalog::{Column, Index, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Column, Index, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, ReadMode};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};

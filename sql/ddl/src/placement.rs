@@ -2,7 +2,7 @@
 
 use super::Schema;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{POLICY_OPTIONS, PolicyOptions};
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_planner::optimize::advice::each_node;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{LoadState, Object, Sequence, Table};
+use trandb_sql_catalog::definitions::{LoadState, Object, Sequence, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::large::{Encoded, may_split, split};
 use trandb_sql_catalog::rewritten::RowRewriter;
@@ -23,7 +23,7 @@ use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{ObjectKind, QualifiedName};
-use trandb_sql_types::types::Modifier;
+use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::zone::Clock;
 

@@ -2,10 +2,10 @@
 
 use super::Schema;
 use super::names::Target;
-use trandb_sql_catalog::catalog::{Column, Object, ObjectId, Relation, Sequence, Table};
+use trandb_sql_catalog::definitions::{Column, Object, ObjectId, Relation, Sequence, Table};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ObjectKind, SequenceOption};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::bounds;
 
 use std::sync::Arc;

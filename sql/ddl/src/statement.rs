@@ -2,7 +2,7 @@
 
 use super::Schema;
 use futures_util::future::BoxFuture;
-use trandb_sql_catalog::catalog::{MaterializedView, Name, ObjectId};
+use trandb_sql_catalog::definitions::{MaterializedView, Name, ObjectId};
 use trandb_sql_planner::bind::{Binder, Field, Stored, kept_query, settle};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl};

@@ -5,7 +5,7 @@ use super::cascade::Part;
 use super::column_definition::refuse_set_functions;
 use super::errors::{fail, missing_relation, place_of, wrong_object};
 use super::names::Target;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     KeySet, Name, Object, ObjectId, StatisticsKind, StatisticsObject, TEMPORARY, Table,
 };
 use trandb_sql_catalog::privileges::{Privileges, Rights};

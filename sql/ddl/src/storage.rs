@@ -2,7 +2,7 @@
 
 use super::Schema;
 use super::errors::{fail, invalid_table, wrong_object};
-use trandb_sql_catalog::catalog::{Column, Index, ReplicaIdentity, TEMPORARY, Table};
+use trandb_sql_catalog::definitions::{Column, Index, ReplicaIdentity, TEMPORARY, Table};
 use trandb_sql_catalog::store::{POLICY_OPTIONS, Placement};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, NamedOption};

@@ -1,7 +1,7 @@
 //! Checks `CREATE TRIGGER` and builds the trigger's record.
 
 use super::Schema;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     BuiltInTrigger, Deferral, ObjectId, Table, Trigger, TriggerEvent, TriggerMode, TriggerTiming,
 };
 use trandb_sql_planner::bind::{Binder, Stored};

@@ -2,7 +2,7 @@
 
 use super::Schema;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Object, ObjectId, Relation, Table, Trigger, TriggerMode};
+use trandb_sql_catalog::definitions::{Object, ObjectId, Relation, Table, Trigger, TriggerMode};
 use trandb_sql_planner::bind::view_as_table;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateTrigger, Ident, QualifiedName, TriggerSelector, TriggerState};

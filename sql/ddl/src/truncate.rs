@@ -4,7 +4,7 @@ use super::Schema;
 use super::errors::wrong_object;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{MaterializedView, Object, Relation, Table};
+use trandb_sql_catalog::definitions::{MaterializedView, Object, Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;

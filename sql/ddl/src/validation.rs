@@ -5,7 +5,7 @@ use super::errors::column_error;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{RowReader, StoredRow, read_row};
 use trandb_sql_expr::eval::{Context, eval};
@@ -15,7 +15,7 @@ use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
 
 /// Rows that are read together.

@@ -2,7 +2,7 @@
 
 use super::Schema;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{MaterializedView, Object, Relation, Schema as Named, Table, View};
+use trandb_sql_catalog::definitions::{MaterializedView, Object, Relation, Schema as Named, Table, View};
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_planner::bind::{Binder, check_updatable, kept_default, kept_query, settle, view_as_table};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -144,7 +144,7 @@ impl Schema<'_> {
     /// Changes a view's options, or the name or default of a column.
     pub(super) fn alter_view(&mut self, view: &View, action: &AlterTableAction) -> Result<()> {
         if view.graph.is_some() {
-            return Err(trandb_sql_catalog::catalog::graph::not_a_relation(&view.name));
+            return Err(trandb_sql_catalog::definitions::graph::not_a_relation(&view.name));
         }
         let mut view = view.clone();
         match action {

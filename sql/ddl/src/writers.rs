@@ -1,7 +1,7 @@
 //! Keeps a statement's scans of existing tables valid beside their writers.
 
 use super::Schema;
-use trandb_sql_catalog::catalog::{TEMPORARY, Table};
+use trandb_sql_catalog::definitions::{TEMPORARY, Table};
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;

@@ -1,5 +1,5 @@
 //! The SQL executor.
-//! [`exec::Exec`] is the context in which a plan runs, and [`kv::Database`] is its interface to the cluster. Read `exec/mod.rs` first.
+//! [`operators::Exec`] is the context in which a plan runs, and [`kv::Database`] is its interface to the cluster. Read `operators/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!
@@ -12,13 +12,13 @@
 //! | `row_ids` | keys for tables without a primary key |
 //! | `sequences` | sequences |
 //! | `system` | `pg_catalog` and `information_schema` |
-//! | `exec` | operators and DML |
+//! | `operators` | operators and DML |
 //! | `explain` | `EXPLAIN` |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 mod database;
-pub mod exec;
+pub mod operators;
 pub mod explain;
 pub mod kv;
 pub mod lazy;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::value::Value;
 

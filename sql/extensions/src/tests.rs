@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use trandb_sql_expr::functions::{ANY, ANY_ARRAY, Environment, Function, all};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::scalars::CallTypes;
 use trandb_sql_types::value::zone::{Zone, within};
 use trandb_sql_types::value::{Value, from_text, natural_type, to_text};

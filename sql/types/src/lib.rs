@@ -1,5 +1,5 @@
 //! SQL types, values and errors.
-//! The main types are [`types::Type`], [`value::Value`] and [`error::SqlError`]. Read `types/mod.rs` first.
+//! The main types are [`data_types::Type`], [`value::Value`] and [`error::SqlError`]. Read `data_types/mod.rs` first.
 //!
 //! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
 //!
@@ -8,7 +8,7 @@
 //! | `error` | errors and SQLSTATE codes |
 //! | `budget` | the work budget of a statement |
 //! | `parse` | the parser's entry points |
-//! | `types` | types |
+//! | `data_types` | types |
 //! | `value` | values, with their text and binary formats |
 //! | `hashing` | hash maps |
 //! | `pgoutput` | the messages of logical replication |
@@ -20,7 +20,7 @@ pub mod error;
 pub mod hashing;
 pub mod parse;
 pub mod pgoutput;
-pub mod types;
+pub mod data_types;
 pub mod value;
 
 /// The name of the default database.

@@ -3,8 +3,8 @@
 use super::recommend::{covers, write_cost};
 use super::report::{Observed, Timing, Variant};
 use super::{HOUR, Mode, Report, SECOND, Settings, estimated_bytes, recommend};
-use crate::catalog::auto_index::{Decision, Key, Measurement, Reason, State};
-use crate::catalog::{Catalog, Index, ObjectId, Table};
+use crate::definitions::auto_index::{Decision, Key, Measurement, Reason, State};
+use crate::definitions::{Catalog, Index, ObjectId, Table};
 use std::collections::BTreeMap;
 
 /// A table with this many automatic indexes gets no more.

@@ -1,6 +1,6 @@
 //! The hypothetical indexes of a session, which only `EXPLAIN` sees.
 
-use crate::catalog::{IndexMethod, ObjectId};
+use crate::definitions::{IndexMethod, ObjectId};
 use std::sync::Arc;
 use trandb_sql_types::parse::ast::CreateIndex;
 

@@ -2,11 +2,11 @@
 
 use super::report::Observed;
 use super::{Analysis, Report, Write};
-use crate::catalog::auto_index::{Evidence, Key, KeyColumn, State};
-use crate::catalog::{Catalog, Column, Index, ObjectId, TEMPORARY, Table};
+use crate::definitions::auto_index::{Evidence, Key, KeyColumn, State};
+use crate::definitions::{Catalog, Column, Index, ObjectId, TEMPORARY, Table};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// A smaller table is scanned about as fast as an index is read.
 const TABLE_ROWS_MIN: u64 = 500;

@@ -1,7 +1,7 @@
 //! The observed workload of one node or of several. It holds counts, costs and times, and no constants or parameter values.
 
 use super::Candidate;
-use crate::catalog::ObjectId;
+use crate::definitions::ObjectId;
 use crate::statement_cost::Counted;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The advisor's settings. They belong to a database, and apply to its open sessions too.
 
-use crate::catalog::{AccessData, AccessRecord, Catalog, PUBLIC_ROLE};
+use crate::definitions::{AccessData, AccessRecord, Catalog, PUBLIC_ROLE};
 
 pub const MODE: &str = "trandb.auto_index";
 pub const BUDGET: &str = "trandb.auto_index_budget";

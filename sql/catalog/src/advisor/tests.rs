@@ -3,11 +3,11 @@
 use super::decide::PER_TABLE_MAX;
 use super::workload::STATEMENTS_MAX;
 use super::*;
-use crate::catalog::auto_index::{Decision, Key, KeyColumn, Reason, State};
-use crate::catalog::{Catalog, Column, Index, Object, ObjectId, PUBLIC, Table, TableStatistics};
+use crate::definitions::auto_index::{Decision, Key, KeyColumn, Reason, State};
+use crate::definitions::{Catalog, Column, Index, Object, ObjectId, PUBLIC, Table, TableStatistics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 const TABLE: ObjectId = 20_000;
 const INDEX: ObjectId = 20_001;

@@ -2,7 +2,7 @@
 
 use super::report::Observed;
 use super::{Analysis, HOUR, Label, Report, SECOND, Write};
-use crate::catalog::ObjectId;
+use crate::definitions::ObjectId;
 use crate::statement_cost::Counted;
 use bytes::Bytes;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -2,7 +2,7 @@
 
 use super::column;
 use super::stream::{corrupt, put_block, put_varint, take_block, take_varint};
-use crate::catalog::Table;
+use crate::definitions::Table;
 use crate::row_version::scan_column;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;

@@ -1,6 +1,6 @@
 use super::{Batch, BatchKey, batches_of, column};
-use crate::catalog::TimeSpan;
-use trandb_sql_types::types::Type;
+use crate::definitions::TimeSpan;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Value, from_text};
 
 fn random(state: &mut u64) -> usize {

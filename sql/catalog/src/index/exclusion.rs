@@ -15,7 +15,7 @@ use super::cells::Extent;
 use super::inverted::Inverted;
 use super::kind::{Entry, IndexKind, IndexedRow};
 use super::{RowKeys, kind_of};
-use crate::catalog::{ExclusionOperator, Index, IndexMethod, Table};
+use crate::definitions::{ExclusionOperator, Index, IndexMethod, Table};
 use crate::encoding::{Cell, KeyBuilder, SEPARATOR, after, decode_row, encode_row};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};

@@ -1,11 +1,11 @@
 //! Hash indexes: one entry per row, under a digest of the key.
 
 use super::kind::{Entry, IndexKind, IndexedRow};
-use crate::catalog::{Index, Table};
+use crate::definitions::{Index, Table};
 use crate::encoding::{KeyBuilder, Part};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The only key column: 128 bits of the value's SHA-256.

@@ -1,6 +1,6 @@
 //! The interface between an index kind and the executor.
 
-use crate::catalog::{Index, Table};
+use crate::definitions::{Index, Table};
 use crate::encoding::{Cell, KeyBuilder, Part, each_key_column};
 use crate::store::PackedPut;
 use bytes::Bytes;

@@ -3,8 +3,8 @@
 //! A row whose entry would be too long has a marker instead, and so has an index that writers no longer maintain. A statement reads the
 //! marker range at its snapshot before it reads the index. So neither case needs a writer to wait for readers, or for other nodes.
 
-use crate::catalog::Index;
-use crate::catalog::auto_index::Reason;
+use crate::definitions::Index;
+use crate::definitions::auto_index::Reason;
 use crate::store::{Range, ReadMode};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};

@@ -20,7 +20,7 @@ pub use reader::{EntryReader, PointReader, RowKeys};
 pub use search::{SearchColumn, SearchOperator, TokenQuery};
 pub use tokens::row_key_of;
 
-use crate::catalog::{Index, IndexMethod, Table};
+use crate::definitions::{Index, IndexMethod, Table};
 use crate::encoding::KeyBuilder;
 use crate::store::PackedPut;
 use bytes::Bytes;

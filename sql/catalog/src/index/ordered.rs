@@ -2,7 +2,7 @@
 
 use super::kind::{Entry, IndexKind, IndexedRow};
 use super::markers;
-use crate::catalog::Index;
+use crate::definitions::Index;
 use crate::encoding::{KeyBuilder, encode_row};
 use crate::store::PackedPut;
 use crate::stored::{build_key, entry_key, is_alone};

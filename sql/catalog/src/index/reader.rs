@@ -2,13 +2,13 @@
 
 use super::ordered::stored_columns;
 use super::{IndexKind, kind_of, spatial};
-use crate::catalog::{Index, IndexColumn, Table};
+use crate::definitions::{Index, IndexColumn, Table};
 use crate::encoding::{Part, decode_columns, each_key_column};
 use crate::stored::StoredRow;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// Finds the row keys in the entries of one index.

@@ -4,10 +4,10 @@ mod ltree;
 
 use super::cells::Extent;
 use super::tokens::{self, PathHash, Token};
-use crate::catalog::OperatorClass;
+use crate::definitions::OperatorClass;
 use crate::encoding::after;
 use bytes::Bytes;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::jsonpath::{JsonPath, Node, Step};
 use trandb_sql_types::value::text_search::{Operator, Query, TsQuery, trigram};
 use trandb_sql_types::value::{Comparison, Json, Value};

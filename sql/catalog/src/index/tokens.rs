@@ -7,10 +7,10 @@
 //! Different values may share a token, so a search rechecks its rows unless it is [exact](super::SearchOperator::is_exact).
 
 use super::cells::Extent;
-use crate::catalog::OperatorClass;
+use crate::definitions::OperatorClass;
 use crate::encoding::{KeyBuilder, Part, SEPARATOR};
 use bytes::Bytes;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::ltree::Ltree;
 use trandb_sql_types::value::scalars::Hstore;
 use trandb_sql_types::value::text_search::{TsVector, trigram};

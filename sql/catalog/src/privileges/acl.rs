@@ -1,7 +1,7 @@
 //! Edits of an object's access control list.
 
 use super::Privileges;
-use crate::catalog::{AclItem, DatabaseAccess, ObjectAccess, RoleId};
+use crate::definitions::{AclItem, DatabaseAccess, ObjectAccess, RoleId};
 
 /// Adds an entry, or merges it with the one of the same grantee and grantor.
 pub fn grant(acl: &mut Vec<AclItem>, new: AclItem) {

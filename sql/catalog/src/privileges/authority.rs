@@ -2,7 +2,7 @@
 
 use super::rights::GlobalRights;
 use super::{Directory, Rights, Roles};
-use crate::catalog::{Catalog, ObjectId};
+use crate::definitions::{Catalog, ObjectId};
 use std::fmt;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 

@@ -1,7 +1,7 @@
 //! Checks that fail with `42501`.
 
 use super::{Authority, Privileges};
-use crate::catalog::{AclKind, Catalog, Name, Object, ObjectId, Sequence, SequenceFunction, Table};
+use crate::definitions::{AclKind, Catalog, Name, Object, ObjectId, Sequence, SequenceFunction, Table};
 use std::sync::Arc;
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -6,7 +6,7 @@
 //! The list also follows a rename, which therefore takes effect at once when the cluster applies it.
 
 use super::{Grantee, Privileges, Roles, acl};
-use crate::catalog::{
+use crate::definitions::{
     AccessData, AccessIndex, AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, DATABASE_OWNER_ROLE,
     INFORMATION_SCHEMA, Object, ObjectAccess, ObjectId, PG_CATALOG, PUBLIC, PUBLIC_ROLE, Role, RoleId,
     TEMPORARY, TIMESCALEDB_INFORMATION,

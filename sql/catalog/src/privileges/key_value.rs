@@ -5,7 +5,7 @@
 //! until the next `GRANT` or `REVOKE` for their role converts them.
 
 use super::{Acl, Grant, Privileges};
-use crate::catalog::{BOOTSTRAP_ROLE, Catalog, Object, ObjectId};
+use crate::definitions::{BOOTSTRAP_ROLE, Catalog, Object, ObjectId};
 use crate::store::CATALOG;
 use std::collections::BTreeSet;
 

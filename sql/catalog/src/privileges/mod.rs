@@ -18,7 +18,7 @@ mod directory;
 pub mod key_value;
 mod rights;
 
-pub use crate::catalog::{Acl, AclChange, Grant, Grantee, Privileges, RoleChange, Roles, User};
+pub use crate::definitions::{Acl, AclChange, Grant, Grantee, Privileges, RoleChange, Roles, User};
 pub use authority::Authority;
 
 pub use directory::{Directory, Entry, READ_ALL_STATS, SIGNAL_BACKEND, missing_role};

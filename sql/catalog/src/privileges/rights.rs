@@ -2,7 +2,7 @@
 
 use super::directory::{READ_ALL_DATA, WRITE_ALL_DATA};
 use super::{Acl, Directory, Grant, Grantee, Privileges, Roles, acl, key_value};
-use crate::catalog::{
+use crate::definitions::{
     AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, PUBLIC_ROLE, RoleId,
     Table, merge_acl,
 };

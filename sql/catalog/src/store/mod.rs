@@ -148,7 +148,7 @@ pub enum Placement {
     Range,
 }
 
-/// The keyspace that holds the catalog: see [`crate::catalog`].
+/// The keyspace that holds the catalog: see [`crate::definitions`].
 pub const CATALOG: &str = "sql-catalog";
 
 /// The key prefix, in that keyspace, of the records that lead from a row's former key to its new one.

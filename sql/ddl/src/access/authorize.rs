@@ -4,7 +4,7 @@
 
 use crate::column_definition::serial;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, TEMPORARY};
+use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, TEMPORARY};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Binder;

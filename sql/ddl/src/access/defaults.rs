@@ -3,7 +3,7 @@
 use super::grants::AclEdit;
 use super::targets::{kind_of, schema_named};
 use super::{Editor, INVALID_GRANT_OPERATION, Requested};
-use trandb_sql_catalog::catalog::{AclItem, AclKind, DefaultAcl, ObjectId, RoleId};
+use trandb_sql_catalog::definitions::{AclItem, AclKind, DefaultAcl, ObjectId, RoleId};
 use trandb_sql_catalog::privileges::acl;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{Grant, GrantKind, Ident};

@@ -3,7 +3,7 @@
 use crate::OidAllocator;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     AccessData, AccessRecord, BOOTSTRAP_ROLE, Catalog, DatabaseAccess, Object, ObjectAccess, ObjectId,
     PUBLIC_ROLE, Role, RoleId,
 };

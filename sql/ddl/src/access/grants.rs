@@ -2,7 +2,7 @@
 
 use super::{Editor, INVALID_GRANT_OPERATION, Requested, targets};
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     AclItem, AclKind, Catalog, DatabaseAccess, ObjectAccess, ObjectId, PUBLIC_ROLE, RoleId,
 };
 use trandb_sql_catalog::privileges::{

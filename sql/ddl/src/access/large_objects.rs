@@ -6,7 +6,7 @@ use super::{Editor, Requested};
 use crate::{Schema, keyspace_name};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{AclItem, AclKind, LargeObjectStore, ObjectId, RoleId};
+use trandb_sql_catalog::definitions::{AclItem, AclKind, LargeObjectStore, ObjectId, RoleId};
 use trandb_sql_catalog::large_objects::{LargeObject, PRIVILEGES};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_types::error::{Result, SqlError, state};

@@ -1,7 +1,7 @@
 //! `GRANT role TO member`. The cluster stores a user's membership in one of its roles, so that it holds for all protocols.
 
 use super::{Editor, INVALID_GRANT_OPERATION};
-use trandb_sql_catalog::catalog::DATABASE_OWNER_ROLE;
+use trandb_sql_catalog::definitions::DATABASE_OWNER_ROLE;
 use trandb_sql_catalog::privileges::{Entry, Rights, RoleChange};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;

@@ -4,7 +4,7 @@ use super::Editor;
 use super::grants::AclEdit;
 use crate::Schema;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     AccessData, AccessRecord, AclItem, AclKind, BOOTSTRAP_ROLE, Object, ObjectAccess, ObjectId, PUBLIC,
     RoleId,
 };

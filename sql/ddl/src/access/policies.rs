@@ -2,7 +2,7 @@
 
 use crate::Schema;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Object, PUBLIC_ROLE, Policy, PolicyCommand, Relation, RoleId, Table};
+use trandb_sql_catalog::definitions::{Object, PUBLIC_ROLE, Policy, PolicyCommand, Relation, RoleId, Table};
 use trandb_sql_planner::bind::{Binder, kept_query};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ident, QualifiedName};

@@ -6,7 +6,7 @@ use super::Editor;
 use crate::Schema;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     AccessRecord, AclKind, Catalog, Object, ObjectAccess, ObjectId, RoleId, TEMPORARY, Table,
 };
 use trandb_sql_catalog::privileges::Privileges;

@@ -2,7 +2,7 @@
 
 use crate::Schema;
 use crate::table::plain_column;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Column, Index, KeyOrder, ObjectId, OperatorClass, PartitionStrategy, Table, TypeReference,
 };
 use trandb_sql_expr::functions::variables::Declared;
@@ -10,7 +10,7 @@ use trandb_sql_expr::plan::{Derivation, Expr};
 use trandb_sql_planner::bind::{Binder, Field, computed};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::collation::{Collator, VERSION};
 
 impl Schema<'_> {

@@ -6,7 +6,7 @@ use crate::Schema;
 use crate::errors::fail;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Collation, DEFAULT_COLLATION, DatabaseAccess, FIRST_ID, Locale, Name, Object, ObjectId, is_bytewise,
 };
 use trandb_sql_planner::bind::Binder;

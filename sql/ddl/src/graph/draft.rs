@@ -3,8 +3,8 @@
 use crate::errors::{fail, wrong_object};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::graph::{Element, End, Label};
-use trandb_sql_catalog::catalog::{Column, ObjectId, Relation, Table};
+use trandb_sql_catalog::definitions::graph::{Element, End, Label};
+use trandb_sql_catalog::definitions::{Column, ObjectId, Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::graph::Term;
 use trandb_sql_planner::bind::{Binder, view_as_table};

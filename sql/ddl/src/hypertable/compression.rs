@@ -9,7 +9,7 @@ use crate::errors::{fail, place_of};
 use crate::storage::{of_table, reset_parameters, set_parameters};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Compression, IndexColumn, Table};
+use trandb_sql_catalog::definitions::{Compression, IndexColumn, Table};
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_types::error::{Result, SqlError, state};

@@ -3,10 +3,10 @@
 use super::BAD_HYPERTABLE_INDEX;
 use crate::Schema;
 use crate::errors::fail;
-use trandb_sql_catalog::catalog::{Deferral, Index, Table};
+use trandb_sql_catalog::definitions::{Deferral, Index, Table};
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 fn refuse_if(condition: bool, what: &str) -> Result<()> {
     if condition { Err(SqlError::unsupported(what)) } else { Ok(()) }

@@ -3,8 +3,8 @@
 use super::check_index;
 use crate::{Schema, keyspace_of_table};
 use futures_util::future::BoxFuture;
-use trandb_sql_catalog::catalog::auto_index::{Key, KeyColumn};
-use trandb_sql_catalog::catalog::{Index, ObjectId, Table};
+use trandb_sql_catalog::definitions::auto_index::{Key, KeyColumn};
+use trandb_sql_catalog::definitions::{Index, ObjectId, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_types::error::Result;

@@ -5,7 +5,7 @@ use super::fill::{Functions, entries_of, indexed_columns, needed_columns, rows_f
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
-use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::encoding::rows_per_page;
 use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::store::{Begin, Lock, LockMode, Mutation, ReadMode, TransactionList};

@@ -3,7 +3,7 @@
 use crate::{Schema, SchemaHost};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::exclusion::Exclusion;
 use trandb_sql_catalog::index::{entries, visit_entries};

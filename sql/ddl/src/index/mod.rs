@@ -21,7 +21,7 @@ use super::table::plain_column;
 use super::{OidAllocator, Schema, keyspace_name};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, ObjectId, OperatorClass,
     Relation, Table,
 };
@@ -30,7 +30,7 @@ use trandb_sql_exec::kv::Database;
 use trandb_sql_planner::bind::Stored;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Expr};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 impl Schema<'_> {
     /// Adds an index to a table, and fills it unless that is left to the session.

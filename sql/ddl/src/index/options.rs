@@ -1,13 +1,13 @@
 //! Resolves and checks the access method, operator classes and storage parameters of an index.
 
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     ExclusionOperator, Index, IndexMethod, OperatorClass, Table, btree_gist_class,
 };
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_exec::system::operator_class;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateIndex, NamedOption};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The most key columns of an inverted index, as in PostgreSQL. An entry names its column in one byte.
 const INVERTED_COLUMNS_MAX: usize = 32;

@@ -2,8 +2,8 @@
 
 use crate::Schema;
 use crate::errors::fail;
-use trandb_sql_catalog::catalog::publications::refuse_compression;
-use trandb_sql_catalog::catalog::{ObjectId, Table};
+use trandb_sql_catalog::definitions::publications::refuse_compression;
+use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_expr::functions::routines::transaction_id;
 use trandb_sql_types::error::{Result, state};

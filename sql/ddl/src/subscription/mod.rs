@@ -9,8 +9,8 @@ use crate::Schema;
 use crate::access::Editor;
 use crate::errors::fail;
 use futures_util::future::BoxFuture;
-use trandb_sql_catalog::catalog::subscriptions::{PG_SUBSCRIPTION, Subscription};
-use trandb_sql_catalog::catalog::{ObjectId, RoleId};
+use trandb_sql_catalog::definitions::subscriptions::{PG_SUBSCRIPTION, Subscription};
+use trandb_sql_catalog::definitions::{ObjectId, RoleId};
 use trandb_sql_catalog::privileges::{Acl, AclChange, Grantee, Privileges, Rights, RoleChange};
 use trandb_sql_types::error::{Result, SqlError, state};
 

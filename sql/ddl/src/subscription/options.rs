@@ -2,7 +2,7 @@
 
 use crate::NAME_BYTES_MAX;
 use crate::errors::fail;
-use trandb_sql_catalog::catalog::subscriptions::{OriginFilter, Subscription};
+use trandb_sql_catalog::definitions::subscriptions::{OriginFilter, Subscription};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{NamedOption, SubscriptionAction, SubscriptionStatement};
 use trandb_sql_types::value::Scalar;

@@ -3,7 +3,7 @@
 use super::options::Options;
 use super::require_free_name;
 use crate::errors::fail;
-use trandb_sql_catalog::catalog::subscriptions::Subscription;
+use trandb_sql_catalog::definitions::subscriptions::Subscription;
 use trandb_sql_exec::kv::{Database, Feature};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};

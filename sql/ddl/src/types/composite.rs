@@ -2,7 +2,7 @@
 
 use super::wrong_kind;
 use crate::Schema;
-use trandb_sql_catalog::catalog::{TypeKind, TypeReference, UserType};
+use trandb_sql_catalog::definitions::{TypeKind, TypeReference, UserType};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     AlterColumn, AlterTableAction, ColumnDef, Ident, QualifiedName, TypeName,

@@ -3,7 +3,7 @@
 use super::wrong_kind;
 use crate::Schema;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::TypeKind;
+use trandb_sql_catalog::definitions::TypeKind;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, AlterEnum};
 

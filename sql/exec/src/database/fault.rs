@@ -1,6 +1,6 @@
 //! Planted faults.
 
-use trandb_sql_catalog::catalog::Index;
+use trandb_sql_catalog::definitions::Index;
 
 /// A bug that the simulation plants, to show that its checks find it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

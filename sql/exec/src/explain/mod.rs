@@ -6,7 +6,7 @@ mod traverse;
 
 pub use node::{Node, milliseconds};
 
-use crate::exec::{Measured, place_of, place_of_node};
+use crate::operators::{Measured, place_of, place_of_node};
 use names::{Names, column_name, index_condition, output_names};
 use std::collections::BTreeMap;
 use trandb_sql_expr::plan::{

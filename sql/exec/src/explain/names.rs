@@ -1,9 +1,9 @@
 //! Prints the expressions of a plan with the names of their columns.
 
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_expr::functions::collation::{COLLATE, UNCOLLATE};
 use trandb_sql_expr::plan::{Access, Expr, KeyValues, Kind, Plan, Test};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::to_text;
 
 /// The characters of a computed column's name. Names nest, so they would grow without bound.

@@ -1,6 +1,6 @@
 //! A described plan, and its output formats.
 
-use crate::exec::Measured;
+use crate::operators::Measured;
 use trandb_sql_expr::plan::Estimate;
 use trandb_sql_types::value::Json;
 

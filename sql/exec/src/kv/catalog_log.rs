@@ -8,7 +8,7 @@ use super::{Database, Fault, SqlTransaction};
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId};
 use trandb_sql_catalog::store::{CATALOG, ReadMode};
 use trandb_sql_types::error::Result;
 

@@ -5,8 +5,8 @@ use super::catalog::corrupt;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use trandb_sql_catalog::catalog::ObjectId;
-use trandb_sql_catalog::catalog::jobs::Timing;
+use trandb_sql_catalog::definitions::ObjectId;
+use trandb_sql_catalog::definitions::jobs::Timing;
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, ReadMode, ReadScope};
 use trandb_sql_types::error::Result;
 
@@ -164,7 +164,7 @@ pub fn update_state<'f>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use trandb_sql_catalog::catalog::jobs::Period;
+    use trandb_sql_catalog::definitions::jobs::Period;
 
     fn timing() -> Timing {
         let period = Period::of_micros;

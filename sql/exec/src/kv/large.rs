@@ -5,7 +5,7 @@ use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::encoding::{
     Loaded, Pointer, Wanted, has_pointers, missing_value, requests, resolve, wanted_pointers,
 };

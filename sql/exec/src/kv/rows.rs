@@ -4,7 +4,7 @@ use super::SqlTransaction;
 use super::large::load_page;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::columnar::{BATCH_ROWS_MAX, Batch, BatchKey};
 use trandb_sql_catalog::encoding::Wanted;
 use trandb_sql_catalog::store::{Page, Range};

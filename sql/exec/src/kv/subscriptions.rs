@@ -8,8 +8,8 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use trandb_sql_catalog::catalog::subscriptions::Subscription;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::definitions::subscriptions::Subscription;
+use trandb_sql_catalog::definitions::{Catalog, ObjectId};
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode};
 use trandb_sql_types::error::Result;
 

@@ -4,7 +4,7 @@
 //! later locks take that key too, in a mode that conflicts with `Exclusive` but not with the locks of other databases.
 
 use bytes::Bytes;
-use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::store::{AdvisoryMode, LockMode};
 
 /// The identifier of a lock: one number, or two.

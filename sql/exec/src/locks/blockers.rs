@@ -3,7 +3,7 @@
 use super::transaction::row_checksum;
 use crate::database::Database;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Excluded, ObjectId};
+use trandb_sql_catalog::definitions::{Excluded, ObjectId};
 use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState, WeakLock};
 use trandb_sql_types::error::Result;
 

@@ -7,7 +7,7 @@ use crate::database::KvTransaction;
 use crate::lazy::LazySet;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{Excluded, ObjectId};
+use trandb_sql_catalog::definitions::{Excluded, ObjectId};
 use trandb_sql_catalog::store::LockMode::{self, Exclusive, Share, Update};
 use trandb_sql_catalog::store::{Listed, ListedLock};
 use trandb_sql_types::parse::ast::LockMode as TableMode;
@@ -61,7 +61,7 @@ pub fn table_keys(table: ObjectId, mode: TableMode, writers_lock_keys: bool) -> 
     parts.iter().map(|(part, mode)| (format!("table-lock/{table}/{part}").into(), *mode)).collect()
 }
 
-/// The key that a [`LockHolder`](trandb_sql_catalog::catalog::LockHolder) keeps locked.
+/// The key that a [`LockHolder`](trandb_sql_catalog::definitions::LockHolder) keeps locked.
 pub fn holder_key(token: u64) -> Bytes {
     format!("table-lock/holder/{token}").into()
 }

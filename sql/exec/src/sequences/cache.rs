@@ -17,7 +17,7 @@ use futures_util::future::{BoxFuture, Shared};
 use futures_util::lock::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{ObjectId, Sequence};
+use trandb_sql_catalog::definitions::{ObjectId, Sequence};
 
 /// The block of a busy sequence, unless it is prefetched.
 const BLOCK_MIN: i64 = 32;

@@ -5,7 +5,7 @@ use super::reserve::Reserve;
 use crate::lazy::LazyMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Sequence};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Sequence};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The values of a forwarded attempt that the next one can reuse. Further ones are lost.

@@ -34,7 +34,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Sequence, TEMPORARY};
+use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, Sequence, TEMPORARY};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};

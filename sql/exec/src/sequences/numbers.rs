@@ -1,6 +1,6 @@
 //! Maps the counter of a sequence to its values.
 
-use trandb_sql_catalog::catalog::Sequence;
+use trandb_sql_catalog::definitions::Sequence;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The number for a value of the counter, before [`within`] maps it to the sequence's range.

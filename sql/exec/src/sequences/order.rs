@@ -3,7 +3,7 @@
 use crate::kv::{Database, Feature};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, PUBLIC};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC};
 
 /// How long a node trusts its view of a database's leaders.
 const AGE_MS_MAX: u64 = 200;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use trandb_sql_catalog::catalog::Sequence;
+use trandb_sql_catalog::definitions::Sequence;
 use trandb_sql_types::error::{Result, SqlError};
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

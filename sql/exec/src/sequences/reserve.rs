@@ -5,7 +5,7 @@
 
 use super::cache::{BLOCK_MAX, BUSY_AFTER, Grant};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Sequence;
+use trandb_sql_catalog::definitions::Sequence;
 
 /// A statement's values of one sequence.
 #[derive(Debug)]

@@ -4,13 +4,13 @@ use super::pg::{none, table};
 use super::rows::{flag, int};
 use super::{Definition, id, optional, text};
 use crate::kv::Database;
-use trandb_sql_catalog::catalog::BUILT_IN_DATABASE_OID;
+use trandb_sql_catalog::definitions::BUILT_IN_DATABASE_OID;
 use trandb_sql_catalog::privileges::{READ_ALL_STATS, Rights, SIGNAL_BACKEND};
 use trandb_sql_catalog::store::{Activity, LockTarget, SessionState, Signal};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{Bool, Inet, Int2, Int4, Int8, Name, Oid, Text, Timestamptz, Xid};
+use trandb_sql_types::data_types::Type::{Bool, Inet, Int2, Int4, Int8, Name, Oid, Text, Timestamptz, Xid};
 use trandb_sql_types::value::{Value, from_text};
 
 const ID: u32 = 12_007;
@@ -73,7 +73,7 @@ pub(super) const TABLES: &[Definition] = &[
 
 /// The rows of any system table.
 pub(crate) async fn rows_of(
-    table: &trandb_sql_catalog::catalog::SystemTable,
+    table: &trandb_sql_catalog::definitions::SystemTable,
     environment: &Environment,
     database: &dyn Database,
 ) -> Result<Vec<Vec<Value>>> {

@@ -4,11 +4,11 @@ use super::definition::{Cell, Definition, computed};
 use super::pg::table;
 use crate::kv::Database;
 use trandb_sql_catalog::advisor::{Mode, Report, estimated_bytes, recommend};
-use trandb_sql_catalog::catalog::auto_index::{Decision, Evidence, KeyColumn, Reason, State};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::definitions::auto_index::{Decision, Evidence, KeyColumn, Reason, State};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_types::types::Type::{Array, Float8, Int8, Name, Oid, Text, Timestamptz};
+use trandb_sql_types::data_types::Type::{Array, Float8, Int8, Name, Oid, Text, Timestamptz};
 use trandb_sql_types::value::{Row, Value};
 
 pub(super) const DECISIONS_ID: ObjectId = 12_970;

@@ -3,10 +3,10 @@
 use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::routines::kind_of;
-use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_catalog::definitions::Routine;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::built_in::{Kind, support_oid};
-use trandb_sql_types::types::Type::{self, Bool, Int2, Int4, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::data_types::Type::{self, Bool, Int2, Int4, Oid, OneChar, Regproc, Text};
 
 fn aggregates(environment: &Environment) -> impl Iterator<Item = (&Routine, char)> {
     let all = Listing::all(environment).routines().into_iter();

@@ -3,7 +3,7 @@
 use super::listing::{Key, Lookup};
 use super::pg::{ACL, TEXTS, keyed, table};
 use super::{Definition, standard};
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type::{
     self, Bool, Float4, Int2, Int2Vector, Int4, Name, NodeTree, Oid, OidVector, OneChar, Regproc, Text,
     Timestamptz, Varchar,
 };

@@ -2,9 +2,9 @@
 
 use super::definition::{Definition, computed};
 use super::listing::Listing;
-use trandb_sql_catalog::catalog::{Catalog, Collation, DEFAULT_COLLATION, FIRST_ID, ObjectId, Provider};
+use trandb_sql_catalog::definitions::{Catalog, Collation, DEFAULT_COLLATION, FIRST_ID, ObjectId, Provider};
 use trandb_sql_expr::functions::system::OWNER;
-use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text, Varchar};
+use trandb_sql_types::data_types::Type::{Bool, Int4, Name, Oid, OneChar, Text, Varchar};
 
 const UTF8: i32 = 6;
 

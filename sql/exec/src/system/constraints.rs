@@ -5,14 +5,14 @@ use super::listing::Listing;
 use super::pg::{NUMBERS, OIDS};
 use super::standard::yes;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Catalog, Column, Deferral, ForeignKey, Index, Table};
+use trandb_sql_catalog::definitions::{Catalog, Column, Deferral, ForeignKey, Index, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::is_accessible;
 use trandb_sql_expr::functions::built_in::{equality_operator, operators};
 use trandb_sql_expr::functions::definitions::{Constraint, Rule, action_names};
 use trandb_sql_expr::functions::system::constraint_of;
 use trandb_sql_planner::bind::columns_in;
-use trandb_sql_types::types::Type::{Bool, Int4, Name, NodeTree, Oid, OneChar, Varchar};
+use trandb_sql_types::data_types::Type::{Bool, Int4, Name, NodeTree, Oid, OneChar, Varchar};
 
 /// The values of a constraint in `pg_constraint`.
 pub(super) trait ConstraintRow<'a>: Copy {

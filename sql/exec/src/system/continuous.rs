@@ -2,7 +2,7 @@
 
 use super::definition::{Definition, computed};
 use trandb_sql_expr::functions::access::owner_name_of;
-use trandb_sql_types::types::Type::{Bool, Name, Text};
+use trandb_sql_types::data_types::Type::{Bool, Name, Text};
 
 pub(super) const TABLES: &[Definition] = &[computed! {
     12_926 TIMESCALEDB_INFORMATION.continuous_aggregates(environment, catalog)

@@ -1,10 +1,10 @@
-//! `trandb_pending_corrections`: the [corrections](trandb_sql_catalog::catalog::Correction) that a database lacks, and the objects that
+//! `trandb_pending_corrections`: the [corrections](trandb_sql_catalog::definitions::Correction) that a database lacks, and the objects that
 //! keep it from getting them.
 
 use super::definition::{Definition, computed};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{Catalog, Correction, ObjectId};
-use trandb_sql_types::types::Type::{Name, Text};
+use trandb_sql_catalog::definitions::{Catalog, Correction, ObjectId};
+use trandb_sql_types::data_types::Type::{Name, Text};
 
 /// The stemmers are listed once, without an object: dropping a table does not change them.
 fn pending(catalog: &Catalog) -> BTreeSet<(Correction, Option<(ObjectId, String)>)> {

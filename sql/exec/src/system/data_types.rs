@@ -5,15 +5,15 @@ use super::definition::{Definition, computed};
 use super::indexes::operator_class;
 use super::listing::Listing;
 use super::pg::ACL;
-use trandb_sql_catalog::catalog::{Catalog, Domain, Object};
+use trandb_sql_catalog::definitions::{Catalog, Domain, Object};
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
 use trandb_sql_expr::functions::built_in::{routines_named, support_function};
 use trandb_sql_expr::functions::definitions::classes::relation_of;
 use trandb_sql_expr::functions::system::{OWNER, typed_default};
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast};
 use trandb_sql_types::parse::truncated;
-use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Name, NodeTree, Oid, OneChar, Regproc, Text};
-use trandb_sql_types::types::{Modifier, RangeType, Type, TypeIdentity};
+use trandb_sql_types::data_types::Type::{Bool, Float4, Int2, Int4, Name, NodeTree, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::data_types::{Modifier, RangeType, Type, TypeIdentity};
 
 /// A row of `pg_type`.
 #[derive(Clone)]

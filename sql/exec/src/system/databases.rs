@@ -4,10 +4,10 @@ use super::pg::{ACL, TEXTS, table};
 use super::roles::settings;
 use super::rows::{flag, int};
 use super::{Definition, id, text};
-use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, DatabaseAccess, ObjectId, PUBLIC};
+use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, DatabaseAccess, ObjectId, PUBLIC};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::shown_acl;
-use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text, Xid};
+use trandb_sql_types::data_types::Type::{Bool, Int4, Name, Oid, OneChar, Text, Xid};
 use trandb_sql_types::value::{Row, Value};
 
 const UTF8: i64 = 6;

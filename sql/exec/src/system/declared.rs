@@ -10,7 +10,7 @@
 use super::definition::{Definition, Rows};
 use super::pg::none;
 use std::sync::LazyLock;
-use trandb_sql_catalog::catalog::{INFORMATION_SCHEMA, ObjectId, PG_CATALOG, SystemTable};
+use trandb_sql_catalog::definitions::{INFORMATION_SCHEMA, ObjectId, PG_CATALOG, SystemTable};
 use trandb_sql_expr::functions::built_in::type_named;
 
 const FILES: [(ObjectId, &str); 3] = [

@@ -2,7 +2,7 @@
 
 use super::listing::Lookup;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::SystemTable;
+use trandb_sql_catalog::definitions::SystemTable;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::value::{Array, Row, Value};
 
@@ -55,9 +55,9 @@ macro_rules! computed {
         }
     };
     (@table $id:literal $schema:ident $name:ident $($column:ident $ty:ident)*) => {
-        trandb_sql_catalog::catalog::SystemTable {
+        trandb_sql_catalog::definitions::SystemTable {
             id: $id,
-            schema: trandb_sql_catalog::catalog::$schema,
+            schema: trandb_sql_catalog::definitions::$schema,
             name: stringify!($name),
             columns: &[$((stringify!($column), $ty)),*],
         }

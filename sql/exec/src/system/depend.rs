@@ -6,8 +6,8 @@ use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::shared_dependencies::PG_DEFAULT_ACL;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::extensions::PLPGSQL;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::extensions::PLPGSQL;
+use trandb_sql_catalog::definitions::{
     Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, TIMESCALEDB_INFORMATION, Table, UserType,
 };
 use trandb_sql_expr::functions::Environment;
@@ -17,7 +17,7 @@ use trandb_sql_expr::functions::definitions::classes::{
 };
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};
-use trandb_sql_types::types::Type::{self, Bool, Int4, Name, NodeTree, Oid, OneChar};
+use trandb_sql_types::data_types::Type::{self, Bool, Int4, Name, NodeTree, Oid, OneChar};
 
 /// The OIDs of constraints that belong to indexes begin here.
 const FIRST_OF_INDEX: ObjectId = 1 << 31;

@@ -4,11 +4,11 @@ use super::definition::{Cell, Definition, computed};
 use super::pg::TEXTS;
 use super::rows::vector;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     ColumnStatistics, ExtendedStatistics, KeySet, StatisticsObject, Table, key_positions,
 };
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type::{
     self, AnyArray, Bool, Dependencies, Float4, Float8, Int2Vector, Int4, McvList, Name, Ndistinct, NodeTree,
     Oid, OneChar, Text,
 };

@@ -2,15 +2,15 @@
 
 use super::definition::{Definition, computed};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::graph::Element;
-use trandb_sql_catalog::catalog::{Catalog, Mark, Object, ObjectId, View};
+use trandb_sql_catalog::definitions::graph::Element;
+use trandb_sql_catalog::definitions::{Catalog, Mark, Object, ObjectId, View};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_value, column_acl_value, is_accessible};
 use trandb_sql_expr::functions::definitions::classes::class_of;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_planner::bind::graph::{Term, elements_of};
-use trandb_sql_types::types::Modifier;
-use trandb_sql_types::types::Type::{Int4, Name, Text};
+use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::data_types::Type::{Int4, Name, Text};
 use trandb_sql_types::value::Value;
 
 /// Pairs each graph that the user has a privilege on with each of some items.

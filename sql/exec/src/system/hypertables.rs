@@ -2,10 +2,10 @@
 
 use super::pg::none;
 use super::{Definition, text};
-use trandb_sql_catalog::catalog::{SystemTable, TIMESCALEDB_INFORMATION, Table, TimeSpan};
+use trandb_sql_catalog::definitions::{SystemTable, TIMESCALEDB_INFORMATION, Table, TimeSpan};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::owner_name_of;
-use trandb_sql_types::types::Type::{self, Bool, Int2, Int8, Name, Regtype, Timestamptz};
+use trandb_sql_types::data_types::Type::{self, Bool, Int2, Int8, Name, Regtype, Timestamptz};
 use trandb_sql_types::value::{DAY, Row, Value};
 
 pub(crate) const HYPERTABLES: u32 = 14_940;

@@ -4,14 +4,14 @@ use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::rows::{HEAP, vector};
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Column, Deferral, Index, IndexMethod, IndexOptions, OperatorClass, PG_CATALOG, ReplicaIdentity,
     Table, btree_gist_class,
 };
 use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
 use trandb_sql_expr::functions::system::OWNER;
-use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::Type::{
     Bool, Int2, Int2Vector, Name, NodeTree, Oid, OidVector, OneChar, Regproc, Text,
 };
 use trandb_sql_types::value::Value;

@@ -3,7 +3,7 @@
 use super::Definition;
 use super::pg::{ACL, none, table};
 use trandb_sql_catalog::large_objects::{METADATA, PAGES};
-use trandb_sql_types::types::Type::{Bytea, Int4, Oid};
+use trandb_sql_types::data_types::Type::{Bytea, Int4, Oid};
 
 pub(super) const TABLES: &[Definition] = &[
     table(PAGES, "pg_largeobject", &[("loid", Oid), ("pageno", Int4), ("data", Bytea)], none),

@@ -3,12 +3,12 @@
 //! A selection may have more objects than the lookup needs: the filter or join above the scan tests each row.
 
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Mark, OBJECT_ID_END, Object, ObjectId, Routine, SystemTable, Table, Trigger, UserType,
     standard_domains,
 };
 use trandb_sql_expr::functions::{Environment, built_in};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Row, Value};
 
 /// The name of an array type is truncated from this length on.

@@ -52,14 +52,14 @@ use definition::{Definition, Rows};
 use listing::{Listing, Lookup};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::{Environment, Introspection};
 use trandb_sql_planner::bind::{
     Stored, check_domain, shown_body, shown_expression, shown_policy, shown_query,
 };
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Row, Value};
 
 fn all() -> impl Iterator<Item = &'static SystemTable> {

@@ -1,10 +1,10 @@
 //! `pg_operator`.
 
 use super::definition::{Definition, computed};
-use trandb_sql_catalog::catalog::{Catalog, PG_CATALOG};
+use trandb_sql_catalog::definitions::{Catalog, PG_CATALOG};
 use trandb_sql_expr::functions::built_in::{Operator, operators};
 use trandb_sql_expr::functions::system::OWNER;
-use trandb_sql_types::types::Type::{self, Bool, Name, Oid, OneChar, Regproc};
+use trandb_sql_types::data_types::Type::{self, Bool, Name, Oid, OneChar, Regproc};
 
 fn is_installed(operator: &Operator, catalog: &Catalog) -> bool {
     let mut extensions =

@@ -4,9 +4,9 @@ use super::indexes::default_class;
 use super::listing::{Key, Listing, Lookup};
 use super::pg::keyed;
 use super::{Definition, id, optional, text};
-use trandb_sql_catalog::catalog::{Column, IndexMethod, PartitionStrategy, Table};
+use trandb_sql_catalog::definitions::{Column, IndexMethod, PartitionStrategy, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar};
+use trandb_sql_types::data_types::Type::{self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar};
 use trandb_sql_types::value::{Row, Value, from_text};
 
 pub(super) const TABLES: &[Definition] = &[

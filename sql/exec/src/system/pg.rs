@@ -2,13 +2,13 @@
 
 use super::definition::{Definition, Rows, computed};
 use super::listing::Lookup;
-use trandb_sql_catalog::catalog::extensions::AVAILABLE;
-use trandb_sql_catalog::catalog::{PG_CATALOG, SystemTable};
+use trandb_sql_catalog::definitions::extensions::AVAILABLE;
+use trandb_sql_catalog::definitions::{PG_CATALOG, SystemTable};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::definitions::{comments, large_object_comments, shared_comments};
 use trandb_sql_expr::functions::system::OWNER;
-use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{Bool, Int2, Int4, Interval, Name, Oid, Regproc, Text};
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::Type::{Bool, Int2, Int4, Interval, Name, Oid, Regproc, Text};
 use trandb_sql_types::value::datetime::all_abbreviations;
 use trandb_sql_types::value::text_search::parser::{Kind, Token};
 use trandb_sql_types::value::text_search::{Configuration, configurations, dictionaries};

@@ -6,8 +6,8 @@ use super::roles::array;
 use super::rows::flag;
 use super::{Definition, id, optional, text};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{PUBLIC_ROLE, Policy, PolicyCommand, Table};
-use trandb_sql_types::types::Type::{self, Bool, Name, NodeTree, Oid, OneChar, Text};
+use trandb_sql_catalog::definitions::{PUBLIC_ROLE, Policy, PolicyCommand, Table};
+use trandb_sql_types::data_types::Type::{self, Bool, Name, NodeTree, Oid, OneChar, Text};
 use trandb_sql_types::value::Row;
 
 /// The letter and the keyword.

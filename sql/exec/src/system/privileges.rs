@@ -3,11 +3,11 @@
 use super::pg::{ACL, table};
 use super::roles::yes_or_no;
 use super::{Definition, id, standard, text};
-use trandb_sql_catalog::catalog::{AclItem, AclKind, DefaultAcl, Object, PUBLIC_ROLE};
+use trandb_sql_catalog::definitions::{AclItem, AclKind, DefaultAcl, Object, PUBLIC_ROLE};
 use trandb_sql_catalog::privileges::{Privileges, acl};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_items, owner_oid, shown_acl};
-use trandb_sql_types::types::Type::{self, Name, Oid, OneChar, Varchar};
+use trandb_sql_types::data_types::Type::{self, Name, Oid, OneChar, Varchar};
 use trandb_sql_types::value::{Row, Value};
 
 /// The objects of a kind, each with its privileges. The standard has no materialized views.

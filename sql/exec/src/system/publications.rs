@@ -3,8 +3,8 @@
 use super::Definition;
 use super::definition::computed;
 use super::rows::vector;
-use trandb_sql_catalog::catalog::publications::{Membership, Operation, Publishing};
-use trandb_sql_types::types::Type::{self, Bool, Int2Vector, Name, NodeTree, Oid, Text};
+use trandb_sql_catalog::definitions::publications::{Membership, Operation, Publishing};
+use trandb_sql_types::data_types::Type::{self, Bool, Int2Vector, Name, NodeTree, Oid, Text};
 use trandb_sql_types::value::Value;
 
 const NAMES: Type = Type::Array(&Name);

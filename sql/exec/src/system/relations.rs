@@ -4,14 +4,14 @@ use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::pg::{ACL, TEXTS};
 use super::rows::HEAP;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Deferral, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY,
     TIMESCALEDB_INFORMATION, Table, TableStatistics, TypeKind, View,
 };
 use trandb_sql_expr::functions::access::{acl_value, owner_name_of, owner_oid};
 use trandb_sql_expr::functions::definitions::classes::{SCHEMA, relation_of};
 use trandb_sql_expr::functions::partition::bound_text;
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type::{
     Bool, Float4, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Regtype, Text, Xid,
 };
 
@@ -124,7 +124,7 @@ impl<'a> Class<'a> {
     }
 
     fn row_type(self) -> u32 {
-        let Some(object) = self.object else { return trandb_sql_catalog::catalog::row_type_oid(self.id) };
+        let Some(object) = self.object else { return trandb_sql_catalog::definitions::row_type_oid(self.id) };
         object.defined_types().first().copied().filter(|_| self.index.is_none()).unwrap_or(0)
     }
 

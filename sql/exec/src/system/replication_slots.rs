@@ -5,13 +5,13 @@ use super::pg::{none, table};
 use super::{Definition, text};
 use crate::kv::replication::{PLUGIN, Progress, Slot};
 use crate::kv::{Database, lsn};
-use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, PUBLIC, SystemTable};
+use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, PUBLIC, SystemTable};
 use trandb_sql_catalog::privileges::READ_ALL_STATS;
 use trandb_sql_catalog::store::Activity;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::DATABASE;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type::{
     self, Bool, Inet, Int4, Int8, Interval, Name, Oid, PgLsn, Text, Timestamptz, Xid,
 };
 use trandb_sql_types::value::scalars::Lsn;

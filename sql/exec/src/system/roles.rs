@@ -5,10 +5,10 @@ use super::rows::{flag, int};
 use super::{Definition, id, standard, text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{BOOTSTRAP_ROLE, SessionDefaults};
+use trandb_sql_catalog::definitions::{BOOTSTRAP_ROLE, SessionDefaults};
 use trandb_sql_catalog::privileges::{Directory, Entry, Rights};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{self, Bool, Int4, Name, Oid, Text, Timestamptz, Varchar};
+use trandb_sql_types::data_types::Type::{self, Bool, Int4, Name, Oid, Text, Timestamptz, Varchar};
 use trandb_sql_types::value::{Array, Row, Value};
 
 pub(super) fn array(values: impl Iterator<Item = Value>) -> Value {

@@ -3,15 +3,15 @@
 use super::rows::{flag, int, vector};
 use super::{id, text};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::routines::{Language, Mode};
-use trandb_sql_catalog::catalog::{Routine, Volatility};
+use trandb_sql_catalog::definitions::routines::{Language, Mode};
+use trandb_sql_catalog::definitions::{Routine, Volatility};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
 use trandb_sql_expr::functions::built_in::{self, Kind};
 use trandb_sql_expr::functions::routines::{default_of, standard_body};
 use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_planner::bind::routines::variadic_element;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Array, Row, Value};
 
 /// The OIDs of the languages.

@@ -3,8 +3,8 @@
 use super::definition::Definition;
 use super::pg::{none, table};
 use crate::sequences::Order;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
-use trandb_sql_types::types::Type::{Name, Text};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId};
+use trandb_sql_types::data_types::Type::{Name, Text};
 use trandb_sql_types::value::{Row, Value};
 
 pub(crate) const ID: ObjectId = 12_961;

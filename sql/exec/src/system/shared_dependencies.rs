@@ -4,13 +4,13 @@ use super::databases::each_database;
 use super::pg::table;
 use super::{Definition, id, text};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::subscriptions::PG_SUBSCRIPTION;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::subscriptions::PG_SUBSCRIPTION;
+use trandb_sql_catalog::definitions::{
     AclItem, AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectAccess, ObjectId, RoleId,
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::definitions::classes::{COLLATION, STATISTICS};
-use trandb_sql_types::types::Type::{Int4, Oid, OneChar};
+use trandb_sql_types::data_types::Type::{Int4, Oid, OneChar};
 use trandb_sql_types::value::Row;
 
 const PG_AUTHID: ObjectId = 1260;

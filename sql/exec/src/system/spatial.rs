@@ -4,10 +4,10 @@ use super::attributes::attributes;
 use super::definition::{Cell, Definition, computed};
 use super::relations::{Class, classes};
 use std::sync::LazyLock;
-use trandb_sql_catalog::catalog::Privileges;
+use trandb_sql_catalog::definitions::Privileges;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type::{self, Int4, Name, Text, Varchar};
-use trandb_sql_types::types::spatial::SpatialModifier;
+use trandb_sql_types::data_types::Type::{self, Int4, Name, Text, Varchar};
+use trandb_sql_types::data_types::spatial::SpatialModifier;
 use trandb_sql_types::value::Value;
 
 /// The SRID, the WKT and the PROJ string of each reference system. All statements share these 5 MB of text.

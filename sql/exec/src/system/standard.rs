@@ -6,7 +6,7 @@ use super::data_types::domain_default;
 use super::definition::{Definition, Rows, computed};
 use super::listing::Listing;
 use super::relations::{Class, classes, sequences, views};
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Column, Domain, INFORMATION_SCHEMA, Identity, Object, Sequence, SystemTable, TEMPORARY,
     TriggerEvent, UserType,
 };
@@ -14,8 +14,8 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{is_accessible, owner_name_of};
 use trandb_sql_expr::functions::system::typed_default_of;
 use trandb_sql_planner::bind::updatability;
-use trandb_sql_types::types::Type::{Int4, Name, Varchar};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::Type::{Int4, Name, Varchar};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Row;
 
 use std::borrow::Cow;

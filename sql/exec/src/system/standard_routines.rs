@@ -4,13 +4,13 @@ use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::routines::{kind_of, source};
 use super::standard::{Described, yes};
-use trandb_sql_catalog::catalog::routines::Parameter;
-use trandb_sql_catalog::catalog::{Routine, Volatility};
+use trandb_sql_catalog::definitions::routines::Parameter;
+use trandb_sql_catalog::definitions::{Routine, Volatility};
 use trandb_sql_expr::functions::access::is_accessible;
 use trandb_sql_expr::functions::built_in::Kind;
 use trandb_sql_expr::functions::routines::default_of;
-use trandb_sql_types::types::Modifier;
-use trandb_sql_types::types::Type::{Int4, Name, Timestamptz, Varchar};
+use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::data_types::Type::{Int4, Name, Timestamptz, Varchar};
 
 /// Returns the routines that the user has a privilege on, and the result type of each function.
 fn routines(listing: Listing<'_>) -> impl Iterator<Item = (&Routine, Option<Described<'_>>)> {

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_sql_catalog::advisor::Report;
-use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, Catalog, Object, ObjectId};
+use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, Catalog, Object, ObjectId};
 use trandb_sql_catalog::privileges::READ_ALL_STATS;
 use trandb_sql_catalog::statistics::{Cost, Counted, query_id};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::role_id;
-use trandb_sql_types::types::Type::{Float8, Int4, Int8, Name, Oid, Text};
+use trandb_sql_types::data_types::Type::{Float8, Int4, Int8, Name, Oid, Text};
 use trandb_sql_types::value::Value;
 
 pub(super) const CLUSTER_ID: ObjectId = 12_972;

@@ -4,9 +4,9 @@ use super::listing::{Key, Listing, Lookup};
 use super::pg::{TEXTS, keyed};
 use super::{Definition, text};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, ColumnStatistics, Table};
-use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{AnyArray, Bool, Float4, Int4, Name};
+use trandb_sql_catalog::definitions::{Catalog, ColumnStatistics, Table};
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::Type::{AnyArray, Bool, Float4, Int4, Name};
 use trandb_sql_types::value::{Array, Value};
 
 fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -> Option<Vec<Value>> {

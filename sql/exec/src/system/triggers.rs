@@ -3,7 +3,7 @@
 use super::listing::Listing;
 use super::rows::{flag, vector};
 use super::{id, optional, text};
-use trandb_sql_catalog::catalog::{Deferral, Object, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
+use trandb_sql_catalog::definitions::{Deferral, Object, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::triggers::{action, column_names, condition};
 use trandb_sql_types::value::{Row, Value};

@@ -1,7 +1,7 @@
 //! A shortcut for the integer arithmetic and comparisons of which loops mostly consist. It makes no intermediate values.
 
 use crate::plan::{Expr, Kind};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Value, bounds};
 
 /// Evaluates an expression over integer parameters. None for any other expression, for NULL and for an error, which [`super::eval`] handles.

@@ -24,7 +24,7 @@ use crate::plan::{Expr, Kind, RoutineCall, SubplanKind, Test};
 use trandb_sql_types::value::scalars::CallTypes;
 
 use containers::{array, slice, subscript};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Array, Value, compare, size};
 
 use std::borrow::Cow;

@@ -2,10 +2,10 @@
 
 use super::{Environment, Function, f, float_at, int_at, lax, local, volatile};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type::{Float4, Float8, Int2, Int4, Int8, Numeric};
+use trandb_sql_types::data_types::Type::{Float4, Float8, Int2, Int4, Int8, Numeric};
 use trandb_sql_types::value::{Decimal, Value, bounds};
 
-pub(super) fn out_of_range(ty: trandb_sql_types::types::Type) -> SqlError {
+pub(super) fn out_of_range(ty: trandb_sql_types::data_types::Type) -> SqlError {
     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"))
 }
 
@@ -111,7 +111,7 @@ fn log10(args: &[Value], _: &Environment) -> Result<Value> {
     numeric(decimal(args, 0).log(&10.into())?)
 }
 
-fn absolute(args: &[Value], ty: trandb_sql_types::types::Type) -> Result<Value> {
+fn absolute(args: &[Value], ty: trandb_sql_types::data_types::Type) -> Result<Value> {
     let result = int_at(args, 0).checked_abs().filter(|result| *result <= bounds(ty).1);
     result.map(Value::Int).ok_or_else(|| out_of_range(ty))
 }

@@ -2,7 +2,7 @@
 
 use super::{Function, call_types, lax, stable, typed};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type::{self, AnyArray, AnyEnum};
+use trandb_sql_types::data_types::Type::{self, AnyArray, AnyEnum};
 use trandb_sql_types::value::{Array, Value};
 
 /// All values of the first argument's type.

@@ -6,7 +6,7 @@ use super::variables::Frame;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, Routine, Semantics, SystemTable, Table, UserType};
+use trandb_sql_catalog::definitions::{Catalog, Routine, Semantics, SystemTable, Table, UserType};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Builds, Statements};

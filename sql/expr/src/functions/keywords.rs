@@ -1,7 +1,7 @@
 //! The key words of PostgreSQL 15, by category.
 
 use super::rows::{RowsFunction, f, rows};
-use trandb_sql_types::types::Type::{self, Bool, OneChar, Text};
+use trandb_sql_types::data_types::Type::{self, Bool, OneChar, Text};
 use trandb_sql_types::value::Value;
 
 const RESERVED: &str = "\

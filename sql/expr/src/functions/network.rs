@@ -2,7 +2,7 @@
 
 use super::{Cast, CastKind, Function, f, int_at, invalid};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type::{Bool, Cidr, Inet, Int4, Int8, Macaddr, Text, Varchar};
+use trandb_sql_types::data_types::Type::{Bool, Cidr, Inet, Int4, Int8, Macaddr, Text, Varchar};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::{self, Address};
 

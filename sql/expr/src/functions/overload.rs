@@ -2,7 +2,7 @@
 
 use super::cast::{common_type, is_implicit};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The types that the arguments of a call imply for one family of polymorphic types.
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,8 +1,8 @@
 //! Random input for the parsers of patterns and templates.
 
 use crate::functions::{Environment, resolve};
-use trandb_sql_catalog::catalog::Semantics;
-use trandb_sql_types::types::Type;
+use trandb_sql_catalog::definitions::Semantics;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::collation::Ctype;
 use trandb_sql_types::value::{Decimal, Value};
 

@@ -2,7 +2,7 @@
 
 use super::{Function, f, float_at, int_at, lax};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type::{Bool, Float8, Int4, Point};
+use trandb_sql_types::data_types::Type::{Bool, Float8, Int4, Point};
 use trandb_sql_types::value::{Value, scalars};
 
 /// Coordinates that differ by no more than this count as equal, as in PostgreSQL.

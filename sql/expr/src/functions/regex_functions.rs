@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{self, Bool, Int4, Name, Text};
+use trandb_sql_types::data_types::Type::{self, Bool, Int4, Name, Text};
 use trandb_sql_types::value::collation::Ctype;
 use trandb_sql_types::value::{Array, Value, size};
 

@@ -5,11 +5,11 @@ use super::overload::Polymorphic;
 use super::text::quote_name;
 use super::variables::Declared;
 use super::{Environment, Function, f, int_at, stable};
-use trandb_sql_catalog::catalog::routines::{Language, Mode, Parameter};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Routine, Volatility};
+use trandb_sql_catalog::definitions::routines::{Language, Mode, Parameter};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, Volatility};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Modifier;
-use trandb_sql_types::types::Type::{self, Bool, Int4, Oid, Text};
+use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::data_types::Type::{self, Bool, Int4, Oid, Text};
 use trandb_sql_types::value::Value;
 
 /// The actual types of a call.
@@ -200,7 +200,7 @@ fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
     let Some(routine) = super::built_in::any_routine(int_at(args, 0) as u32, environment) else {
         return Ok(Value::Null);
     };
-    let name = trandb_sql_catalog::catalog::Name { schema: None, name: routine.name.clone() };
+    let name = trandb_sql_catalog::definitions::Name { schema: None, name: routine.name.clone() };
     Ok(Value::Bool(match routine.is_built_in() {
         true => catalog.schemas_of(&name, path).contains(&routine.schema),
         false => catalog.routines(&name, path).iter().any(|visible| visible.id == routine.id),

@@ -4,11 +4,11 @@ use super::names::{name_of, number_of, object, parse_name, type_name};
 use super::text::quote_name;
 use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volatile};
 use std::sync::{Arc, PoisonError};
-use trandb_sql_catalog::catalog::{Column, Index, Object, TEMPORARY};
+use trandb_sql_catalog::definitions::{Column, Index, Object, TEMPORARY};
 use trandb_sql_catalog::store::check_notification;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Modifier;
-use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
+use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::data_types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
 use trandb_sql_types::value::{Array, OutputStyle, Value, natural_type};
 
 /// The OID of the role that clients see as the owner of everything.
@@ -214,7 +214,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         let column = table.column_named(text_at(args, 1));
         let is_its = |owner| column.is_some_and(|column| owner == Some((table.id, column.id)));
         let owned = environment.catalog.sequences_of(table.id).find(|sequence| is_its(sequence.owner));
-        let name = |sequence: &Arc<trandb_sql_catalog::catalog::Sequence>| {
+        let name = |sequence: &Arc<trandb_sql_catalog::definitions::Sequence>| {
             format!(
                 "{}.{}",
                 quote_name(&environment.catalog.schema_name(sequence.schema)),

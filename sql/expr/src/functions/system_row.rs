@@ -1,7 +1,7 @@
 //! Reads system tables by column name, so that functions agree with the catalogs.
 
 use super::Environment;
-use trandb_sql_catalog::catalog::{PG_CATALOG, SystemTable};
+use trandb_sql_catalog::definitions::{PG_CATALOG, SystemTable};
 use trandb_sql_types::value::{Row, Value};
 
 /// The relation of `pg_catalog` with this name.

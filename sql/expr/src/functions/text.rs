@@ -5,7 +5,7 @@ use super::{ANY, Function, f, int_at, invalid, lax, text_at, variadic};
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type::{Bool, Bytea, Int4, Int8, Text};
+use trandb_sql_types::data_types::Type::{Bool, Bytea, Int4, Int8, Text};
 use trandb_sql_types::value::collation::CaseMapping;
 use trandb_sql_types::value::{Value, natural_type, size, to_text};
 use unicode_normalization::UnicodeNormalization;

@@ -4,7 +4,7 @@ use super::{ANY, Environment, Function, call_types, cast, f, local, stable, type
 use std::sync::Arc;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::scalars::Hstore;
 use trandb_sql_types::value::{
     Array, Decimal, Json, OutputStyle, Value, natural_type, size, to_text, write_json_string,

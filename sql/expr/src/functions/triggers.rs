@@ -3,7 +3,7 @@
 use super::Environment;
 use super::names::{name_in, relation_name};
 use super::text::{quote_name, quote_text};
-use trandb_sql_catalog::catalog::{BuiltInTrigger, Deferral, Object, Trigger, TriggerEvent};
+use trandb_sql_catalog::definitions::{BuiltInTrigger, Deferral, Object, Trigger, TriggerEvent};
 
 /// The names of the columns of `UPDATE OF`.
 pub fn column_names<'a>(relation: &'a Object, trigger: &Trigger) -> Vec<&'a str> {

@@ -1,9 +1,9 @@
 //! The trigger functions `tsvector_update_trigger` and `tsvector_update_trigger_column`.
 
 use crate::functions::invalid;
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::text_search::{Configuration, TsVector, configuration_oid};
 

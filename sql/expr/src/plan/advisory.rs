@@ -2,7 +2,7 @@
 
 use super::LockWait;
 use trandb_sql_catalog::store::AdvisoryMode;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// An operation on an advisory lock, or a question about other sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

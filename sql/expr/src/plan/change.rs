@@ -2,7 +2,7 @@
 
 use super::{Expr, LockWait, Plan};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{ObjectId, Table, TriggerEvent};
+use trandb_sql_catalog::definitions::{ObjectId, Table, TriggerEvent};
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_types::error::SqlError;
 

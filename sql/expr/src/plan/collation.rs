@@ -2,8 +2,8 @@
 
 use super::{Expr, Kind};
 use crate::functions::collation::{COLLATE, UNCOLLATE, internal};
-use trandb_sql_catalog::catalog::{DEFAULT_COLLATION, OBJECT_ID_END, ObjectId};
-use trandb_sql_types::types::Type;
+use trandb_sql_catalog::definitions::{DEFAULT_COLLATION, OBJECT_ID_END, ObjectId};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Collator, Value};
 
 /// The collation of an expression, and its precedence in the bits above the OID. It fits in the padding of [`Expr`].

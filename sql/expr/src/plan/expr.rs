@@ -4,8 +4,8 @@ use super::{Aggregate, Derivation, Fold, LockFunction, Plan, RoutineCall, RowsCa
 use crate::functions::Function;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::SequenceFunction;
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_catalog::definitions::SequenceFunction;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 /// An expression with its type.

@@ -1,10 +1,10 @@
 //! Traverses and rewrites expression trees.
 
 use super::{Expr, Fold, Kind, Plan, RoutineCall, SortKey, SubplanKind};
-use trandb_sql_catalog::catalog::Volatility;
+use trandb_sql_catalog::definitions::Volatility;
 
 use std::sync::Arc;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 impl Expr {

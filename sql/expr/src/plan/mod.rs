@@ -37,8 +37,8 @@ pub use traverse::{Branch, Endpoint, Link, Traversal, Walks};
 pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};
 
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Sequence, SystemTable};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_catalog::definitions::{Sequence, SystemTable};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The expected size and cost of a plan. The unit of cost is one row of a sequential scan.

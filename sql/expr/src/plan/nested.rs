@@ -3,7 +3,7 @@
 use super::Expr;
 use crate::functions::routines::CallSignature;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_catalog::definitions::Routine;
 
 /// A call of a user-defined function.
 #[derive(Debug, Clone, PartialEq)]

@@ -3,7 +3,7 @@
 use super::Plan;
 use crate::functions::Environment;
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_types::error::Result;
 
 /// Binds the scans of some descendants of a table.

@@ -2,8 +2,8 @@
 
 use super::{Expr, RoutineCall};
 use crate::functions::RowsFunction;
-use trandb_sql_catalog::catalog::Volatility;
-use trandb_sql_types::types::Type;
+use trandb_sql_catalog::definitions::Volatility;
+use trandb_sql_types::data_types::Type;
 
 /// A call that returns a set of rows.
 #[derive(Debug, Clone, PartialEq)]

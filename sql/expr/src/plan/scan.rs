@@ -2,7 +2,7 @@
 
 use super::{Estimate, Expr, Kind, Nearest, SpatialAccess};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::index::{SearchColumn, SearchOperator};
 use trandb_sql_catalog::stored::RowReader;
 

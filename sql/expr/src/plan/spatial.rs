@@ -1,7 +1,7 @@
 //! Spatial predicates, and the access paths and join keys that follow from them.
 
 use super::{Expr, Join, Kind};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The predicates that hold only if the bounding boxes of their operands intersect, or both are empty.
 const BOX_PREDICATES: [&str; 14] = [

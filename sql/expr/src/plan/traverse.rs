@@ -2,7 +2,7 @@
 
 use super::{Aggregate, Estimate, Expr, Plan, Scan};
 use std::ops::Range;
-use trandb_sql_catalog::catalog::Index;
+use trandb_sql_catalog::definitions::Index;
 use trandb_sql_catalog::row_version::scan_column;
 
 /// The assumed number of walks from one vertex.

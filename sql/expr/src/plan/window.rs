@@ -2,7 +2,7 @@
 
 use super::{AggregateKind, Expr, SortKey};
 use trandb_sql_types::parse::ast::FrameExclusion;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// A call of a window function.
 #[derive(Debug, Clone, PartialEq)]

@@ -7,7 +7,7 @@ use crate::functions::Environment;
 use crate::plan::{Expr, SortKey};
 use std::rc::Rc;
 use trandb_sql_catalog::stored::{Entry, RowReader};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Comparison, Row, Value};
 
 const ROWS_MAX: usize = 1024;

@@ -4,7 +4,7 @@ use super::{Layout, Vector};
 use trandb_sql_catalog::encoding::{decode_decimal, decode_int};
 use trandb_sql_catalog::stored::{Entry, RowReader, Source};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Row;
 
 /// Stands for the missing row of an outer join.

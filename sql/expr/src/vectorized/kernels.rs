@@ -9,7 +9,7 @@ use crate::plan::{Expr, Kind, Test};
 use std::iter::zip;
 use std::rc::Rc;
 use trandb_sql_types::budget::{Allowance, TURN, spend};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, DAY, Value, bounds};
 
 pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<Vector<'a>>> {

@@ -14,7 +14,7 @@ pub(crate) use input::{Input, NO_ROW};
 
 use std::cmp::Ordering;
 use std::sync::Arc;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Decimal, Value};
 
 /// The representation of a vector's values.

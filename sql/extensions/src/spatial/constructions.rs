@@ -6,7 +6,7 @@ use super::planar::{centres, hull, simplify::kept_vertices};
 use trandb_sql_expr::functions::{Function, f, float_at};
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type::{Bool, Float8, Geometry};
+use trandb_sql_types::data_types::Type::{Bool, Float8, Geometry};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{Position, Shape};
 

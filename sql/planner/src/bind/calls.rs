@@ -2,13 +2,13 @@
 
 use super::collation::Purpose;
 use super::{Binder, Field, Scope};
-use trandb_sql_catalog::catalog::SequenceFunction;
+use trandb_sql_catalog::definitions::SequenceFunction;
 use trandb_sql_catalog::store::Signal;
 use trandb_sql_expr::functions::{self, CastKind};
 use trandb_sql_expr::plan::{Expr, Kind, LockFunction, SortKey, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax, SortBy};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The schemas of the built-in functions.
@@ -252,7 +252,7 @@ impl Binder<'_> {
                 if args.len() == 1
                     && !functions::exists(name)
                     && let Some(oid) = self.environment.catalog.type_oid_named(
-                        &trandb_sql_catalog::catalog::Name { schema: None, name: name.to_string() },
+                        &trandb_sql_catalog::definitions::Name { schema: None, name: name.to_string() },
                         &self.environment.path,
                     )
                     && let Some((ty, modifier)) = self.environment.catalog.declared_type(oid)

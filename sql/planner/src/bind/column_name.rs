@@ -1,9 +1,9 @@
 //! The name of an output column that has no alias.
 
 use super::type_name::resolve;
-use trandb_sql_catalog::catalog::Catalog;
+use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_types::parse::ast::{Accessor, Expr, Literal, QueryBody, SelectItem, TypeName};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 const UNNAMED: &str = "?column?";
 

@@ -6,15 +6,15 @@ use super::{Binder, Field, Query, settle};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::continuous::BucketGrid;
-use trandb_sql_catalog::catalog::{Relation, Table, View};
+use trandb_sql_catalog::definitions::continuous::BucketGrid;
+use trandb_sql_catalog::definitions::{Relation, Table, View};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::time::bucket::{TIME_BUCKET, grid_of};
 use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, SortKey, SubplanKind, pass_through};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, Distinct, QueryBody, TableRef};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 /// A query that can be refreshed one bucket at a time.

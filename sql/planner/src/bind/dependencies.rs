@@ -7,11 +7,11 @@ pub use new_built_ins::new_built_in;
 use super::stored::Stored;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Column, Dependency, Dependent, FIRST_ID, Mark, Object, ObjectId, Table,
 };
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// Returns an object with each stored definition replaced for which `map` returns a text.
 pub fn map_definitions(

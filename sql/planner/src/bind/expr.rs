@@ -8,7 +8,7 @@ use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind, Plan, Subplan, SubplanKind, Test, returns_sets};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, IsTest, LikeKind, Literal};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Decimal, Value};
 
 impl Binder<'_> {
@@ -375,7 +375,7 @@ impl Binder<'_> {
                 plan.reaches(1)
             }
             SubplanKind::Routine(call) => {
-                call.routine.volatility == trandb_sql_catalog::catalog::Volatility::Volatile
+                call.routine.volatility == trandb_sql_catalog::definitions::Volatility::Volatile
                     || call.args.iter().any(|arg| !arg.is_movable() || arg.reaches(0))
             }
             SubplanKind::Quantified { .. }

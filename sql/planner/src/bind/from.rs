@@ -4,7 +4,7 @@ use super::lock::{clause_for, inheriting, mark_inherited, not_lockable, refuse_n
 use super::scope::Origin;
 use super::select::refuse_aggregates;
 use super::{Binder, Field, Query, Scope, settle};
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_expr::plan::{Derivation, Expr, Join, JoinKind, Kind, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
@@ -14,7 +14,7 @@ use trandb_sql_types::value::Comparison;
 
 /// The columns of a table, as a scan returns them.
 pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
-    let field = |column: &trandb_sql_catalog::catalog::Column| Field {
+    let field = |column: &trandb_sql_catalog::definitions::Column| Field {
         table: Some(alias.to_owned()),
         source: Some((table.id, column.id)),
         is_hidden: !column.is_visible(),

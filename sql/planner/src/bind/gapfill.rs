@@ -17,7 +17,7 @@ use trandb_sql_expr::plan::{
     WindowFunction, pass_through,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 /// The arguments of a call of this marker.

@@ -5,7 +5,7 @@
 //! **Caveats.** The choice does not depend on the data. An `integer` is widened only to `bigint`, even if a float was inferred for it.
 
 use trandb_sql_expr::plan::{Expr, Kind};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The functions whose result can exceed the type of their arguments.
 const OVERFLOWING: [&str; 9] = ["+", "-", "*", "/", "@", "<<", "abs", "gcd", "lcm"];

@@ -6,7 +6,7 @@
 use super::recheck::hoist_locks;
 use super::scope::Origin;
 use super::{Binder, Field, Query};
-use trandb_sql_catalog::catalog::{PolicyCommand, Relation};
+use trandb_sql_catalog::definitions::{PolicyCommand, Relation};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_expr::plan::{Expr, Kind, LockWait, LockedTable, Plan, Recheck, SortKey, pass_through};

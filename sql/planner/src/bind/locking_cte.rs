@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// Returns false, and changes nothing, if the CTE may be read more than once. `outside` are the expressions of the statement

@@ -103,7 +103,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{QualifiedName, Span};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The nesting limit of queries and views.

@@ -5,12 +5,12 @@ use super::relation::scan_table;
 use super::system_columns::target_fields;
 use super::{Binder, Query, of_row};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, PartitionBound, Partitions, RangeDatum, Table};
+use trandb_sql_catalog::definitions::{Catalog, PartitionBound, Partitions, RangeDatum, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::partition::HASH_REMAINDER;
 use trandb_sql_expr::plan::{Expr, Kind, PartitionedScan, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 fn column_of(table: &Table, place: usize) -> Expr {

@@ -7,7 +7,7 @@ use std::ops::Range;
 use trandb_sql_expr::plan::{
     Expr, Join, JoinKind, Kind, LockedTable, Plan, Recheck, pass_through, returns_sets,
 };
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The locks that were taken out of a plan.
 pub(super) struct Hoisted {

@@ -1,7 +1,7 @@
 //! Binds the keys of extended statistics.
 
 use super::of_row;
-use trandb_sql_catalog::catalog::{ObjectId, Table};
+use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;

@@ -21,7 +21,7 @@ use super::references::ColumnId;
 use super::{Binder, Field, Scope, settle};
 use mentions::{Mentioned, Reader};
 use std::ops::Range;
-use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine, Table};
+use trandb_sql_catalog::definitions::{Catalog, Name, ObjectId, Routine, Table};
 use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
@@ -30,7 +30,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Span};
 use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::parse::{stored_expression, stored_query};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 /// A part of a text, and its replacement.
 pub(super) type Edit = (Span, String);

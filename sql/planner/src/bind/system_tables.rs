@@ -3,11 +3,11 @@
 use super::scope::{Origin, TABLE_NUMBER, columns};
 use super::{Binder, Field, Query, settle};
 use std::rc::Rc;
-use trandb_sql_catalog::catalog::SystemTable;
+use trandb_sql_catalog::definitions::SystemTable;
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Derivation, Expr, Plan};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 impl Binder<'_> {

@@ -9,7 +9,7 @@ use trandb_sql_expr::functions::time::gapfill::{GAPFILL, INTERPOLATE, LOCF};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 fn arranged<const N: usize>(
@@ -117,7 +117,7 @@ impl Binder<'_> {
         self.coerce(
             expr,
             ty,
-            trandb_sql_types::types::Modifier::NONE,
+            trandb_sql_types::data_types::Modifier::NONE,
             trandb_sql_expr::functions::CastKind::Explicit,
         )
     }

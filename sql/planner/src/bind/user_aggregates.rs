@@ -1,14 +1,14 @@
 //! Definitions and calls of user-defined aggregates.
 
 use super::{Binder, Scope};
-use trandb_sql_catalog::catalog::aggregates::{AggregateDefinition, Support};
-use trandb_sql_catalog::catalog::{Routine, Volatility};
+use trandb_sql_catalog::definitions::aggregates::{AggregateDefinition, Support};
+use trandb_sql_catalog::definitions::{Routine, Volatility};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::overload::Polymorphic;
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax, CreateAggregate, ParameterMode, TypeName};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 const ATTRIBUTES: [&str; 5] = ["sfunc", "stype", "initcond", "finalfunc", "parallel"];

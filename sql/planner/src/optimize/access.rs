@@ -5,7 +5,7 @@ use super::predicate::{implies, is_row_independent, rejects_nulls};
 use super::restriction::{ComparedColumn, Keys, Restriction, compared_column, key_column, restrictions};
 use super::search::search;
 use super::selectivity::array_length;
-use trandb_sql_catalog::catalog::{Index, IndexColumn, IndexMethod};
+use trandb_sql_catalog::definitions::{Index, IndexColumn, IndexMethod};
 use trandb_sql_expr::plan::{Access, Bound, Direction, Estimate, Expr, KeyValues, Kind, Scan, SortKey};
 use trandb_sql_types::budget::{STEP, spend};
 

@@ -10,11 +10,11 @@ use super::estimate::{Estimator, cost};
 use super::predicate::strip_casts;
 use super::restriction::{Keys, restrictions};
 use super::search::Operation;
-use trandb_sql_catalog::catalog::{Column, IndexMethod, OperatorClass};
+use trandb_sql_catalog::definitions::{Column, IndexMethod, OperatorClass};
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Scan};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The most key columns of a suggestion.
 const COLUMNS_MAX: usize = 3;

@@ -2,7 +2,7 @@
 
 use super::predicate::{is_row_independent, like_prefix};
 use trandb_sql_expr::plan::{Expr, Kind, Test};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Comparison;
 
 /// The values that a predicate allows in a column of OIDs or names.

@@ -7,7 +7,7 @@ use super::{Options, multivariate};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use trandb_sql_catalog::catalog::{ObjectId, SystemTable, Table};
+use trandb_sql_catalog::definitions::{ObjectId, SystemTable, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Estimate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan};
 use trandb_sql_types::budget::{STEP, spend};

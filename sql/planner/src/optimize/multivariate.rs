@@ -3,7 +3,7 @@
 use super::predicate::{against_value, is_row_independent, strip_casts};
 use super::selectivity::Selectivity;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{ColumnStatistics, ExtendedStatistics, FunctionalDependency, KeySet};
+use trandb_sql_catalog::definitions::{ColumnStatistics, ExtendedStatistics, FunctionalDependency, KeySet};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::plan::{Expr, Kind, Scan, Test};
 use trandb_sql_types::value::{Comparison, Row, Value, from_text};

@@ -1,8 +1,8 @@
 //! The key expressions of a partial index may fail for rows outside the index, so they must not be evaluated for these.
 
-use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_expr::plan::{Expr, Kind};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// Makes each hidden column that only partial indexes use NULL for the rows that none of them contains. `generated` has the expressions
 /// of columns by ordinal.

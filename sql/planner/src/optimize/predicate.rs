@@ -1,7 +1,7 @@
 //! Analysis and rewriting of expressions, shared by the rules.
 
 use trandb_sql_expr::plan::{Expr, Kind, Plan, Test};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value, compare};
 
 /// The lowest and highest column of the current row that an expression uses, including in its subqueries.

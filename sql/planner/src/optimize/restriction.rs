@@ -5,7 +5,7 @@ use super::predicate::{
 };
 use std::sync::Arc;
 use trandb_sql_expr::plan::{Bound, Expr, KeyValues, Kind, Scan, Subplan, SubplanKind, Test};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Collator, Comparison, Value};
 
 /// The deepest nesting of subqueries in a key. A key is a copy, so each level doubles the plan.

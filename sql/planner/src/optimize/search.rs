@@ -1,10 +1,10 @@
 //! Finds the predicates that an inverted index serves.
 
 use super::restriction::{is_key, key_column};
-use trandb_sql_catalog::catalog::{Index, OperatorClass};
+use trandb_sql_catalog::definitions::{Index, OperatorClass};
 use trandb_sql_catalog::index::{SearchColumn, SearchOperator};
 use trandb_sql_expr::plan::{Expr, Kind, Scan, Search, Test};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Comparison, Value};
 
 /// A predicate of the form `tested sign operand`, or `tested sign ANY (operand)`, whose operand is the same for all rows.

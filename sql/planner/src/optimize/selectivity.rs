@@ -3,11 +3,11 @@
 use super::predicate::{after_prefix, against_value, like_prefix};
 use super::search::Operation;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::catalog::{ColumnStatistics, OperatorClass};
+use trandb_sql_catalog::definitions::{ColumnStatistics, OperatorClass};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, SpatialPredicate, Test};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Comparison, Value};
 
 /// Selectivities where statistics or values are missing.

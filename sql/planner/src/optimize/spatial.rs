@@ -5,7 +5,7 @@ use super::estimate::{cost, table_rows};
 use super::predicate::is_row_independent;
 use super::restriction::{is_key, key_column};
 use super::selectivity::Selectivity;
-use trandb_sql_catalog::catalog::Index;
+use trandb_sql_catalog::definitions::Index;
 use trandb_sql_catalog::index::spatial::{Footprint, Region};
 use trandb_sql_expr::plan::{
     Access, Estimate, Expr, Nearest, Plan, SortKey, SpatialAccess, SpatialCondition, SpatialPredicate,

@@ -3,7 +3,7 @@
 use super::{Array, Value, from_text, size, to_text};
 use crate::budget::reserve;
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 
 impl Array {
     /// Formats it as PostgreSQL does.

@@ -2,7 +2,7 @@
 
 use super::{Array, Decimal, Interval, Json, Value, range, record, scalars};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use ::bytes::{Buf, BufMut, Bytes};
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::range::{Cut, compare_ranges, cuts};
 use super::{Json, Value};
-use crate::types::Type;
+use crate::data_types::Type;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::hash::Hasher;

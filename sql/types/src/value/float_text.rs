@@ -1,6 +1,6 @@
 //! The text of floating-point numbers.
 
-use crate::types::Type;
+use crate::data_types::Type;
 
 /// The significant digits up to which the shortest text of a number is unique, and the power of two from which all numbers are even integers.
 fn limits(ty: Type) -> (usize, f64) {

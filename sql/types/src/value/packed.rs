@@ -5,7 +5,7 @@ use super::scalar::Input;
 use super::scalars::{CallTypes, Unloaded, input};
 use super::{Array, Cut, Decimal, Interval, Json, Range, Value};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use std::sync::Arc;
 
 fn corrupt() -> SqlError {

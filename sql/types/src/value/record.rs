@@ -3,7 +3,7 @@
 use super::binary::{invalid, read_sized, write_sized};
 use super::{Value, from_text, natural_type, size, to_text};
 use crate::error::{Result, SqlError, state};
-use crate::types::{Attribute, Type};
+use crate::data_types::{Attribute, Type};
 use bytes::{Buf, BufMut, Bytes};
 
 /// Pairs the fields of a record with their types.

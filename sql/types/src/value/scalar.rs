@@ -5,7 +5,7 @@
 
 use super::Value;
 use crate::error::Result;
-use crate::types::Type;
+use crate::data_types::Type;
 use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;

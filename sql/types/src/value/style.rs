@@ -8,7 +8,7 @@ use super::digits::write_integer;
 use super::float_text::legacy_float_text;
 use super::zone::present;
 use super::{Array, Cut, Range, Value, natural_type, to_text};
-use crate::types::Type;
+use crate::data_types::Type;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Write;

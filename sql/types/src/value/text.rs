@@ -5,7 +5,7 @@ use super::{
     Array, Decimal, Interval, Json, Value, bytes, datetime, range, record, scalars, text_search, zone,
 };
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use std::sync::Arc;
 
 pub(super) fn invalid(text: &str, ty: Type) -> SqlError {

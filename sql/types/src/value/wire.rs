@@ -2,7 +2,7 @@
 
 use super::zone::Zone;
 use super::{Value, pack, unpack};
-use crate::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
+use crate::data_types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
 use bytes::Bytes;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

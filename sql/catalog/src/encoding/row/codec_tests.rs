@@ -2,7 +2,7 @@
 
 use crate::encoding::{Cell, KeyBuilder, Part, decode_key, decode_row, encode_row};
 use bytes::Bytes;
-use trandb_sql_types::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
+use trandb_sql_types::data_types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
 use trandb_sql_types::value::{Value, compare, from_binary, from_text, pack, to_binary, to_text, unpack};
 
 const ROUNDS: usize = 600;

@@ -1,7 +1,7 @@
 //! Refuses reads of an index that was dropped after the statement was planned. Its keyspace may still exist, but lacks the latest rows.
 
 use super::SqlTransaction;
-use trandb_sql_catalog::catalog::{Catalog, Index, Table};
+use trandb_sql_catalog::definitions::{Catalog, Index, Table};
 use trandb_sql_catalog::store::table_of_keyspace;
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -36,7 +36,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use trandb_memory::Account;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::{
     AutomaticWrites, Begin, DuplicateError, Lease, LockTimeout, Mutation, TransactionList, is_temporary,
     table_of_keyspace,

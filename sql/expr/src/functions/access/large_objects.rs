@@ -3,7 +3,7 @@
 use super::shown_acl;
 use crate::functions::{Function, lax, local, stable};
 use trandb_sql_catalog::large_objects::{decode_access, with_current_roles};
-use trandb_sql_types::types::Type::{Aclitem, Array, Int4, Oid, Regrole};
+use trandb_sql_types::data_types::Type::{Aclitem, Array, Int4, Oid, Regrole};
 use trandb_sql_types::value::Value;
 
 pub static LARGE_OBJECT_OWNER: Function =

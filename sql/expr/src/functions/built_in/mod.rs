@@ -18,7 +18,7 @@ pub use routines::{
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::LazyLock;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The OIDs that PostgreSQL 15 leaves unassigned.
 const DERIVED_OIDS: Range<u32> = 6400..10_000;

@@ -3,7 +3,7 @@
 use super::{declared_oid, derived_oid, records, result_oid, type_oid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// An operator. Its fields are OIDs, and zero if absent.
 #[derive(Debug, Default, Clone, Copy)]

@@ -4,13 +4,13 @@ use super::{declared_oid, derived_oid, records, result_oid, type_oid};
 use crate::functions::{Environment, Function, RowsFunction, registry};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
-use trandb_sql_catalog::catalog::aggregates::Support;
-use trandb_sql_catalog::catalog::extensions::extension_of;
-use trandb_sql_catalog::catalog::routines::{Mode, Parameter};
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::aggregates::Support;
+use trandb_sql_catalog::definitions::extensions::extension_of;
+use trandb_sql_catalog::definitions::routines::{Mode, Parameter};
+use trandb_sql_catalog::definitions::{
     Catalog, INFORMATION_SCHEMA, OBJECT_ID_END, PG_CATALOG, Routine, Volatility,
 };
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// Entries of the registry that implement syntax.
 const UNLISTED: &str = "current_catalog current_date current_role current_time current_timestamp json_time jsonb_assign \

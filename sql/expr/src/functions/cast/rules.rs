@@ -2,7 +2,7 @@
 
 use crate::functions::{bits, geometry, hstore, money, network, time};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The contexts in which a cast is applied automatically.

@@ -1,6 +1,6 @@
 //! The OIDs of the system tables that list objects. `pg_depend` and `pg_description` name an object by one of them and its own OID.
 
-use trandb_sql_catalog::catalog::Object;
+use trandb_sql_catalog::definitions::Object;
 
 pub const TYPE: u32 = 1247;
 pub(crate) const FUNCTION: u32 = 1255;
@@ -35,7 +35,7 @@ pub fn class_of(object: &Object) -> u32 {
 pub fn relation_of(object: &Object) -> u32 {
     match object {
         Object::Type(own)
-            if let trandb_sql_catalog::catalog::TypeKind::Composite { relation, .. } = own.kind =>
+            if let trandb_sql_catalog::definitions::TypeKind::Composite { relation, .. } = own.kind =>
         {
             relation
         }

@@ -4,7 +4,7 @@ use super::indexes::{column_clause, exclusion_clauses, when};
 use crate::functions::Environment;
 use crate::functions::names::relation_name;
 use crate::functions::system::constraint_of;
-use trandb_sql_catalog::catalog::{
+use trandb_sql_catalog::definitions::{
     Catalog, Check, Deferral, Domain, DomainCheck, ForeignKey, Index, Object, ObjectId, OnChange, Table,
     Trigger,
 };

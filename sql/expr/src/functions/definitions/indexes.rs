@@ -4,7 +4,7 @@ use crate::functions::Environment;
 use crate::functions::collation::collation_name;
 use crate::functions::names::{name_in, relation_name};
 use crate::functions::text::{quote_name, quote_text};
-use trandb_sql_catalog::catalog::{Index, IndexColumn, OperatorClass, Table};
+use trandb_sql_catalog::definitions::{Index, IndexColumn, OperatorClass, Table};
 use trandb_sql_types::parse::ast::Expr;
 use trandb_sql_types::parse::stored_expression;
 

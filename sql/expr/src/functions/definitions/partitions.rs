@@ -5,7 +5,7 @@ use crate::functions::names::own_id;
 use crate::functions::system::optional;
 use crate::functions::text::quote_text;
 use crate::functions::{Environment, int_at};
-use trandb_sql_catalog::catalog::{PartitionBound, RangeDatum, Table};
+use trandb_sql_catalog::definitions::{PartitionBound, RangeDatum, Table};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 

@@ -6,7 +6,7 @@ use crate::functions::system::optional;
 use crate::functions::text::quote_name;
 use crate::functions::{Environment, int_at};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{StatisticsKind, StatisticsObject, Table};
+use trandb_sql_catalog::definitions::{StatisticsKind, StatisticsObject, Table};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Array, Value};
 

@@ -6,7 +6,7 @@ mod write;
 
 use super::arithmetic::decimal;
 use super::{Function, f, float_at, int_at, text_at};
-use trandb_sql_types::types::Type::{Float4, Float8, Int4, Int8, Numeric, Text};
+use trandb_sql_types::data_types::Type::{Float4, Float8, Int4, Int8, Numeric, Text};
 use write::{Number, to_char};
 
 pub(super) const FUNCTIONS: &[Function] = &[

@@ -1,10 +1,10 @@
 //! `postgis_*version` and `postgis_typmod_*`.
 
 use crate::functions::{Function, f, int_at};
-use trandb_sql_catalog::catalog::extensions::POSTGIS;
-use trandb_sql_types::types::Modifier;
-use trandb_sql_types::types::Type::{Int4, Text};
-use trandb_sql_types::types::spatial::SpatialModifier;
+use trandb_sql_catalog::definitions::extensions::POSTGIS;
+use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::data_types::Type::{Int4, Text};
+use trandb_sql_types::data_types::spatial::SpatialModifier;
 use trandb_sql_types::value::Value;
 
 fn modifier(args: &[Value]) -> Option<SpatialModifier> {

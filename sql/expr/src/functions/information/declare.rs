@@ -1,7 +1,7 @@
 //! Declares functions that read the session's catalog, and builds their results.
 
 use crate::functions::{Function, Returns, Run, f, local, stable};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Array, Value};
 
 pub(super) const TEXTS: Type = Type::Array(&Type::Text);

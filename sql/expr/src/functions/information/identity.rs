@@ -8,7 +8,7 @@ use crate::functions::keywords::needs_quotes;
 use crate::functions::names::{name_in, name_in_path, name_of};
 use crate::functions::system_row::SystemRow;
 use crate::functions::text::quote_name;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// All forms of an object's name.

@@ -3,9 +3,9 @@
 use super::declare::scalar;
 use crate::functions::names::{find_index, own_id};
 use crate::functions::{Environment, Function, int_at, text_at};
-use trandb_sql_catalog::catalog::Index;
-use trandb_sql_catalog::catalog::IndexMethod::{self, Brin, Btree, Gist, Hash};
-use trandb_sql_types::types::Type::{Bool, Int2, Int4, Oid, Regclass, Text};
+use trandb_sql_catalog::definitions::Index;
+use trandb_sql_catalog::definitions::IndexMethod::{self, Brin, Btree, Gist, Hash};
+use trandb_sql_types::data_types::Type::{Bool, Int2, Int4, Oid, Regclass, Text};
 use trandb_sql_types::value::Value;
 
 fn index<'a>(args: &[Value], environment: &'a Environment) -> Option<&'a Index> {

@@ -5,8 +5,8 @@ use super::arguments::{
 };
 use crate::functions::{Function, f, float_at, int_at, lax, stable};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::Type::{
     Bool, Date, Float8, Int4, Interval as Span, Time, Timestamp, Timestamptz, Timetz,
 };
 use trandb_sql_types::value::datetime::{TimeTz, checked_date};

@@ -11,7 +11,7 @@
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::continuous::{BucketGrid, BucketWidth};
+use trandb_sql_catalog::definitions::continuous::{BucketGrid, BucketWidth};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::datetime::{SECOND, civil_from_days, zone_named};
 use trandb_sql_types::value::zone::Zone;

@@ -2,7 +2,7 @@
 
 use super::arguments::day;
 use crate::functions::{Environment, Function, f, stable, volatile};
-use trandb_sql_types::types::Type::{Date, Int4, Text, Time, Timestamp, Timestamptz, Timetz};
+use trandb_sql_types::data_types::Type::{Date, Int4, Text, Time, Timestamp, Timestamptz, Timetz};
 use trandb_sql_types::value::datetime::{TimeTz, format_timestamp, rounded_micros};
 use trandb_sql_types::value::zone::present;
 use trandb_sql_types::value::{DAY, Value};

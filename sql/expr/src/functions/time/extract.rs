@@ -3,8 +3,8 @@
 use super::arguments::{midnight, time_tz};
 use crate::functions::{Function, f, invalid, stable, text_at};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type;
-use trandb_sql_types::types::Type::{
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::Type::{
     Bool, Date, Float8, Interval as Span, Numeric, Text, Time, Timestamp, Timestamptz, Timetz,
 };
 use trandb_sql_types::value::datetime::{

@@ -6,7 +6,7 @@ use super::bucket_grid::Buckets;
 use crate::functions::rows::{self, Rows};
 use crate::functions::{Environment, Function, RowsFunction, int_at, invalid, lax, local};
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{DAY, Decimal, Value};
 
 /// A call that the rewrite replaces.

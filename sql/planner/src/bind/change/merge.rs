@@ -2,7 +2,7 @@
 
 use super::insert::ColumnList;
 use crate::bind::{Binder, Scope};
-use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_expr::plan::{ChangeKind, MergeAction, MergeClause};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast;

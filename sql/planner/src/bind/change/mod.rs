@@ -20,7 +20,7 @@ pub use views::{check_updatable, updatability, view_as_table};
 use super::select::refuse_aggregates;
 use super::{Binder, Field, Scope};
 use target::{Draft, Target};
-use trandb_sql_catalog::catalog::{Relation, TriggerEvent};
+use trandb_sql_catalog::definitions::{Relation, TriggerEvent};
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, TargetKind, has_overlap};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Dml, DmlKind, JoinTree};

@@ -2,7 +2,7 @@
 
 use super::target::{Draft, Filter};
 use crate::bind::Binder;
-use trandb_sql_catalog::catalog::{PolicyCommand, TriggerEvent};
+use trandb_sql_catalog::definitions::{PolicyCommand, TriggerEvent};
 use trandb_sql_expr::plan::{ChangeKind, CheckedRow, Expr, RowCheck};
 use trandb_sql_types::error::{Result, SqlError, state};
 

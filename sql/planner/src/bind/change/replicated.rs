@@ -4,7 +4,7 @@ use super::target::{Draft, Target};
 use crate::bind::{Binder, Field, Scope, unknown};
 use std::borrow::Cow;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Column, Relation, Table, TableStatistics, TriggerEvent};
+use trandb_sql_catalog::definitions::{Column, Relation, Table, TableStatistics, TriggerEvent};
 use trandb_sql_catalog::encoding::is_exact;
 use trandb_sql_expr::functions::text::{quote_name, quote_text};
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan};

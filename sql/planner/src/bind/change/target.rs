@@ -6,7 +6,7 @@ use super::write_rules;
 use crate::bind::system_columns::target_fields;
 use crate::bind::{Binder, Field};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Relation, Table, TriggerEvent};
+use trandb_sql_catalog::definitions::{Relation, Table, TriggerEvent};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::plan::{
     Change, ChangeKind, Expr, Join, JoinKind, MergeAction, Plan, RowCheck, TargetKind, pass_through,

@@ -5,14 +5,14 @@ use super::not_collatable;
 use super::operands::indeterminate;
 use crate::bind::Binder;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::DEFAULT_COLLATION;
+use trandb_sql_catalog::definitions::DEFAULT_COLLATION;
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::{Function, resolve};
 use trandb_sql_expr::plan::{
     Aggregate, AggregateKind, Expr, Kind, RowsSource, SubplanKind, Test, WindowFunction,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::collation::{CaseMapping, Ctype};
 

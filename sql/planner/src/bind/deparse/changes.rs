@@ -4,7 +4,7 @@ use super::layout::{Doc, text};
 use super::term::Term;
 use super::{Printer, unsupported};
 use crate::bind::view_as_table;
-use trandb_sql_catalog::catalog::{Column, Relation, Table};
+use trandb_sql_catalog::definitions::{Column, Relation, Table};
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Assignment, ConflictTarget, Dml, DmlKind, Ident, QueryBody};

@@ -11,7 +11,7 @@ use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Accessor, Literal, QualifiedName, TypeName};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 impl Printer<'_> {
@@ -153,7 +153,7 @@ impl Printer<'_> {
             }
             (ast::Expr::Row(fields), Type::Composite(_)) => {
                 let attributes = ty.attributes().unwrap_or_default();
-                let field = |(term, attribute): (Term, &trandb_sql_types::types::Attribute)| {
+                let field = |(term, attribute): (Term, &trandb_sql_types::data_types::Attribute)| {
                     self.cast(term, (attribute.ty, attribute.modifier), false)
                 };
                 let fields = self

@@ -6,14 +6,14 @@ use super::layout::{Doc, HALF_STEP, text};
 use super::{Printer, unsupported};
 use crate::bind::table_functions::as_table;
 use crate::bind::{Field, Stored};
-use trandb_sql_catalog::catalog::{Name, Table};
+use trandb_sql_catalog::definitions::{Name, Table};
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     self, Alias, Call, Ident, JoinCondition, JoinKind, JoinTree, QualifiedName, TableRef, TypeName,
 };
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// An item of `FROM`.
 #[derive(Debug)]

@@ -21,15 +21,15 @@ use from::Level;
 use layout::Doc;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use trandb_sql_catalog::catalog::routines::Language;
-use trandb_sql_catalog::catalog::{Column, Policy, Routine, Table};
+use trandb_sql_catalog::definitions::routines::Language;
+use trandb_sql_catalog::definitions::{Column, Policy, Routine, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QueryBody, SelectItem, Statement, TableRef};
 use trandb_sql_types::parse::{script, stored_expression, stored_query};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 /// Prints one definition.
 struct Printer<'a> {

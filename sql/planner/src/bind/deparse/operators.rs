@@ -9,7 +9,7 @@ use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, IsTest, LikeKind, Literal};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 fn is_comparison(operator: &str) -> bool {

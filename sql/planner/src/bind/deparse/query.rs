@@ -9,7 +9,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     self, CteBody, Distinct, GroupBy, Ident, Literal, QueryBody, SelectItem, SetOperator,
 };
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 /// An output column and its name.
 pub(super) type Output = (Term, String);

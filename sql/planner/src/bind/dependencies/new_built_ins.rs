@@ -2,7 +2,7 @@
 
 use super::map_definitions;
 use crate::bind::LOG_BYTES;
-use trandb_sql_catalog::catalog::{Catalog, Object};
+use trandb_sql_catalog::definitions::{Catalog, Object};
 use trandb_sql_types::parse::token::{Token, tokens};
 
 const NEW_NAMES: [&str; 2] = ["pg_logical_emit_message", LOG_BYTES];

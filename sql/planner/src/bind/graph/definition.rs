@@ -5,8 +5,8 @@
 use crate::bind::from::rename;
 use crate::bind::select::refuse_aggregates;
 use crate::bind::{Binder, Query, Scope};
-use trandb_sql_catalog::catalog::View;
-use trandb_sql_catalog::catalog::graph::{Element, PropertyGraph};
+use trandb_sql_catalog::definitions::View;
+use trandb_sql_catalog::definitions::graph::{Element, PropertyGraph};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::{Result, SqlError};

@@ -17,7 +17,7 @@ use joins::Components;
 use pattern::{Assignment, Hop, Pattern, VariableKind};
 use quantified::Quantified;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Relation, View};
+use trandb_sql_catalog::definitions::{Relation, View};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};

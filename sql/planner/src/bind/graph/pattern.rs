@@ -2,8 +2,8 @@
 
 use super::definition::Term;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::View;
-use trandb_sql_catalog::catalog::graph::Element;
+use trandb_sql_catalog::definitions::View;
+use trandb_sql_catalog::definitions::graph::Element;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, EdgeDirection, ElementPattern, LabelExpr, PathPattern};

@@ -7,10 +7,10 @@ use super::variables::{Binding, Instance, bare_variable};
 use crate::bind::select::refuse_aggregates;
 use crate::bind::{Binder, Field, Scope};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::catalog::graph::{Element, End};
+use trandb_sql_catalog::definitions::graph::{Element, End};
 use trandb_sql_expr::plan::{Aggregate, Endpoint, Expr, Link, Plan, Traversal, Walks, pass_through};
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// Binds the quantified edges of a pattern under one assignment.
 pub(super) struct Quantified<'a, 'b> {

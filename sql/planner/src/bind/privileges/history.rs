@@ -6,7 +6,7 @@
 
 use crate::bind::{Binder, DEPTH_MAX, Field};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Relation, View};
+use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, Relation, View};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{Expr, JoinTree, Query, QueryBody, Select, SelectItem, TableRef};

@@ -1,10 +1,10 @@
 //! Matches positional, named and variadic arguments to parameters.
 
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::routines::{Mode, Parameter};
-use trandb_sql_catalog::catalog::{Catalog, Routine};
+use trandb_sql_catalog::definitions::routines::{Mode, Parameter};
+use trandb_sql_catalog::definitions::{Catalog, Routine};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// A routine that takes a call's number and names of arguments.
 pub(super) struct Candidate<'a> {

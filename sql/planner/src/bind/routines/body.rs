@@ -3,8 +3,8 @@
 use crate::bind::references::{Meaning, NameUse};
 use crate::bind::{Binder, Scope};
 use std::borrow::Cow;
-use trandb_sql_catalog::catalog::routines::Language;
-use trandb_sql_catalog::catalog::{Relation, Routine};
+use trandb_sql_catalog::definitions::routines::Language;
+use trandb_sql_catalog::definitions::{Relation, Routine};
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Variables, parameter_names};
 use trandb_sql_expr::plan::ChangeKind;

@@ -1,10 +1,10 @@
 //! The parameters of built-in functions, as they compete with those of a user's overloads.
 
-use trandb_sql_catalog::catalog::Catalog;
-use trandb_sql_catalog::catalog::extensions::extension_of;
+use trandb_sql_catalog::definitions::Catalog;
+use trandb_sql_catalog::definitions::extensions::extension_of;
 use trandb_sql_expr::functions::{ANY, ANY_ARRAY, resolve, rows_named};
 use trandb_sql_expr::plan::LockFunction;
-use trandb_sql_types::types::Type::{self, *};
+use trandb_sql_types::data_types::Type::{self, *};
 
 /// Functions that PostgreSQL does not have, and whose names are therefore free.
 const INTERNAL: [&str; 4] = ["json_time", "jsonb_assign", "row_id", "similar_to"];

@@ -5,16 +5,16 @@ use super::built_ins::built_in_signatures;
 use crate::bind::stored::function_ids::id_in;
 use crate::bind::{Binder, Field, Scope, dotted};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::extensions::extension_of;
-use trandb_sql_catalog::catalog::routines::Mode;
-use trandb_sql_catalog::catalog::{Catalog, Name, Routine, Volatility};
+use trandb_sql_catalog::definitions::extensions::extension_of;
+use trandb_sql_catalog::definitions::routines::Mode;
+use trandb_sql_catalog::definitions::{Catalog, Name, Routine, Volatility};
 use trandb_sql_expr::functions::overload::{Polymorphic, choose};
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::{CastKind, Environment};
 use trandb_sql_expr::plan::{Expr, Kind, RoutineCall, RowsCall, RowsSource, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax};
-use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The function that a call means.
 pub(in crate::bind) struct Resolved<'a> {

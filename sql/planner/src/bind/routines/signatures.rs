@@ -2,12 +2,12 @@
 
 use crate::bind::{Binder, dotted};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::routines::Mode;
-use trandb_sql_catalog::catalog::{Relation, Routine};
+use trandb_sql_catalog::definitions::routines::Mode;
+use trandb_sql_catalog::definitions::{Relation, Routine};
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{ParameterMode, ParameterType, QualifiedName, Signature};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 pub fn mode_of(mode: ParameterMode) -> Mode {
     match mode {

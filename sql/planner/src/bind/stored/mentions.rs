@@ -6,15 +6,15 @@ use crate::bind::references::References;
 use crate::bind::{Binder, Field};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::extensions::extension_of;
-use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine};
+use trandb_sql_catalog::definitions::extensions::extension_of;
+use trandb_sql_catalog::definitions::{Catalog, Name, ObjectId, Routine};
 use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::names::{name_in, name_of, relation_name, type_name};
 use trandb_sql_expr::functions::text::{quote_name, quote_text};
 use trandb_sql_expr::functions::{Environment, with_names_in_path};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::parse::ast::{self, QualifiedName, Span, TypeName};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Value, to_text};
 
 /// The names, literals and column references that a binder found in a definition.

@@ -6,7 +6,7 @@ use crate::optimize::predicate::strip_casts;
 use crate::optimize::restriction::{Keys, restrictions};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::advisor::{Candidate, is_eligible, is_indexable};
-use trandb_sql_catalog::catalog::auto_index::{Key, KeyColumn};
+use trandb_sql_catalog::definitions::auto_index::{Key, KeyColumn};
 use trandb_sql_expr::plan::{AggregateKind, Expr, Kind, Plan, Scan, SortKey};
 
 /// Each candidate costs one run of the optimizer. Beyond this number, the widest are left out.

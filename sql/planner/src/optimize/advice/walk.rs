@@ -1,7 +1,7 @@
 //! Visits all nodes of a plan, including those of its subqueries and data-modifying parts.
 
 use crate::optimize::rules::expand_partitions;
-use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Access, Change, Expr, Plan, Scan};
 

@@ -4,7 +4,7 @@ use super::index_order::in_order;
 use crate::optimize::Context;
 use crate::optimize::predicate::{not, try_substitute};
 use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Kind, Plan, SortKey};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     plan.visit_up(&mut |node| {

@@ -10,10 +10,10 @@ use crate::optimize::Context;
 use crate::optimize::restriction::{Keys, Restriction, restrictions};
 use std::cmp::Ordering;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, PartitionBound, Partitions, Table};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, PartitionBound, Partitions, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, KeyValues, Kind, Plan, Scan};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Value, compare};
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, Recheck, returns_sets};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Comparison;
 
 /// The largest `OR` from which predicates for single relations are derived.

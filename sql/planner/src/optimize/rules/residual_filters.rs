@@ -6,10 +6,10 @@ use crate::optimize::access::index_predicate;
 use crate::optimize::barrier::is_leakproof;
 use crate::optimize::restriction::{Keys, restrictions};
 use crate::optimize::search::search;
-use trandb_sql_catalog::catalog::routines::Language;
+use trandb_sql_catalog::definitions::routines::Language;
 use trandb_sql_catalog::encoding::is_exact;
 use trandb_sql_expr::plan::{Expr, KeyValues, Kind, Plan, Scan, SubplanKind};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
     reduce(plan);
@@ -84,7 +84,7 @@ fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
             && first.operand.as_const().is_some_and(|operand| first.operator.is_exact(operand));
         return is_exact && search(scan, index, predicate).as_ref() == Some(first);
     }
-    let is_list = |(values, part): (&KeyValues, &trandb_sql_catalog::catalog::IndexColumn)| {
+    let is_list = |(values, part): (&KeyValues, &trandb_sql_catalog::definitions::IndexColumn)| {
         values.is_many()
             && restrictions(scan, predicate).any(|restriction| {
                 scan.table.place(part.column) == Some(restriction.column)

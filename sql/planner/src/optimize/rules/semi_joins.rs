@@ -10,7 +10,7 @@ use std::sync::Arc;
 use trandb_sql_expr::plan::{
     Expr, Join, JoinKind, Kind, Plan, SpatialPredicate, SubplanKind, Test, pass_through,
 };
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Comparison;
 
 /// The most joins that one filter becomes. Code that walks plans recurses.

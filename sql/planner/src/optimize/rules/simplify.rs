@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use trandb_sql_expr::eval::{self, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Comparison, Value};
 
 /// Functions that are cheap, and whose result depends on their arguments alone if these have [simple types](is_simple).

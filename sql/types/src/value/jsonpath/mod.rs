@@ -6,7 +6,7 @@ mod printer;
 
 use super::{Comparison, Json, Scalar};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 
 /// The first byte of the binary format, which the text follows.
 const VERSION: u8 = 1;

@@ -4,7 +4,7 @@ use super::label::{LABELS_MAX, LabelPattern, check_count, read_versioned, syntax
 use super::path::Ltree;
 use crate::budget::spend;
 use crate::error::Result;
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::Scalar;
 
 /// A sequence of levels.

@@ -2,7 +2,7 @@
 
 use super::{Cut, Range, union};
 use crate::error::Result;
-use crate::types::{RangeType, Type};
+use crate::data_types::{RangeType, Type};
 use crate::value::binary::{invalid, read_sized, write_sized};
 use crate::value::{Value, size};
 use bytes::{Buf, BufMut, Bytes};

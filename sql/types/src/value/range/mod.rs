@@ -8,7 +8,7 @@ pub(super) mod text;
 
 use super::{Value, bounds, compare};
 use crate::error::{Result, SqlError, state};
-use crate::types::RangeType;
+use crate::data_types::RangeType;
 use std::cmp::Ordering;
 
 /// The SQLSTATE `data_exception`.

@@ -2,7 +2,7 @@
 
 use crate::budget::reserve;
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::{Json, Scalar, binary, size, write_json_string};
 use std::sync::Arc;
 

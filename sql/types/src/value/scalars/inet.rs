@@ -1,7 +1,7 @@
 //! `inet` and `cidr`.
 
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::{Scalar, binary, text};
 use std::net::{Ipv4Addr, Ipv6Addr};
 

@@ -28,7 +28,7 @@ pub use unloaded::Unloaded;
 
 use super::scalar::Input;
 use super::{datetime, jsonpath, ltree, spatial, text_search};
-use crate::types::Type;
+use crate::data_types::Type;
 
 /// The input functions of a type, if it is one of these.
 pub(super) fn input(ty: Type) -> Option<Input> {

@@ -1,7 +1,7 @@
 //! `money`, in the format of the locales `C` and `en_US`.
 
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::{Scalar, binary, text};
 
 /// An amount in cents.

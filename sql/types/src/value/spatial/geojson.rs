@@ -5,7 +5,7 @@ use super::shape::check_depth;
 use super::{Box3d, Geometry, Kind, Position, Shape, reference_system, spatial_error};
 use crate::budget::reserve;
 use crate::error::{Result, SqlError};
-use crate::types::spatial::WGS84;
+use crate::data_types::spatial::WGS84;
 use crate::value::{Json, JsonParts};
 
 /// The two ways to name an EPSG code.

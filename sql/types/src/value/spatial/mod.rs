@@ -17,7 +17,7 @@ mod tests;
 pub mod wkb;
 pub mod wkt;
 
-pub use crate::types::spatial::{Kind, WGS84};
+pub use crate::data_types::spatial::{Kind, WGS84};
 pub use boxes::{Bounds, Box2d, Box3d};
 pub use geography::{Geography, check_geodetic, reference_system};
 pub use geometry::Geometry;

@@ -2,7 +2,7 @@
 
 use super::spatial_error;
 use crate::error::Result;
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::{Scalar, binary};
 
 /// The first byte of the binary format. The text format follows it.

@@ -5,7 +5,7 @@ use super::shape::check_depth;
 use super::{Geometry, Kind, Position, Shape, spatial_error};
 use crate::budget::reserve;
 use crate::error::{Result, SqlError};
-use crate::types::spatial::{checked_srid, measures_unsupported, split_dimensions};
+use crate::data_types::spatial::{checked_srid, measures_unsupported, split_dimensions};
 
 fn invalid() -> SqlError {
     spatial_error("parse error - invalid geometry")

@@ -8,7 +8,7 @@ use super::query::{Query, Term, TsQuery};
 use super::vector::Position;
 use crate::budget::{STEP, spend};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::{from_text, size};
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -5,7 +5,7 @@ use super::literal::{
 };
 use crate::budget::{STEP, reserve};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
+use crate::data_types::Type;
 use crate::value::Scalar;
 use std::borrow::Cow;
 use std::cmp::Reverse;

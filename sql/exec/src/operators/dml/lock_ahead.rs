@@ -1,0 +1,109 @@
+//! Locks the rows that a scan names by their primary keys, in the request that reads them.
+//!
+//! The request carries the scan's filter, which includes the table's policies. So it locks, and waits for, only rows that the scan returns.
+
+use super::large::read_locked;
+use crate::operators::keys::{Keys, keys_of};
+use crate::operators::pushdown::row_filter;
+use crate::operators::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
+use bytes::Bytes;
+use std::slice::from_ref;
+use std::time::Duration;
+use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult};
+use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Row;
+
+/// Whether a scan reads rows by their whole primary keys, and needs nothing else to find and to filter them.
+pub(super) fn is_by_primary_key(scan: &Scan) -> bool {
+    let Scan { table, access, filter, .. } = scan;
+    let is_plain = |expr: &Expr| !expr.needs_database() && !expr.is_volatile();
+    access.index.is_none()
+        && access.is_whole_key(table)
+        && !access.is_combined()
+        && table.compression().is_none()
+        && table_access(table).stores_rows_by_key(table)
+        && !access.prefix.iter().any(|values| matches!(values, KeyValues::Subquery(_)))
+        && access.exprs().into_iter().chain(filter).all(is_plain)
+}
+
+/// Locks the rows of such a scan ahead, if another node leads them. Also returns their keys.
+pub(super) async fn lock_remote_rows(
+    scan: &Scan,
+    (mode, wait): (LockMode, LockWait),
+    tries_latest: bool,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<(Vec<Bytes>, LockResult)> {
+    let keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?.into_iter();
+    let keys: Vec<Bytes> =
+        keys.filter_map(|keys| if let Keys::One(key) = keys { Some(key) } else { None }).collect();
+    let keyspace = &scan.table.rows.keyspace;
+    if keys.is_empty() || !exec.database.is_remote(keyspace, &keys) {
+        return Ok((keys, LockResult::Done));
+    }
+    let filter = match &scan.filter {
+        Some(_) if !scan.tests_only_key() => match row_filter(scan, exec)? {
+            None => return Ok((keys, LockResult::Done)),
+            filter => filter,
+        },
+        _ => None,
+    };
+
+    let wait = if wait == LockWait::Wait { Duration::MAX } else { Duration::ZERO };
+    let ahead =
+        LockRequest::Rows { keyspace, keys: &keys, mode, filter: filter.as_ref(), wait, tries_latest };
+    let locked = exec.store.lock_ahead(ahead).await?;
+    Ok((keys, locked))
+}
+
+/// Locks the rows that a statement names by their primary keys.
+///
+/// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns the result of its scan, with
+/// the stored row. Otherwise the statement still has to run its plan.
+pub(super) async fn lock_by_key(
+    scan: &Scan,
+    mode: LockMode,
+    is_only_read: bool,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Option<(Row, StoredRow)>>> {
+    let began = exec.measuring_time();
+    let tries_latest = !exec.store.has_single_snapshot() && scan.reads_one_key() && is_only_read;
+    let (key, locked) = if tries_latest && scan.tests_only_key() {
+        let Some(key) = key_of(scan, &NO_OUTER, exec).await? else { return Ok(None) };
+        exec.check()?;
+        let (keyspace, keys) = (&scan.table.rows.keyspace, from_ref(&key));
+        let ahead =
+            LockRequest::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
+        let locked = exec.store.lock_ahead(ahead).await?;
+        (Some(key), locked)
+    } else if exec.database.is_distributed() && is_by_primary_key(scan) {
+        let how = (mode, LockWait::Wait);
+        let (mut keys, locked) = Box::pin(lock_remote_rows(scan, how, tries_latest, &NO_OUTER, exec)).await?;
+        (keys.pop(), locked)
+    } else {
+        return Ok(None);
+    };
+    let (Some(key), LockResult::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
+
+    exec.count_scans(&scan.table, &scan.access, 1);
+    let (mut result, exists) = (None, value.is_some());
+    if let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
+        let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
+        result = exec.is_met(scan.filter.as_ref(), &found).await?.then_some((found, row));
+    }
+    if result.is_some() && !is_locked {
+        // The leader could not evaluate the filter.
+        return Ok(None);
+    }
+    if let Some((began, ended)) = began.zip(exec.measuring_time()) {
+        exec.note(place_of(scan), |node| {
+            node.runs += 1;
+            node.rows += u64::from(result.is_some());
+            node.left_out += u64::from(exists && result.is_none());
+            node.time += ended - began;
+        });
+    }
+    Ok(Some(result))
+}

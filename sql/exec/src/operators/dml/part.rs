@@ -1,0 +1,205 @@
+//! One change of a statement while it runs: its assignments and its result.
+
+use super::find::ToChange;
+use super::write::own_version;
+use super::writer::{Locked, Writer};
+use crate::operators::queue::{Queue, Queued, pop_record};
+use crate::operators::spill::Gathering;
+use crate::operators::{BATCH, Exec};
+use futures_util::future::BoxFuture;
+use trandb_sql_catalog::store::LockMode;
+use trandb_sql_expr::plan::{Assignments, Change, Expr, Plan, TargetKind};
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::value::{Row, Value};
+
+/// The result of a change.
+#[derive(Default)]
+pub struct Changed {
+    /// The number of rows.
+    pub count: u64,
+    /// The rows of `RETURNING`.
+    pub(in crate::operators) rows: Gathering,
+}
+
+impl Changed {
+    /// Takes the rows of `RETURNING`, unless they are on disk.
+    pub fn take_rows(&mut self) -> Option<Vec<Row>> {
+        self.rows.kept.is_none().then(|| std::mem::take(&mut self.rows.rows))
+    }
+
+    /// Reads the next of those on disk. `exec` has run the change.
+    ///
+    /// # Errors
+    /// Those of the disk, and `57014`.
+    pub fn next_spilled<'f>(&'f mut self, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Option<Vec<Row>>>> {
+        Box::pin(async move {
+            let Some(kept) = &mut self.rows.kept else { return Ok(None) };
+            kept.close(exec).await?;
+            exec.pause(BATCH).await?;
+            kept.next(exec).await
+        })
+    }
+}
+
+/// A change that is running.
+pub(super) struct Part<'a> {
+    pub(super) change: &'a Change,
+    /// The `WHERE` of `COPY FROM`.
+    pub(super) filter: Option<&'a Expr>,
+    /// The rows of `COPY FROM`, which come before those of the plan.
+    pub(super) incoming: Vec<Row>,
+    /// It is not in a `WITH`.
+    pub(super) is_whole_statement: bool,
+    pub(super) writer: Writer<'a>,
+    pub(super) changed: Changed,
+}
+
+impl<'a> Part<'a> {
+    pub(super) fn new(change: &'a Change, filter: Option<&'a Expr>) -> Self {
+        Self {
+            change,
+            filter,
+            incoming: Vec::new(),
+            is_whole_statement: true,
+            writer: Writer::of_change(change),
+            changed: Changed::default(),
+        }
+    }
+
+    pub(super) async fn update_all(
+        &mut self,
+        found: &Plan,
+        condition: Option<&Expr>,
+        assignments: &Assignments,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let mut rows = ToChange::find(found, LockMode::Update, self, exec).await?;
+        // A volatile function sees the rows that the statement has changed already. Subqueries and other functions must not.
+        let needs_database = assignments.iter().any(|(_, expr)| expr.needs_database());
+        let is_volatile = needs_database && assignments.iter().any(|(_, expr)| expr.calls_volatile_routine());
+        if is_volatile {
+            exec.hide_own_writes();
+        } else if needs_database {
+            return Box::pin(self.compute_then_update(rows, condition, assignments, exec)).await;
+        }
+        while let Some((found, old)) = rows.next(condition, self, exec).await? {
+            let row = assigned(assignments, &old, &found, exec).await?;
+            self.update(old, row, &found, exec).await?;
+        }
+        Ok(())
+    }
+
+    /// Computes all new rows before it writes the first. Those that do not fit in memory are locked again for that.
+    async fn compute_then_update(
+        &mut self,
+        mut rows: ToChange<'_>,
+        condition: Option<&Expr>,
+        assignments: &Assignments,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let (mut first, mut bytes, mut rest) = (Vec::new(), 0, Queue::default());
+        while let Some((mut found, old)) = rows.next(condition, self, exec).await? {
+            let row = assigned(assignments, &old, &found, exec).await?;
+            if bytes <= exec.batch_bytes_max() {
+                bytes += size_of::<Locked>() + 2 * row.bytes() + found.bytes();
+                first.push((old, row, found));
+            } else {
+                found.push(Value::Record(row.into()));
+                rest.push(found);
+                rest.bound(exec).await?;
+            }
+        }
+
+        for (old, row, found) in first {
+            self.update_once(old, row, &found, exec).await?;
+        }
+        if !rest.is_empty() {
+            rows.repeat(rest);
+        }
+        while let Some((mut found, old)) = rows.next(condition, self, exec).await? {
+            let row =
+                pop_record(&mut found).flatten().ok_or_else(|| SqlError::internal("a new row is missing"))?;
+            self.update_once(old, row.to_vec(), &found, exec).await?;
+        }
+        Ok(())
+    }
+
+    /// Updates a row, unless a join has returned it in an earlier batch too.
+    async fn update_once(
+        &mut self,
+        old: Locked,
+        row: Row,
+        found: &[Value],
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        if exec.has_touched(old.member.table(), &old.row.key).await? {
+            return Ok(());
+        }
+        self.update(old, row, found, exec).await
+    }
+
+    pub(super) async fn update(
+        &mut self,
+        mut old: Locked,
+        row: Row,
+        found: &[Value],
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let row = self.writer.update(&mut old, row, exec).await?;
+        self.output(row, &found[self.change.target.width(&self.change.table)..], exec).await
+    }
+
+    pub(super) async fn delete(&mut self, mut old: Locked, found: Row, exec: &mut Exec<'_>) -> Result<()> {
+        if self.writer.delete(&mut old, exec).await? { self.count(&found, exec).await } else { Ok(()) }
+    }
+
+    /// Counts a new row, unless it was skipped. `RETURNING` sees it followed by its version and `rest`.
+    pub(super) async fn output(
+        &mut self,
+        row: Option<Row>,
+        rest: &[Value],
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let Some(mut row) = row else { return Ok(()) };
+        if self.change.returning.is_some() {
+            row.extend((self.change.target != TargetKind::View).then(|| own_version(exec).into()));
+            row.extend_from_slice(rest);
+        }
+        self.count(&row, exec).await
+    }
+
+    async fn count(&mut self, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+        self.changed.count += 1;
+        if let Some(returning) = &self.change.returning {
+            let mut values = Vec::with_capacity(returning.len());
+            for expr in returning {
+                values.push(exec.of_row(expr, row).await?);
+            }
+            let bytes = values.bytes();
+            self.changed.rows.add(std::iter::once(values), bytes, exec).await?;
+        }
+        exec.bound_queues().await
+    }
+}
+
+/// Returns a row with its new values, which are computed from `found`.
+pub(super) async fn assigned(
+    assignments: &Assignments,
+    old: &Locked,
+    found: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<Row> {
+    // `RETURNING` extends the row to the width of `found`.
+    let (layout, mut row) = (&old.member.layout, Row::with_capacity(found.len().max(old.row.values.len())));
+    row.extend_from_slice(&old.row.values);
+    for (places, expr) in assignments {
+        match (&places[..], exec.of_row(expr, found).await?) {
+            ([_, _, ..], Value::Record(values)) => places
+                .iter()
+                .zip(&*values)
+                .for_each(|(place, value)| layout.set(&mut row, *place, value.clone())),
+            (_, value) => layout.set(&mut row, places[0], value),
+        }
+    }
+    Ok(row)
+}

@@ -1,0 +1,310 @@
+//! Writing single rows, with their index entries.
+
+use super::{large, movement};
+use crate::operators::Exec;
+use crate::kv::Fault;
+use bytes::Bytes;
+use std::sync::Arc;
+use trandb_sql_catalog::definitions::{Index, LoadState, Table};
+use trandb_sql_catalog::index::{Entry, entries, remove_common};
+use trandb_sql_catalog::large::{Encoded, encode_update, split};
+use trandb_sql_catalog::row_version::RowVersion;
+use trandb_sql_catalog::store::{DuplicateError, Lock, LockMode};
+use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
+use trandb_sql_expr::functions::definitions::as_index_key;
+use trandb_sql_expr::functions::routines::transaction_id;
+use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_expr::plan::Rules;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::zone::Clock;
+use trandb_sql_types::value::{Row, Value, to_text};
+
+/// Computes the generated columns, and the hidden ones of indexes.
+pub(in crate::operators) async fn generate(rules: &Rules, row: &mut Row, exec: &mut Exec<'_>) -> Result<()> {
+    for (place, expr) in &rules.generated {
+        row[*place] = Clock::without(exec.of_row(expr, row)).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn check_partition(
+    table: &Table,
+    rules: &Rules,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    if exec.is_met(rules.partition.as_ref(), row).await? {
+        Ok(())
+    } else {
+        Err(outside_partition(table, row))
+    }
+}
+
+pub(super) fn outside_partition(table: &Table, row: &[Value]) -> SqlError {
+    SqlError::new(
+        state::CHECK_VIOLATION,
+        format!("new row for relation \"{}\" violates partition constraint", table.name),
+    )
+    .detail(format!("Failing row contains ({}).", shown(table, row)))
+    .table(&table.name)
+    .in_schema(table.schema)
+}
+
+/// Checks the `NOT NULL` and `CHECK` constraints.
+///
+/// # Errors
+/// `23502`, `23514`, and those of expressions.
+pub(in crate::operators) async fn check(
+    table: &Table,
+    rules: &Rules,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    trandb_sql_types::value::size::announce(row.iter().map(Value::weight).sum())?;
+    for (column, value) in table.columns.iter().zip(row) {
+        if value.is_null() && table.refuses_null(column) {
+            let message = format!(
+                "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
+                column.name, table.name
+            );
+            return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
+                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .table(&table.name)
+                .in_schema(table.schema)
+                .column(&column.name));
+        }
+    }
+    for (name, condition) in &rules.checks {
+        if exec.of_row(condition, row).await? == Value::Bool(false) {
+            let message =
+                format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name);
+            return Err(SqlError::new(state::CHECK_VIOLATION, message)
+                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .table(&table.name)
+                .in_schema(table.schema)
+                .constraint(name));
+        }
+    }
+    Ok(())
+}
+
+fn shown(table: &Table, row: &[Value]) -> String {
+    let visible = table.columns.iter().zip(row).filter(|(column, _)| column.is_visible());
+    let text = |(column, value): (&trandb_sql_catalog::definitions::Column, &Value)| match value {
+        Value::Null => "null".to_owned(),
+        _ if value.is_unloaded() => "...".to_owned(),
+        _ => to_text(value, column.ty()),
+    };
+    visible.map(text).collect::<Vec<_>>().join(", ")
+}
+
+/// Shows the key columns of an index with these values.
+pub(super) fn key_values_text(table: &Table, index: &Index, values: &[Value]) -> String {
+    let (names, values): (Vec<String>, Vec<String>) = index
+        .columns
+        .iter()
+        .zip(values)
+        .filter_map(|(part, value)| {
+            let column = table.column(part.column)?;
+            let name = match column.generated.as_ref().filter(|_| column.is_computed()) {
+                Some(expression) => as_index_key(expression.clone()),
+                None => quote_name(&column.name),
+            };
+            Some((name, if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) }))
+        })
+        .unzip();
+    format!("({})=({})", names.join(", "), values.join(", "))
+}
+
+pub(in crate::operators) fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
+    let values: Row =
+        index.columns.iter().filter_map(|part| Some(row[table.place(part.column)?].clone())).collect();
+    let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
+    SqlError::new(state::UNIQUE_VIOLATION, message)
+        .detail(format!("Key {} already exists.", key_values_text(table, index, &values)))
+        .table(&table.name)
+        .in_schema(table.schema)
+        .constraint(&index.name)
+}
+
+/// The duplicate key error for a new row. `index` is the position of a secondary index, or `None` for the primary one.
+fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> DuplicateError {
+    let (table, row) = (table.clone(), row.clone());
+    Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
+}
+
+/// Adds a row to the index at this position.
+pub(super) async fn index_row(
+    table: &Arc<Table>,
+    place: usize,
+    row: &Arc<[Value]>,
+    key: &Bytes,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    insert_entries(table, place, row, entries(table, &table.indexes[place], row, key), exec).await
+}
+
+/// Removes a row from an index.
+pub(in crate::operators) async fn unindex_row(
+    table: &Table,
+    index: &Index,
+    row: &StoredRow,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    delete_entries(index, entries(table, index, &row.values, &row.key), exec).await
+}
+
+async fn insert_entries(
+    table: &Arc<Table>,
+    place: usize,
+    row: &Arc<[Value]>,
+    entries: Vec<Entry>,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let index = &table.indexes[place];
+    if index.only_deletes {
+        return Ok(());
+    }
+    for entry in entries {
+        if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
+            continue;
+        }
+        let taken = entry.is_unique().then(|| taken(table, Some(place), row));
+        exec.store.put(&index.keyspace, entry.key, Some(entry.value), taken).await?;
+    }
+    Ok(())
+}
+
+async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
+    if index.load_state == LoadState::Loading {
+        return Ok(());
+    }
+    for entry in entries {
+        if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
+            continue;
+        }
+        // The backfill may have written the entry after the snapshot. With the lock, that is no conflict.
+        if index.is_building && exec.store.has_single_snapshot() {
+            exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await?;
+        }
+        // Until a unique index is filled, the entry may be that of another row with the same values.
+        if index.is_building
+            && entry.is_unique()
+            && exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await? != Some(entry.value)
+        {
+            continue;
+        }
+        exec.store.put(&index.keyspace, entry.key, None, None).await?;
+    }
+    Ok(())
+}
+
+/// The version of the rows that the transaction inserts.
+pub(super) fn own_version(exec: &Exec<'_>) -> RowVersion {
+    RowVersion::inserted_by(transaction_id(exec.environment))
+}
+
+/// Inserts a row. A duplicate key may be reported later: by another write, or at the end of the statement.
+///
+/// # Errors
+/// `23505` for a duplicate key.
+pub(in crate::operators) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    let version = own_version(exec);
+    insert_version(table, row, version, exec).await
+}
+
+/// The same with a given version.
+pub(in crate::operators) async fn insert_version(
+    table: &Arc<Table>,
+    row: &[Value],
+    version: RowVersion,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
+    let Encoded { row: value, writes } = split(table, &key, value, &|| Some(exec.database.random()))?;
+    large::write_values(table, writes, exec).await?;
+    // A generated row ID is always unique.
+    if !table.has_primary_key() && table.indexes.is_empty() {
+        return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
+    }
+    let row = Arc::from(row);
+    let taken = table.has_primary_key().then(|| taken(table, None, &row));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    for place in 0..table.indexes.len() {
+        index_row(table, place, &row, &key, exec).await?;
+    }
+    Ok(())
+}
+
+/// Whether two values certainly have the same encoding.
+fn is_identical(old: &Value, new: &Value) -> bool {
+    matches!(
+        old,
+        Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Uuid(_) | Value::Timestamp(_)
+    ) && old == new
+}
+
+/// The same for some columns of two rows.
+pub(super) fn are_identical(
+    table: &Table,
+    mut ids: impl Iterator<Item = u32>,
+    old: &[Value],
+    new: &[Value],
+) -> bool {
+    ids.all(|id| table.place(id).is_some_and(|place| is_identical(&old[place], &new[place])))
+}
+
+/// Updates a locked row.
+///
+/// # Errors
+/// `23505` if another row has the new key.
+pub(in crate::operators) async fn update(
+    table: &Arc<Table>,
+    before: &StoredRow,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let is_kept = |index: &Index| are_identical(table, index.needs(), &before.values, row);
+    let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
+    let version = before.version.updated_by(own_version(exec), &before.key);
+    let Encoded { row: value, mut writes } =
+        encode_update(table, before, (&key[..], row, version), &|| Some(exec.database.random()))?;
+    writes.append(&mut large::planted_deletions(before, exec));
+    large::write_values(table, writes, exec).await?;
+    let is_moved = key != before.key;
+    if is_moved {
+        Box::pin(movement::record(table, before, Some(&key), exec)).await?;
+        exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    }
+    let taken = is_moved.then(|| taken(table, None, &Arc::from(row)));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    for (place, index) in table.indexes.iter().enumerate() {
+        if !is_moved && is_kept(index) {
+            continue;
+        }
+        if Fault::skipping_updates_of(index).any(|fault| exec.database.is_planted(fault)) {
+            continue;
+        }
+        let mut old = entries(table, index, &before.values, &before.key);
+        let mut new = entries(table, index, row, &key);
+        remove_common(&mut old, &mut new);
+        delete_entries(index, old, exec).await?;
+        if !new.is_empty() {
+            insert_entries(table, place, &Arc::from(row), new, exec).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Deletes a locked row.
+///
+/// # Errors
+/// Storage errors.
+pub(in crate::operators) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
+    exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    large::write_values(table, large::deletions(before), exec).await?;
+    for index in &table.indexes {
+        unindex_row(table, index, before, exec).await?;
+    }
+    Ok(())
+}

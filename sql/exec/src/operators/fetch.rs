@@ -1,0 +1,333 @@
+//! Reads particular rows: those that index entries point to, those that match a batch of a join's left rows, and those that constraints ask for.
+
+use super::gather::Each;
+use super::keys::{Keys, keys_of};
+use super::scan::ScanState;
+use super::{Exec, NO_OUTER, Outer, place_of};
+use crate::kv::large::load;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use trandb_sql_catalog::definitions::{Index, Table};
+use trandb_sql_catalog::encoding::{KeyBuilder, has_pointers, wanted_pointers, without_values};
+use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
+use trandb_sql_catalog::store::{Range, ReadMode};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
+use trandb_sql_expr::eval::is_rejected;
+use trandb_sql_expr::plan::{Access, Direction, Expr, Kind, Scan};
+use trandb_sql_planner::optimize::{Optimizer, Options};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::value::{Comparison, Row, Value, as_in_column, without_blanks};
+
+/// Single keys that are requested together.
+pub(super) const KEYS_AT_ONCE: usize = 1024;
+
+/// Key ranges that are requested together.
+pub(super) const RANGES_AT_ONCE: usize = 64;
+
+/// Keys and values of an index.
+pub(super) type Entries = Vec<(Bytes, Bytes)>;
+
+/// The right rows that an index finds for one left row.
+#[derive(Default)]
+pub(super) struct Matches<'p> {
+    pub(super) rows: Vec<Row>,
+    /// Reads further ones.
+    pub(super) rest: Option<Box<ScanState<'p>>>,
+}
+
+/// The values of keys.
+pub(super) async fn get(
+    index: &Index,
+    mut keys: Vec<Bytes>,
+    how: ReadMode,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Option<Bytes>>> {
+    match keys.len() {
+        0 => Ok(Vec::new()),
+        1 => Ok(vec![exec.store.get(&index.keyspace, keys.remove(0), how).await?]),
+        _ => exec.store.get_all(&index.keyspace, keys, how).await,
+    }
+}
+
+/// Decodes the columns that a scan returns.
+#[inline]
+pub(super) fn decode(scan: &Scan, key: Bytes, value: Bytes) -> Result<StoredRow> {
+    match &scan.reader {
+        Some(reader) => reader.read(key, value),
+        None => read_row(&scan.table, key, value).map(|mut row| {
+            row.values.extend(scan.has_version.then(|| row.version.into()));
+            row
+        }),
+    }
+}
+
+/// [`decode`] for rows with large values. A row that the scan's filter rejects for its other columns may be left out.
+pub(super) async fn load_and_decode(
+    scan: &Scan,
+    keys: Vec<Bytes>,
+    mut rows: Vec<Option<Bytes>>,
+    how: ReadMode,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Option<StoredRow>>> {
+    // `EXPLAIN ANALYZE` counts the rows that the filter removes.
+    if let Some(filter) = scan.filter.as_ref().filter(|_| exec.measured.is_none() && !scan.tests_only_key()) {
+        for (key, row) in keys.iter().zip(&mut rows) {
+            if let Some(stored) = row.as_ref()
+                && !wanted_pointers(stored, &|column| scan.loads(column))?.is_empty()
+            {
+                let values = decode(scan, key.clone(), without_values(stored.clone())?)?.values;
+                if is_rejected(filter, &values, exec.context(&NO_OUTER)) {
+                    *row = None;
+                }
+            }
+        }
+    }
+
+    let is_wanted = |_, column| scan.loads(column);
+    load(&mut *exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), how, &is_wanted).await?;
+    collect_exact(
+        keys.into_iter().zip(rows).map(|(key, row)| row.map(|row| decode(scan, key, row)).transpose()),
+    )
+}
+
+/// The row of each entry of an access path's index. The caller applies the scan's filter.
+pub(super) async fn rows_of(
+    scan: &Scan,
+    access: &Access,
+    entries: Entries,
+    how: ReadMode,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Option<StoredRow>>> {
+    let (table, index) = (&scan.table, access.index_of(&scan.table));
+    let read = |key, value| decode(scan, key, value);
+    if access.index.is_none() {
+        if entries.iter().any(|(_, row)| has_pointers(row)) {
+            let (keys, rows) = entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
+            return Box::pin(load_and_decode(scan, keys, rows, how, exec)).await;
+        }
+        return collect_exact(entries.into_iter().map(|(key, value)| read(key, value).map(Some)));
+    }
+    let row_keys = RowKeys::new(table, index);
+    let keys = entries.iter().map(|(key, value)| row_keys.of(key, value));
+    let reader = scan.reader.as_ref().filter(|_| access.is_index_only);
+    if let Some(reader) = reader.and_then(|reader| EntryReader::new(table, index, &reader.places)) {
+        return collect_exact(
+            entries.iter().zip(keys).map(|(entry, key)| reader.read(entry, key?).map(Some)),
+        );
+    }
+    if let Some(reader) = reader
+        .filter(|_| access.spatial.is_some())
+        .and_then(|reader| PointReader::new(table, index, &reader.places))
+    {
+        let points = entries.iter().map_while(|entry| reader.read(entry).transpose());
+        let points: Vec<_> = points.map(|row| row.map(Some)).collect::<Result<_>>()?;
+        if points.len() == entries.len() {
+            return Ok(points);
+        }
+    }
+    let keys: Vec<Bytes> = collect_exact(keys)?;
+    let values = get(&table.rows, keys.clone(), how, exec).await?;
+    if values.iter().flatten().any(|row| has_pointers(row)) {
+        return Box::pin(load_and_decode(scan, keys, values, how, exec)).await;
+    }
+    collect_exact(
+        keys.into_iter().zip(values).map(|(key, value)| value.map(|value| read(key, value)).transpose()),
+    )
+}
+
+/// Collects with one allocation. `collect` into a `Result` ignores the length.
+fn collect_exact<T>(items: impl ExactSizeIterator<Item = Result<T>>) -> Result<Vec<T>> {
+    let mut all = Vec::with_capacity(items.len());
+    for item in items {
+        all.push(item?);
+    }
+    Ok(all)
+}
+
+/// Looks up the matches of the first left rows, at least one, with few requests. `page` is the number of entries to read of each range.
+pub(super) async fn look_up_all<'p>(
+    (scan, access): (&'p Scan, &'p Access),
+    lefts: &[Row],
+    page: usize,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Matches<'p>>> {
+    let (index, how) = (access.index_of(&scan.table), ReadMode::Snapshot);
+    let at_once = if access.is_whole_key(&scan.table) { KEYS_AT_ONCE } else { RANGES_AT_ONCE };
+    let (mut wanted, mut numbers): (Vec<Vec<usize>>, BTreeMap<Keys, usize>) = Default::default();
+    for left in lefts.iter().take(at_once) {
+        exec.count_scans(&scan.table, access, 1);
+        let keys = keys_of(&scan.table, access, left, outer, exec).await?;
+        if keys.len() + numbers.len() > at_once {
+            if wanted.is_empty() {
+                let rest = ScanState::of_keys(scan, access, keys, outer.clone());
+                return Ok(vec![Matches { rows: Vec::new(), rest: Some(Box::new(rest)) }]);
+            }
+            break;
+        }
+        let number = |keys| {
+            let next = numbers.len();
+            *numbers.entry(keys).or_insert(next)
+        };
+        wanted.push(keys.into_iter().map(number).collect());
+    }
+
+    // Either all are single keys, or all are ranges.
+    let (mut points, mut ranges) = (Vec::new(), Vec::new());
+    for keys in numbers.keys().cloned() {
+        match keys {
+            Keys::One(key) => points.push(key),
+            Keys::Range(start, end) => {
+                ranges.push(Range { keyspace: index.keyspace.clone(), start, end, limit: page, how })
+            }
+        }
+    }
+    let (mut entries, mut owners, mut unread) = (Entries::new(), Vec::new(), vec![None; numbers.len()]);
+    for ((key, value), number) in
+        points.iter().zip(get(index, points.clone(), how, exec).await?).zip(numbers.values())
+    {
+        owners.extend(value.is_some().then_some(*number));
+        entries.extend(value.map(|value| (key.clone(), value)));
+    }
+    if !ranges.is_empty() {
+        for ((range, page), number) in
+            ranges.iter().zip(exec.store.scan_all(ranges.clone()).await?).zip(numbers.values())
+        {
+            owners.extend(page.entries.iter().map(|_| *number));
+            entries.extend(page.entries);
+            unread[*number] = page.next.map(|next| Keys::Range(next, range.end.clone()));
+        }
+    }
+
+    let (filter, mut found, mut removed) = (Each::new(&scan.filter), vec![Vec::new(); numbers.len()], 0);
+    exec.pause(entries.len()).await?;
+    for (row, number) in rows_of(scan, access, entries, how, exec).await?.into_iter().zip(owners) {
+        match row {
+            Some(row) if filter.hold(&row.values, outer, exec).await? => found[number].push(row.values),
+            _ => removed += 1,
+        }
+    }
+    exec.note(place_of(scan), |scan| scan.left_out += removed);
+
+    let matches = |numbers: Vec<usize>| {
+        let unread: Vec<Keys> = numbers.iter().filter_map(|number| unread[*number].clone()).collect();
+        Matches {
+            rows: numbers.iter().flat_map(|number| &found[*number]).cloned().collect(),
+            rest: (!unread.is_empty())
+                .then(|| Box::new(ScanState::of_keys(scan, access, unread, outer.clone()))),
+        }
+    };
+    Ok(wanted.into_iter().map(matches).collect())
+}
+
+/// The key of the only row that a scan [asks for](Scan::reads_one_key). None if a part of it is NULL.
+pub async fn key_of(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
+    debug_assert!(scan.reads_one_key());
+    let mut key = KeyBuilder::default();
+    for (values, column) in scan.access.prefix.iter().zip(&scan.table.rows.columns) {
+        let value = exec.compute(&values.exprs()[0], &[], outer).await?;
+        if value.is_null() {
+            return Ok(None);
+        }
+        key.push(&value, scan.table.part(column));
+    }
+    Ok(Some(key.finish()))
+}
+
+/// The row that has these values in a unique index, if there is one. Of its large values, only those of key columns are loaded.
+pub(crate) async fn find_unique(
+    exec: &mut Exec<'_>,
+    table: &Arc<Table>,
+    index: &Index,
+    values: &[Value],
+    how: ReadMode,
+) -> Result<Option<StoredRow>> {
+    if !is_alone(table, index, values) {
+        return Ok(None);
+    }
+    let (mut key, _) = entry_key(table, index, values, &Bytes::new());
+    if index.id != table.rows.id {
+        match exec.store.get(&index.keyspace, key, how).await? {
+            Some(row) => key = row,
+            None => return Ok(None),
+        }
+    }
+    let mut rows = [exec.store.get(&table.rows.keyspace, key.clone(), how).await?];
+    let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
+    load(&mut *exec.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
+    let [value] = rows;
+    value.map(|value| read_row(table, key, value)).transpose()
+}
+
+/// [`Scan::unused`] for a scan that needs only the key columns, and `used`.
+pub(crate) fn columns_beside_keys(table: &Table, used: &[u32]) -> Vec<u32> {
+    let ids = table.columns.iter().filter(|column| column.ty().size() < 0).map(|column| column.id);
+    ids.filter(|id| !used.contains(id) && !table.is_key_column(*id)).collect()
+}
+
+/// The conditions under which a column equals a value, as the value's own type compares them.
+fn equals(column: Expr, value: &Value) -> Vec<Expr> {
+    let ty = column.ty;
+    let compare = |op, left: Expr, value: Value| {
+        let right = Box::new(Expr::value(value, left.ty));
+        Expr::new(Kind::Compare { op, left: Box::new(left), right }, Type::Bool)
+    };
+    match value {
+        _ if let Some(collator) = value.collator() => {
+            vec![compare(Comparison::Equal, column.collated(Some(collator)), value.clone())]
+        }
+        // Trailing spaces do not count. The range lets an index find the candidates: `!` follows the space.
+        Value::Character(text) if ty != Type::Char => {
+            let text = without_blanks(text);
+            let padded =
+                Expr::new(Kind::Cast { expr: Box::new(column.clone()), is_explicit: false }, Type::Char);
+            vec![
+                compare(Comparison::GreaterOrEqual, column.clone(), text.into()),
+                compare(Comparison::Less, column, format!("{text}!").into()),
+                compare(Comparison::Equal, padded, value.clone()),
+            ]
+        }
+        // Cast to text, no `character` ends with a space.
+        Value::Text(text) if ty == Type::Char && text.ends_with(' ') => {
+            vec![compare(Comparison::Equal, column, Value::Null)]
+        }
+        _ => vec![compare(Comparison::Equal, column, as_in_column(value, ty))],
+    }
+}
+
+/// The rows that have these values, as of [`ReadMode::Current`]. Of their large values, only those of key columns are loaded.
+pub(crate) async fn rows_with(
+    exec: &mut Exec<'_>,
+    table: &Arc<Table>,
+    columns: &[u32],
+    values: &[Value],
+) -> Result<Vec<StoredRow>> {
+    let condition = |(id, value): (&u32, &Value)| {
+        let place = table.place(*id)?;
+        let column = &table.columns[place];
+        Some(equals(Expr::column(place, column.ty(), column.modifier()), value))
+    };
+    let conditions: Vec<Expr> = columns.iter().zip(values).filter_map(condition).flatten().collect();
+    let mut scan = Scan {
+        filter: Expr::all(conditions),
+        order: Some(Direction::Forward),
+        unused: columns_beside_keys(table, columns),
+        ..Scan::new(table.clone(), Arc::from([]))
+    };
+    Optimizer::new(exec.environment, Options::default()).scan(&mut scan);
+    let mut state = ScanState::new(&scan, Arc::from([]));
+    state.how = ReadMode::Current;
+    // New keys are locked first: a lock taken between two pages would move the time that they show.
+    exec.store.flush_inserts().await?;
+    let mut all = Vec::new();
+    while let Some(mut rows) = state.next_stored(exec).await? {
+        exec.charge(rows.iter().flat_map(|row| &row.values).map(Value::weight).sum())?;
+        all.append(&mut rows);
+    }
+    if table.compression().is_some() {
+        all.extend(Box::pin(super::compressed::current_rows(&scan, exec)).await?);
+    }
+    Ok(all)
+}

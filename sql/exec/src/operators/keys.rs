@@ -1,0 +1,184 @@
+//! Evaluates an access path into the keys and key ranges of its index.
+
+use super::{Exec, Outer};
+use bytes::Bytes;
+use trandb_sql_catalog::definitions::Table;
+pub(super) use trandb_sql_catalog::encoding::after;
+use trandb_sql_catalog::encoding::{KeyBuilder, Part};
+use trandb_sql_catalog::index::kind_of;
+use trandb_sql_expr::plan::{Access, Bound, KeyValues};
+use trandb_sql_types::budget::{STEP, reserve};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::value::{Value, zone};
+
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// Some keys of an index. Those of one access path sort in key order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Keys {
+    One(Bytes),
+    /// From the first up to but excluding the second.
+    Range(Bytes, Option<Bytes>),
+}
+
+/// The values of a bound, and whether they are included.
+type End = Option<(Vec<Value>, bool)>;
+
+/// The keys of an access path, without the paths that it is combined with. They are sorted and disjoint.
+pub(super) async fn keys_of(
+    table: &Table,
+    access: &Access,
+    row: &[Value],
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Keys>> {
+    let parts = table.parts(access.index_of(table));
+    let mut prefixes = vec![KeyBuilder::default()];
+    for (values, part) in access.prefix.iter().zip(&parts) {
+        let value = match values {
+            KeyValues::Null => Value::Null,
+            KeyValues::One(expr) => match exec.compute(expr, row, outer).await? {
+                Value::Null => return Ok(Vec::new()),
+                value => value,
+            },
+            many => {
+                let values = Box::pin(values_of(many, row, outer, exec)).await?;
+                reserve(values.len() * 8 * STEP)?;
+                let extend = |value: &Value| extended(&prefixes[0], std::slice::from_ref(value), &[*part]);
+                prefixes = values.iter().filter(|value| !value.is_null()).map(extend).collect();
+                continue;
+            }
+        };
+        prefixes.iter_mut().for_each(|prefix| prefix.push(&value, *part));
+    }
+    if access.index.is_some() && !access.prefix.is_empty() {
+        let kind = kind_of(access.index_of(table));
+        prefixes = prefixes.into_iter().map(|values| kind.search_key(values)).collect();
+    }
+
+    let mut keys: Vec<Keys> = if access.is_whole_key(table) {
+        prefixes.into_iter().map(|key| Keys::One(key.finish())).collect()
+    } else {
+        let (parts, mut ends) = (&parts[access.prefix.len()..], [None, None]);
+        for (is_upper, bound) in [(false, &access.lower), (true, &access.upper)] {
+            if let Some(bound) = bound {
+                let end = Box::pin(end_of(bound, parts[0].ty, is_upper, row, outer, exec)).await?;
+                if end.is_none() {
+                    return Ok(Vec::new());
+                }
+                ends[usize::from(is_upper)] = end;
+            }
+        }
+        prefixes.iter().filter_map(|prefix| range(prefix, parts, &ends, access.skips_nulls)).collect()
+    };
+    keys.sort_unstable();
+    keys.dedup();
+    Ok(keys)
+}
+
+/// How many keys a range of integers holds at most, if it bounds the last column of a unique index.
+pub(super) fn keys_in_range(table: &Table, access: &Access, outer: &Outer, exec: &Exec<'_>) -> Option<usize> {
+    let index = access.index_of(table);
+    if !index.is_unique || access.prefix.len() + 1 != index.columns.len() {
+        return None;
+    }
+    let number = |bound: &Bound| match &bound.exprs[..] {
+        [expr] if expr.ty.is_integer() && expr.is_movable() => exec.value(expr, &[], outer).ok()?.as_int(),
+        _ => None,
+    };
+    let (lower, upper) = (access.lower.as_ref()?, access.upper.as_ref()?);
+    usize::try_from(number(upper)?.checked_sub(number(lower)?)?).ok()?.checked_add(1)
+}
+
+pub(super) async fn values_of(
+    values: &KeyValues,
+    row: &[Value],
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Value>> {
+    if let KeyValues::Subquery(subquery) = values {
+        return exec.subquery_values(subquery, outer).await;
+    }
+    let mut all = Vec::with_capacity(values.exprs().len());
+    for expr in values.exprs() {
+        match (exec.compute(expr, row, outer).await?, values) {
+            (Value::Array(array), KeyValues::Array(_)) => all.extend_from_slice(&array.elements),
+            (value, _) => all.push(value),
+        }
+    }
+    Ok(all)
+}
+
+/// Evaluates a bound of a column of this type. None if it is NULL, which no value passes.
+pub(super) async fn end_of(
+    bound: &Bound,
+    column: Type,
+    is_upper: bool,
+    row: &[Value],
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<End> {
+    let mut values = Vec::with_capacity(bound.exprs.len());
+    for expr in &bound.exprs {
+        match exec.compute(expr, row, outer).await? {
+            // A row comparison may be decided by the columns before.
+            Value::Null => return Ok((!values.is_empty()).then_some((values, true))),
+            Value::Timestamp(time)
+                if values.is_empty()
+                    && matches!(column, Type::Date | Type::Timestamp)
+                    && expr.ty != column =>
+            {
+                return Ok(Some((vec![local_bound(time, expr.ty, column, is_upper)], true)));
+            }
+            value => values.push(value),
+        }
+    }
+    Ok(Some((values, bound.is_included)))
+}
+
+/// An inclusive bound for a `date` or `timestamp` column that is compared with a time of another type. Near a change of the clocks it
+/// is wider than necessary.
+fn local_bound(time: i64, from: Type, to: Type, is_upper: bool) -> Value {
+    let is_infinite = time == i64::MIN || time == i64::MAX;
+    let mut local = time;
+    if from == Type::Timestamptz && !is_infinite {
+        let zone = zone::present();
+        let offsets = [-2, 0, 2].map(|days| zone.ahead(time.saturating_add(days * DAY_MICROS))).into_iter();
+        let offset = if is_upper { offsets.max() } else { offsets.min() };
+        local = time.saturating_add(i64::from(offset.unwrap_or(0)) * 1_000_000);
+    }
+    match to {
+        Type::Date if is_infinite => Value::Date(if time < 0 { i32::MIN } else { i32::MAX }),
+        Type::Date => Value::Date(local.div_euclid(DAY_MICROS) as i32),
+        _ => Value::Timestamp(local),
+    }
+}
+
+fn extended(prefix: &KeyBuilder, values: &[Value], parts: &[Part]) -> KeyBuilder {
+    let mut key = prefix.clone();
+    values.iter().zip(parts).for_each(|(value, part)| key.push(value, *part));
+    key
+}
+
+/// The keys with a prefix whose next columns are within bounds. None if there can be none.
+fn range(prefix: &KeyBuilder, parts: &[Part], [lower, upper]: &[End; 2], skips_nulls: bool) -> Option<Keys> {
+    // NULL sorts after all values, so it is the exclusive upper bound of any comparison.
+    let null = (skips_nulls || lower.is_some()).then(|| (vec![Value::Null], false));
+    let upper = upper.as_ref().or(null.as_ref());
+    let is_descending = parts.first().is_some_and(|part| part.descending);
+    let (first, last) = if is_descending { (upper, lower.as_ref()) } else { (lower.as_ref(), upper) };
+
+    let key = |values: &[Value]| extended(prefix, values, parts).finish();
+    let start = match first {
+        None => key(&[]),
+        Some((values, true)) => key(values),
+        Some((values, false)) => after(&key(values))?,
+    };
+    let end = match last {
+        None => after(&key(&[])),
+        Some((values, true)) => after(&key(values)),
+        Some((values, false)) => Some(key(values)),
+    };
+    end.as_ref().is_none_or(|end| start < *end).then_some(Keys::Range(start, end))
+}

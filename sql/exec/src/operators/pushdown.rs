@@ -1,0 +1,245 @@
+//! Turns a long scan and the operators above it into a fragment.
+
+use super::colocated::{Sides, sides};
+use super::measured::FragmentNodes;
+use super::sent::Sent;
+use super::{Exec, Operator, Outer, place_of};
+use std::sync::Arc;
+use trandb_sql_catalog::store::is_temporary;
+use trandb_sql_catalog::stored::RowReader;
+use trandb_sql_expr::functions::has_constrained_members;
+use trandb_sql_expr::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
+use trandb_sql_expr::pushdown::{Fragment, Parent, Step};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::data_types::Type;
+
+/// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
+const ROWS_MIN: f64 = 2000.0;
+
+/// Whether a type reaches another node incompletely: without enum labels, or without the fields of an anonymous record.
+fn is_opaque(ty: Type) -> bool {
+    ty.contains(&|ty| matches!(ty, Type::Enum(_)) || ty.is_anonymous_record() || ty.is_catalog_name())
+}
+
+/// Whether an expression can only be evaluated on the node that runs the query.
+fn is_bound(part: &Expr) -> bool {
+    part.ty.is_catalog_name()
+        || match &part.kind {
+            Kind::Subplan(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
+            Kind::Switch { .. } | Kind::Spread { .. } => true,
+            Kind::Cast { .. } if part.modifier.domain().is_some() || has_constrained_members(part.ty) => true,
+            Kind::Compare { left, .. } | Kind::Quantified { test: Test::Compare(_), left, .. } => {
+                left.ty != Type::Record && left.ty.is_anonymous_record()
+            }
+            Kind::Column { level, .. } => *level > 0,
+            Kind::Cast { expr, .. } => expr.ty != part.ty && (is_opaque(expr.ty) || is_opaque(part.ty)),
+            Kind::Call { function, args } => {
+                !function.is_portable()
+                    || function.is_typed && (is_opaque(part.ty) || has_constrained_members(part.ty))
+                    || args.iter().any(|arg| is_opaque(arg.ty))
+            }
+            Kind::Quantified { test: Test::Call(function), .. } => !function.is_portable(),
+            _ => false,
+        }
+}
+
+/// Whether it reads a good part of a table, or many entries of an index and no rows, in any order.
+pub(crate) fn is_long(scan: &Scan) -> bool {
+    let rows = match scan.access.index {
+        None => scan.table.statistics.as_ref().map_or(ROWS_MIN, |known| known.rows as f64),
+        Some(_) => {
+            scan.estimate.filter(|_| scan.table.statistics.is_some()).map_or(0.0, |estimate| estimate.rows)
+        }
+    };
+    rows >= ROWS_MIN
+        && scan.access.prefix.is_empty()
+        && !scan.access.is_combined()
+        && scan.order.is_none()
+        && !is_temporary(&scan.table.rows.keyspace)
+        && (scan.access.index.is_none() || index_reader(scan).is_some())
+}
+
+fn index_reader(scan: &Scan) -> Option<RowReader> {
+    let reader = scan.reader.as_ref().filter(|_| scan.access.is_index_only)?;
+    RowReader::of_index(&scan.table, scan.access.index_of(&scan.table), &reader.places)
+}
+
+/// Returns the expression in a form that another node can evaluate, if there is one. A correlated expression is not pushed down: it runs
+/// for each enclosing row, so caching the rows is faster (`exec/lookup.rs`).
+pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
+    let mut known = exec.computed_once(expr);
+    known.replace(0, &mut |part, _| {
+        let Kind::Param(number) = part.kind else { return None };
+        Some(Expr { kind: Kind::Const(exec.params.get(number)?.clone()), ..part.clone() })
+    });
+    (!known.any(&mut is_bound)).then_some(known)
+}
+
+pub(super) fn all_portable<'e>(
+    exprs: impl IntoIterator<Item = &'e Expr>,
+    exec: &Exec<'_>,
+) -> Option<Vec<Expr>> {
+    exprs.into_iter().map(|expr| portable(expr, exec)).collect()
+}
+
+/// A long scan, and the steps that its rows go through.
+pub(super) struct Pipeline<'p> {
+    pub(super) nodes: FragmentNodes<'p>,
+    /// The other side of a co-located join.
+    pub(super) parent_nodes: Option<FragmentNodes<'p>>,
+    pub(super) steps: Vec<Step>,
+    /// The statement's memory that its hash tables take.
+    pub(super) bytes: usize,
+}
+
+/// Returns the long scan whose rows stream through a plan.
+pub(super) fn driving_scan(plan: &Plan) -> Option<&Scan> {
+    match plan {
+        Plan::Scan(scan) => is_long(scan).then_some(scan),
+        Plan::Filter { input, .. } | Plan::Project { input, .. } => driving_scan(input),
+        Plan::Join(join) => driving_scan(&join.left).filter(|scan| scan.table.statistics.is_some()),
+        _ => None,
+    }
+}
+
+impl<'p> Pipeline<'p> {
+    pub(super) fn of_scan(scan: &'p Scan, exec: &Exec<'_>) -> Option<Self> {
+        let filter = scan.filter.iter().map(|filter| portable(filter, exec).map(Step::Keep));
+        let steps = is_long(scan).then(|| filter.collect::<Option<_>>())??;
+        Some(Self { nodes: FragmentNodes { scan, above: Vec::new() }, parent_nodes: None, steps, bytes: 0 })
+    }
+
+    /// The pipeline of a scan below filters and projections.
+    fn of_plan(plan: &'p Plan, exec: &Exec<'_>) -> Option<Self> {
+        match plan {
+            Plan::Scan(scan) if scan.table.compression().is_none() => Self::of_scan(scan, exec),
+            Plan::Filter { input, condition } => Some(
+                Self::of_plan(input, exec)?
+                    .then(Step::Keep(portable(condition, exec)?))
+                    .ending_at(place_of(plan)),
+            ),
+            Plan::Project { input, exprs } => {
+                Some(Self::of_plan(input, exec)?.then(Step::Make(all_portable(exprs, exec)?)))
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn of_colocated(join: &'p Join, exec: &Exec<'_>) -> Option<Self> {
+        let Sides { child, parent, is_parent_left } = sides(join)?;
+        let Self { nodes, steps, .. } = Self::of_plan(parent, exec)?;
+        let scan = nodes.scan;
+        let child = Self { parent_nodes: Some(nodes), ..Self::of_plan(child, exec)? };
+        Some(child.then(Step::Join(Box::new(Parent {
+            keyspace: scan.table.rows.keyspace.to_string(),
+            reader: reader_of(scan).ok()?,
+            steps,
+            width: parent.width(),
+            is_left: is_parent_left,
+            is_optional: join.kind != JoinKind::Inner,
+            on: all_portable(&join.on, exec)?.pop(),
+        }))))
+    }
+
+    pub(super) fn then(mut self, step: Step) -> Self {
+        self.steps.push(step);
+        self
+    }
+
+    /// Records that the steps so far produce the rows of the plan node at this place.
+    pub(super) fn ending_at(mut self, place: usize) -> Self {
+        self.nodes.above.push((place, self.steps.len()));
+        self
+    }
+
+    /// Moves the steps into a fragment.
+    pub(super) fn take_fragment(&mut self, groups: Option<Groups>, exec: &Exec<'_>) -> Result<Arc<Fragment>> {
+        let (scan, mut reader) = (self.nodes.scan, reader_of(self.nodes.scan)?);
+        if !scan.unused.is_empty() {
+            reader.unused.clone_from(&scan.unused);
+        }
+        Ok(Arc::new(Fragment {
+            reader,
+            steps: std::mem::take(&mut self.steps),
+            groups,
+            zone: trandb_sql_types::value::zone::present(),
+            date_order: trandb_sql_types::value::DateOrder::current(),
+            times: (exec.environment.now, exec.environment.statement_time),
+            semantics: exec.environment.semantics(),
+            counts_steps: exec.measured.is_some(),
+            types: Default::default(),
+        }))
+    }
+}
+
+/// A scan's filter as an encoded fragment, for a lock request. None if it can only be evaluated here.
+pub(super) fn row_filter(scan: &Scan, exec: &Exec<'_>) -> Result<Option<bytes::Bytes>> {
+    let Some(filter) = scan.filter.as_ref().and_then(|filter| portable(filter, exec)) else {
+        return Ok(None);
+    };
+    let (nodes, steps) =
+        (FragmentNodes { scan, above: Vec::new() }, vec![Step::Keep(filter), Step::Make(Vec::new())]);
+    let mut pipeline = Pipeline { nodes, parent_nodes: None, steps, bytes: 0 };
+    pipeline.take_fragment(None, exec)?.to_bytes().map(Some)
+}
+
+/// The keys of a partial aggregation, and its aggregates.
+pub(super) type Groups = (Vec<Expr>, Vec<Aggregate>);
+
+fn reader_of(scan: &Scan) -> Result<RowReader> {
+    match &scan.reader {
+        _ if let Some(reader) = scan.access.index.and_then(|_| index_reader(scan)) => Ok(reader),
+        Some(reader) => Ok((**reader).clone()),
+        None => RowReader::new(&scan.table, &(0..scan.width()).collect::<Vec<_>>()),
+    }
+}
+
+/// The grouping keys and the aggregates, if all of these support partial aggregation.
+fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
+    let mut aggregates = grouping.aggregates.clone();
+    for aggregate in &mut aggregates {
+        if !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
+            return None;
+        }
+        aggregate.args = all_portable(&aggregate.args, exec)?;
+        if let Some(filter) = &mut aggregate.filter {
+            **filter = portable(filter, exec)?;
+        }
+    }
+    if grouping.sets.is_some() { None } else { Some((all_portable(&grouping.groups, exec)?, aggregates)) }
+}
+
+/// Starts a fragment that returns partial groups. Otherwise `input` can still be run.
+pub(super) async fn send_groups<'p>(
+    grouping: &Grouping,
+    input: &mut Operator<'p>,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Sent<'p>>> {
+    let Some(groups) = driving_scan(&grouping.input).and_then(|_| groups(grouping, exec)) else {
+        return Ok(None);
+    };
+    let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
+    Sent::new(pipeline, Some(groups), outer, exec).await
+}
+
+/// Starts a fragment that returns the first rows of each node. Otherwise `input` can still be run.
+pub(super) async fn send_top<'p>(
+    (plan, input): (&Plan, &mut Operator<'p>),
+    keys: &[SortKey],
+    limit: usize,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Sent<'p>>> {
+    let is_large = |scan: &Scan| {
+        scan.table.statistics.is_some()
+            && scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * limit as f64))
+    };
+    if !driving_scan(plan).is_some_and(is_large) {
+        return Ok(None);
+    }
+    let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
+    let Some(keys) = keys.collect() else { return Ok(None) };
+    let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
+    Sent::new(pipeline.then(Step::Top(keys, limit)), None, outer, exec).await
+}

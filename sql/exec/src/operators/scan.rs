@@ -1,0 +1,427 @@
+//! Executes a scan: reads the keys of its access path page by page, fetches their rows and filters these.
+
+use trandb_sql_catalog::large::limit_values;
+use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
+use super::gather::Each;
+use super::keys::{Keys, keys_in_range, keys_of};
+use super::postings::Postings;
+use super::pushdown::{Pipeline, portable};
+use super::sent::Sent;
+use super::spatial::{NearestScan, WindowScan};
+use super::{Exec, Outer, place_of};
+use crate::operators::pushdown::is_long;
+use bytes::Bytes;
+use std::collections::{BTreeSet, VecDeque};
+use trandb_sql_catalog::index::RowKeys;
+use trandb_sql_catalog::store::{Range, ReadMode};
+use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_expr::plan::{Access, Direction, Expr, KeyValues, Scan};
+use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Row;
+
+/// The default size of a range's first page, and the size that pages grow to.
+const PAGE_MIN: usize = 64;
+const PAGE_MAX: usize = 4096;
+
+/// A range that is known to have fewer keys is read as one page.
+const SHORT_RANGE_KEYS: usize = 1024;
+
+/// The pages of a long range that are read before the rest is pushed down to the partitions.
+const PAGES_HERE: usize = 3;
+
+/// The most row keys that a union or an intersection remembers. Beyond that, the scan's filter does the work.
+fn key_set_max(exec: &Exec<'_>) -> usize {
+    (exec.memory_max / 1024).min(50_000)
+}
+
+/// All rows. It replaces a path that turns out to cost more.
+static WHOLE_TABLE: Access = Access::WHOLE_TABLE;
+
+/// A running search of an index that is not sorted by value.
+enum Search {
+    Inverted(Postings),
+    Spatial(WindowScan),
+}
+
+/// A running scan.
+pub(crate) struct ScanState<'p> {
+    scan: &'p Scan,
+    outer: Outer,
+    has_begun: bool,
+    /// The keys that are still to be read, in order.
+    unread: VecDeque<(&'p Access, Keys)>,
+    /// The unfinished searches.
+    searches: Vec<(&'p Access, Search)>,
+    /// Its rows precede those of `unread`.
+    nearest: Option<Box<NearestScan<'p>>>,
+    page_size: usize,
+    pages: usize,
+    /// The scan's filter with its constant parts evaluated, once there are many rows.
+    filter: Option<Expr>,
+    pub(super) how: ReadMode,
+    /// Of a union: the keys of the rows returned so far.
+    returned: Option<BTreeSet<Bytes>>,
+    /// Of an intersection: the row keys of each other path.
+    required: Vec<BTreeSet<Bytes>>,
+    /// The rest of the scan, once it is pushed down.
+    sent: Option<Sent<'p>>,
+    /// Runtime filters of joins above, by column. They apply to the part that is pushed down.
+    runtime_filters: Vec<(usize, RuntimeFilter)>,
+    /// The condition of a filter above, with the results of its subqueries. It applies to that part too.
+    late_filter: Option<Expr>,
+}
+
+impl<'p> ScanState<'p> {
+    pub(super) fn new(scan: &'p Scan, outer: Outer) -> Self {
+        Self {
+            scan,
+            outer,
+            has_begun: false,
+            unread: VecDeque::new(),
+            searches: Vec::new(),
+            nearest: None,
+            page_size: scan.first_page.map_or(PAGE_MIN, |rows| rows.clamp(1, PAGE_MAX)),
+            pages: 0,
+            filter: None,
+            how: ReadMode::Snapshot,
+            returned: None,
+            required: Vec::new(),
+            sent: None,
+            runtime_filters: Vec::new(),
+            late_filter: None,
+        }
+    }
+
+    /// Reads these keys of another access path, instead of the scan's own.
+    pub(super) fn of_keys(scan: &'p Scan, access: &'p Access, keys: Vec<Keys>, outer: Outer) -> Self {
+        let unread = keys.into_iter().map(|keys| (access, keys)).collect();
+        Self { has_begun: true, unread, page_size: PAGE_MIN, ..Self::new(scan, outer) }
+    }
+
+    /// Continues a search of a spatial index, instead of the scan's own access path.
+    pub(super) fn of_window(scan: &'p Scan, access: &'p Access, window: WindowScan, outer: Outer) -> Self {
+        Self {
+            searches: vec![(access, Search::Spatial(window))],
+            ..Self::of_keys(scan, access, Vec::new(), outer)
+        }
+    }
+
+    /// See [`super::Operator::add_runtime_filter`].
+    pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
+        if is_long(self.scan) && self.sent.is_none() {
+            self.runtime_filters.extend(make().map(|runtime_filter| (column, runtime_filter)));
+        }
+    }
+
+    /// Offers the condition of a filter above. Once its subqueries have run, it can be pushed down with the rest of a long scan.
+    pub(super) fn add_late_filter(&mut self, condition: &Expr, exec: &Exec<'_>) {
+        if self.pages == PAGES_HERE && is_long(self.scan) {
+            self.late_filter = portable(condition, exec);
+        }
+    }
+
+    async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        let Scan { table, access, order, .. } = self.scan;
+        for path in std::iter::once(access).chain(&access.union) {
+            exec.count_scans(table, path, 1);
+            if path.searches.is_empty() && path.spatial.is_none() {
+                let keys = keys_of(table, path, &[], &self.outer, exec).await?;
+                self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
+            } else if !Box::pin(self.begin_search(path, exec)).await? {
+                self.read_whole_table();
+                break;
+            }
+        }
+        if *order == Some(Direction::Backward) {
+            self.unread.make_contiguous().reverse();
+        }
+        if self.scan.first_page.is_none()
+            && self.unread.len() == 1
+            && let Some(keys @ PAGE_MIN..SHORT_RANGE_KEYS) = keys_in_range(table, access, &self.outer, exec)
+        {
+            // A full page would not show that the range has ended.
+            self.page_size = keys + 1;
+        }
+        self.returned = (!access.union.is_empty()).then(BTreeSet::new);
+
+        let has_subquery = access.prefix.iter().any(|values| matches!(values, KeyValues::Subquery(_)));
+        let rows = table.statistics.as_ref().map_or(u64::MAX, |statistics| statistics.rows);
+        if has_subquery
+            && order.is_none()
+            && self.unread.len() > KEYS_AT_ONCE
+            && self.unread.len() as u64 > rows / 4
+        {
+            self.read_whole_table();
+        }
+        for path in &access.intersection {
+            exec.count_scans(table, path, 1);
+            self.required.extend(Box::pin(self.row_keys(path, exec)).await?);
+        }
+        Ok(())
+    }
+
+    /// Returns false if the index does not help with the search's operands.
+    async fn begin_search(&mut self, path: &'p Access, exec: &mut Exec<'_>) -> Result<bool> {
+        if let Some(nearest) = path.nearest() {
+            self.nearest = NearestScan::begin(self.scan, nearest, &self.outer, exec).await?;
+            return Ok(self.nearest.is_some());
+        }
+        let keys_max = key_set_max(exec) / (1 + self.scan.access.union.len());
+        let search = match path.spatial {
+            Some(_) => Some(Search::Spatial(WindowScan::begin(path, &[], &self.outer, exec).await?)),
+            None => Postings::begin(&self.scan.table, path, keys_max, &self.outer, exec)
+                .await?
+                .map(Search::Inverted),
+        };
+        let Some(search) = search else { return Ok(false) };
+        self.searches.push((path, search));
+        // The first page of keys is the only one of most searches.
+        self.page_size = self.scan.first_page.map_or(4 * PAGE_MIN, |_| self.page_size);
+        Ok(true)
+    }
+
+    fn read_whole_table(&mut self) {
+        self.searches.clear();
+        self.unread = [(&WHOLE_TABLE, Keys::Range(Bytes::new(), None))].into();
+    }
+
+    /// The keys of the rows in a path through a secondary index. None if they are too many.
+    async fn row_keys(&self, access: &'p Access, exec: &mut Exec<'_>) -> Result<Option<BTreeSet<Bytes>>> {
+        let table = &self.scan.table;
+        let keys = keys_of(table, access, &[], &self.outer, exec).await?;
+        let mut path = Self {
+            how: self.how,
+            page_size: PAGE_MAX,
+            ..Self::of_keys(self.scan, access, keys, self.outer.clone())
+        };
+        let (row_keys, mut found) = (RowKeys::new(table, access.index_of(table)), BTreeSet::new());
+        while let Some((_, entries)) = path.next_entries(exec).await? {
+            exec.pause(entries.len()).await?;
+            for (key, value) in &entries {
+                found.insert(row_keys.of(key, value)?);
+            }
+            if found.len() > key_set_max(exec) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(found))
+    }
+
+    /// The next candidates of the searches. Those of an inverted index are entries whose values are row keys.
+    async fn next_candidates(&mut self, exec: &mut Exec<'_>) -> Result<Option<(&'p Access, Entries)>> {
+        while let Some((access, search)) = self.searches.last_mut() {
+            let count = self.page_size.min(KEYS_AT_ONCE);
+            let entries = match search {
+                Search::Inverted(postings) => postings
+                    .next(count, exec)
+                    .await?
+                    .map(|keys| keys.into_iter().map(|key| (Bytes::new(), key)).collect()),
+                Search::Spatial(window) => {
+                    window.next(access.index_of(&self.scan.table), count, exec).await?
+                }
+            };
+            if let Some(entries) = entries {
+                self.page_size = (4 * self.page_size).clamp(PAGE_MIN, PAGE_MAX);
+                self.pages += 1;
+                return Ok(Some((*access, entries)));
+            }
+            self.searches.pop();
+        }
+        Ok(None)
+    }
+
+    /// Reads the next single keys, or the next page of one or several ranges.
+    async fn next_entries(&mut self, exec: &mut Exec<'_>) -> Result<Option<(&'p Access, Entries)>> {
+        if self.unread.is_empty() && !self.searches.is_empty() {
+            return Box::pin(self.next_candidates(exec)).await;
+        }
+        let Some(&(access, ref first)) = self.unread.front() else { return Ok(None) };
+        let (index, how, limit) = (access.index_of(&self.scan.table), self.how, self.page_size);
+        let is_point = matches!(first, Keys::One(_));
+        let at_once = match is_point {
+            true => limit.clamp(PAGE_MIN, KEYS_AT_ONCE),
+            false if self.scan.order.is_none() && how == ReadMode::Snapshot => RANGES_AT_ONCE,
+            false => 1,
+        };
+        let is_alike = |(other, keys): &&(&Access, Keys)| {
+            other.index == access.index && matches!(keys, Keys::One(_)) == is_point
+        };
+        let count = self.unread.iter().take(at_once).take_while(is_alike).count();
+        self.page_size = (4 * limit).clamp(PAGE_MIN, PAGE_MAX);
+        self.pages += 1;
+
+        let (mut points, mut ranges) = (Vec::new(), Vec::new());
+        let limit = if count > 1 { (limit / count).max(PAGE_MIN) } else { limit };
+        for (_, keys) in self.unread.drain(..count) {
+            match keys {
+                Keys::One(key) => points.push(key),
+                Keys::Range(start, end) => {
+                    ranges.push(Range { keyspace: index.keyspace.clone(), start, end, limit, how })
+                }
+            }
+        }
+        if is_point {
+            let values = get(index, points.clone(), how, exec).await?;
+            let entries = points.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+            return Ok(Some((access, entries.collect())));
+        }
+
+        let is_backward = self.scan.order == Some(Direction::Backward);
+        let mut pages = match &ranges[..] {
+            [range] if is_backward => vec![exec.store.scan_reverse(range.clone()).await?],
+            [range] => vec![exec.store.scan(range.clone()).await?],
+            _ => exec.store.scan_all(ranges.clone()).await?,
+        };
+        let scan = self.scan;
+        for page in pages.iter_mut().filter(|_| access.index.is_none()) {
+            if limit_values(page, is_backward, &|column| scan.loads(column))?
+            {
+                self.page_size = page.entries.len();
+            }
+        }
+        if let Some(page) = pages.iter().find(|page| page.next.is_some()) {
+            let bytes = page.entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+            self.page_size = self.page_size.min(exec.next_page_size(page.entries.len(), bytes));
+        }
+        for (Range { start, end, .. }, page) in ranges.into_iter().zip(&pages).rev() {
+            if let Some(next) = page.next.clone() {
+                let rest = if is_backward { Keys::Range(start, Some(next)) } else { Keys::Range(next, end) };
+                self.unread.push_front((access, rest));
+            }
+        }
+        let entries = pages.into_iter().map(|page| page.entries).reduce(|mut all, mut more| {
+            all.append(&mut more);
+            all
+        });
+        Ok(Some((access, entries.unwrap_or_default())))
+    }
+
+    async fn filter(&mut self, rows: Vec<StoredRow>, exec: &mut Exec<'_>) -> Result<Vec<StoredRow>> {
+        let Some(filter) = &self.scan.filter else { return Ok(rows) };
+        let filter = match self.pages {
+            0 | 1 if self.searches.is_empty() && rows.len() <= PAGE_MIN => filter,
+            _ => self.filter.get_or_insert_with(|| exec.computed_once(filter)),
+        };
+        let filter = Each::new([filter]);
+        let mut passed = Vec::with_capacity(rows.len());
+        for row in rows {
+            if filter.hold(&row.values, &self.outer, exec).await? {
+                passed.push(row);
+            }
+        }
+        Ok(passed)
+    }
+
+    /// The next rows with their keys, perhaps none as yet. None at the end.
+    pub(crate) async fn next_stored(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<StoredRow>>> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            if !self.outer.is_empty()
+                && let Some(rows) = exec.look_up(self.scan, &self.outer).await?
+            {
+                return Ok(Some(self.filter(rows, exec).await?).filter(|found| !found.is_empty()));
+            }
+            self.begin(exec).await?;
+        }
+        if let Some(nearest) = &mut self.nearest {
+            if let Some(rows) = Box::pin(nearest.next(exec)).await? {
+                return Ok(Some(rows));
+            }
+            let rest = nearest.remaining_keys().map(|keys| Keys::Range(keys.start, Some(keys.end)));
+            self.unread.extend(rest.map(|keys| (&self.scan.access, keys)));
+            self.nearest = None;
+        }
+        loop {
+            exec.check()?;
+            let Some((access, mut entries)) = self.next_entries(exec).await? else { return Ok(None) };
+            for required in &self.required {
+                let row_keys = RowKeys::new(&self.scan.table, access.index_of(&self.scan.table));
+                // An entry that cannot be decoded is reported when its row is fetched.
+                entries.retain(|(key, value)| {
+                    row_keys.of(key, value).ok().is_none_or(|row| required.contains(&row))
+                });
+            }
+            let mut rows = Vec::with_capacity(entries.len());
+            rows.extend(rows_of(self.scan, access, entries, self.how, exec).await?.into_iter().flatten());
+            self.remove_returned(access, &mut rows, key_set_max(exec));
+            let count = rows.len();
+            exec.pause(count).await?;
+            let found = self.filter(rows, exec).await?;
+            exec.note(place_of(self.scan), |scan| scan.left_out += (count - found.len()) as u64);
+            if !found.is_empty() || self.pages == PAGES_HERE {
+                return Ok(Some(found));
+            }
+        }
+    }
+
+    /// The next stored rows, before the filter. The scan must read only the primary index.
+    pub(super) async fn next_encoded(&mut self, exec: &mut Exec<'_>) -> Result<Option<Entries>> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.begin(exec).await?;
+        }
+        Ok(self.next_entries(exec).await?.map(|(_, entries)| entries))
+    }
+
+    /// Removes the rows that another path of a union has found.
+    fn remove_returned(&mut self, access: &Access, rows: &mut Vec<StoredRow>, keys_max: usize) {
+        let Some(returned) = &mut self.returned else { return };
+        if std::ptr::eq(access, &WHOLE_TABLE) {
+            return rows.retain(|row| !returned.contains(&row.key));
+        }
+        // A key may share its memory with a whole page.
+        rows.retain(|row| returned.insert(Bytes::copy_from_slice(&row.key)));
+        if returned.len() > keys_max {
+            self.read_whole_table();
+        }
+    }
+
+    /// Pushes the rest of a long range down to the partitions.
+    async fn push_down(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        let Some((access, Keys::Range(start, end))) = self.unread.front() else { return Ok(()) };
+        if self.how != ReadMode::Snapshot
+            || self.unread.len() > 1
+            || !std::ptr::eq(*access, &self.scan.access)
+        {
+            return Ok(());
+        }
+        if let Some(pipeline) = self.steps(exec) {
+            self.sent = Some(Sent::of_rest(pipeline, (start.clone(), end.clone()), exec).await?);
+        }
+        Ok(())
+    }
+
+    /// Returns all of the scan as a pipeline, unless it has begun.
+    pub(super) fn pipeline(&self, exec: &Exec<'_>) -> Option<Pipeline<'p>> {
+        if self.has_begun { None } else { self.steps(exec) }
+    }
+
+    fn steps(&self, exec: &Exec<'_>) -> Option<Pipeline<'p>> {
+        let mut pipeline = Pipeline::of_scan(self.scan, exec)?;
+        let filters =
+            self.runtime_filters.iter().map(|(column, filter)| Step::RuntimeFilter(*column, filter.clone()));
+        // `EXPLAIN ANALYZE` shows the rows that pass the scan's own filter.
+        let position = if exec.measured.is_some() { pipeline.steps.len() } else { 0 };
+        pipeline.steps.splice(position..position, filters);
+        pipeline.steps.extend(self.late_filter.clone().map(Step::Keep));
+        Some(pipeline)
+    }
+
+    /// Starts again from the first key.
+    pub(super) fn rewind(&mut self) {
+        let runtime_filters = std::mem::take(&mut self.runtime_filters);
+        *self = Self { runtime_filters, ..Self::new(self.scan, self.outer.clone()) };
+    }
+
+    /// Returns the next batch, which may be empty, or `None` at the end.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        if self.pages == PAGES_HERE {
+            self.pages += 1;
+            Box::pin(self.push_down(exec)).await?;
+        }
+        if let Some(sent) = &mut self.sent {
+            return sent.next(exec).await;
+        }
+        let rows = self.next_stored(exec).await?;
+        Ok(rows.map(|rows| rows.into_iter().map(|row| row.values).collect()))
+    }
+}
