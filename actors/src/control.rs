@@ -1,8 +1,12 @@
 //! Serves control requests from other nodes: those addressed to the node as a whole rather than to a partition.
 
-use crate::context::{Fatal, NodeContext, propose_here};
+use crate::admin::remove;
+use crate::closed_timestamps::receive_closed;
+use crate::context::{Fatal, NodeContext, propose_local};
+use crate::database::serve_node_request;
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, LocalPartition, PartitionMessage};
 use crate::replica::{deliver, hand_over, reconfigure};
+use crate::sql_peers::{notify_clients, serve_fragment, serve_sessions};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,57 +47,55 @@ impl Actor for NodeControl {
 
 async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlAnswer, String> {
     match call {
-        ControlCall::Propose(command) => propose_here(context, command).await.map(ControlAnswer::Applied),
+        ControlCall::Propose(command) => {
+            propose_local(&context.replicas, command).await.map(ControlAnswer::Applied)
+        }
         ControlCall::Reconfigure { group, map, voters, learners } => {
             // One change at a time, because each may transfer a whole replica.
-            let _turn = context.membership_turn(group)?;
+            let _turn = context.replicas.membership_turn(group)?;
             let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
             reconfigure(context, group, map, voters, learners).await.map(|()| ControlAnswer::Done)
         }
         ControlCall::Checkpoint { group, within_ms } => {
             let within = Duration::from_millis(within_ms);
-            crate::partition::checkpoint_now(context, group, within).await.map(ControlAnswer::Checkpointed)
+            crate::partition::checkpoint_now(&context.replicas, group, within)
+                .await
+                .map(ControlAnswer::Checkpointed)
         }
         ControlCall::BaseProgress(target) => {
-            crate::partition::base_progress(context, target).await.map(ControlAnswer::BaseProgress)
+            crate::partition::base_progress(&context.replicas, target).await.map(ControlAnswer::BaseProgress)
         }
         ControlCall::CopyPage(page) => {
             Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlAnswer::Copied)
         }
         ControlCall::Announce(announcements) => {
-            crate::database::notify_clients(context, &announcements);
+            notify_clients(context, &announcements);
             Ok(ControlAnswer::Done)
         }
-        ControlCall::Sessions(request) => {
-            Ok(ControlAnswer::Sessions(crate::database::serve_sessions(context, request).await))
-        }
-        ControlCall::Node(request) => {
-            Ok(ControlAnswer::Node(crate::database::serve_node_request(context, &request).await))
-        }
+        ControlCall::Sessions(request) => Ok(ControlAnswer::Sessions(serve_sessions(context, request).await)),
+        ControlCall::Node(request) => Ok(ControlAnswer::Node(serve_node_request(context, &request).await)),
         ControlCall::Closed(from, published) => {
-            crate::database::receive_closed(context, from, published).await;
+            receive_closed(context, from, published).await;
             Ok(ControlAnswer::Done)
         }
         ControlCall::WantClosed => {
-            context.closed.want(false, context.uptime_ms());
+            context.time.closed.want(false, context.time.uptime_ms());
             Ok(ControlAnswer::Done)
         }
         ControlCall::Compact(group) => {
-            let actor = context.partition(group).ok_or("no replica runs here")?;
+            let actor = context.replicas.actor(group).ok_or("no replica runs here")?;
             let request = PartitionMessage::Local(LocalPartition::Compact);
             actor.cast(request).map(|()| ControlAnswer::Done).map_err(|error| error.to_string())
         }
         ControlCall::Workload => {
             Ok(ControlAnswer::Workload(context.sql.workload(context.is_under_pressure())))
         }
-        ControlCall::Fragment(call) => {
-            Ok(ControlAnswer::Fragment(crate::database::serve_fragment(context, call).await))
-        }
+        ControlCall::Fragment(call) => Ok(ControlAnswer::Fragment(serve_fragment(context, call).await)),
         ControlCall::Transfer { group, to } => {
             hand_over(context, group, to).await.map(|()| ControlAnswer::Done)
         }
         ControlCall::RaiseFence(version) => {
-            let raised = context.version_fence.raise(version).await;
+            let raised = context.lifecycle.version_fence.raise(version).await;
             raised.map(|()| ControlAnswer::Done).map_err(|error| error.to_string())
         }
         ControlCall::SplitPoint(group, by_load) => {
@@ -104,7 +106,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             Ok(ControlAnswer::Done)
         }
         ControlCall::Leave => {
-            context.fail_node(Fatal::decommissioned(context.node));
+            context.lifecycle.fail(Fatal::decommissioned(context.node));
             Ok(ControlAnswer::Done)
         }
         ControlCall::Epoch => context
@@ -120,7 +122,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         }
         ControlCall::Remove { node, within_ms } => {
             let within = Duration::from_millis(within_ms);
-            Ok(ControlAnswer::Removal(crate::database::remove(context, node, within).await))
+            Ok(ControlAnswer::Removal(remove(context, node, within).await))
         }
     }
 }
@@ -128,7 +130,8 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
 fn split_point(context: &NodeContext, id: PartitionId, by_load: bool) -> Result<Option<Territory>, String> {
     /// Runs with fewer sections are too small to judge by.
     const SAMPLES: usize = 64;
-    let (span, replica) = (context.system().span(id)?, context.replica(id).ok_or("no replica runs here")?);
+    let (span, replica) =
+        (context.system().span(id)?, context.replicas.get(id).ok_or("no replica runs here")?);
     if by_load {
         return Ok(span.split_point(&replica.load().sample(), true));
     }

@@ -32,7 +32,7 @@ impl<'a> GroupHealth<'a> {
         let leader = self.routes.leader(group).filter(|&leader| self.is_up(leader))?;
         if leader == self.context.node {
             let takes_writes = self.context.log_write_error().is_none();
-            let is_stalled = self.context.replica_health.stalled().contains(&group);
+            let is_stalled = self.context.replicas.health.stalled().contains(&group);
             return Some(Leader { has_majority: !self.context.is_cut_off(group), takes_writes, is_stalled });
         }
         let impaired = self.routes.impaired.get(&leader);

@@ -1,12 +1,11 @@
 //! Tests of the concurrency limit for large values, the wait for a permit, and the pause after a write.
 
 use super::{CHECKPOINT_PAUSE_MAX, LargeWrites, at_once};
-use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::LARGE_BYTES;
+use trandb_backend::{LARGE_BYTES, RequestContext};
 use trandb_cluster::ErrorCode;
 use trandb_runtime::disk::SimDisk;
 
@@ -35,7 +34,7 @@ async fn large_write_waits_for_a_permit_within_its_deadline() {
     testing::wait_ready(&node).await;
     let within = async |key: &str, bytes: usize, limit: Duration| {
         let context = RequestContext::until(Instant::now() + limit);
-        let replies = node.database().execute(vec![write(key, bytes)], &context).await;
+        let replies = node.kv().execute(vec![write(key, bytes)], &context).await;
         replies.into_iter().next().expect("one operation has one reply").result
     };
     let (patient, short) = (Duration::from_secs(20), Duration::from_millis(300));
@@ -44,7 +43,7 @@ async fn large_write_waits_for_a_permit_within_its_deadline() {
     let asked = Instant::now();
     // Takes the only permit of a node with two threads, as another large write would.
     let turn =
-        node.database().context().large_writes.turn(0, asked + patient).await.expect("the permit is free");
+        node.kv().context.budgets.large_writes.turn(0, asked + patient).await.expect("the permit is free");
     let error = within("second", 2 * LARGE_BYTES, short).await.expect_err("the permit is taken");
     assert_eq!(error.code, ErrorCode::Overloaded, "{error}");
     // Half of its time is left for the write itself.

@@ -2,8 +2,9 @@
 //! effects through the I/O interfaces of `trandb-runtime`.
 //!
 //! Start reading at [`node`]: [`node::open`] takes [`node::NodeOptions`] and returns a [`node::OpenedNode`], which starts as a
-//! [`node::RunningNode`]. A request enters through `Database` in `database`, and is executed by a `PartitionActor` in `partition`.
-//! All actors share one `NodeContext`.
+//! [`node::RunningNode`]. A request enters through `Database`, is admitted by `access`, routed by the `KvClient` in `kv`, and
+//! executed by a `PartitionActor` in `partition`. The modules between `database` and `kv` keep no state: their types borrow a `KvClient`,
+//! as in `Locks::of(&kv)`. All state that actors share is in `NodeContext`.
 //!
 //! Each module imports only from those below it:
 //!
@@ -11,23 +12,34 @@
 //! node                             starts and supervises everything
 //! controller, control, retention   placement, control requests from other nodes, log retention
 //! jobs                             backups, restores and standby replication
-//! database                         the interface for client protocols: keys, scans, transactions
+//! database                         implements `Backend` for protocols and SQL, by composing the modules below
+//! admin                            members, keyspaces, placement, users, and requests about jobs
+//! replication, closed_timestamps   the primary's side of a standby; snapshots for stale reads
+//! txn, feeds                       transactions and locks; change feeds
+//! access, system                   privileges, rate limits and auditing; proposals to the system group
+//! status, sql_catalog, sql_peers   topology and health; catalog snapshots; calls to SQL on other nodes
+//! kv                               routes keys, scans and transaction steps to partitions
 //! replica                          starts and stops this node's replicas; the system group
 //! partition, oracle, router        the actors for a partition, for timestamps, and for routing
 //! context                          the state shared by all actors of a node
 //! mailboxes                        the actors' message types
 //! ```
 
+mod access;
+mod admin;
 mod alarms;
+mod closed_timestamps;
 mod context;
 mod control;
 mod controller;
 mod database;
+mod feeds;
 #[cfg(test)]
 mod floors_tests;
 mod gauges;
 mod group_health;
 mod jobs;
+mod kv;
 mod large;
 mod leaders;
 mod mailboxes;
@@ -36,11 +48,17 @@ pub mod node;
 mod oracle;
 mod partition;
 mod replica;
+mod replication;
 mod retention;
 mod router;
 mod snapshot_throttle;
+mod sql_catalog;
+mod sql_peers;
+mod status;
 mod supervise;
 mod survey;
+mod system;
 #[cfg(test)]
 mod testing;
+mod txn;
 mod wal;

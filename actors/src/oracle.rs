@@ -170,7 +170,7 @@ impl OracleState {
             sink(Err(Error::overloaded(format!("{WAITING_MAX} requests wait for timestamps, the limit"))));
             return;
         }
-        self.waiting.push_back(Waiter { count, since: self.context.now(), sink });
+        self.waiting.push_back(Waiter { count, since: self.context.time.now(), sink });
         if self.calls == 0 {
             self.work();
         } else if !std::mem::replace(&mut self.is_gathering, true) {
@@ -203,7 +203,7 @@ impl OracleState {
     /// Confirms the leadership once for all requests that arrived since the last confirmation.
     fn confirm(&mut self) {
         if self.waiting.back().is_some_and(|waiter| waiter.since > self.confirmed_at) {
-            self.confirmed_at = self.context.now();
+            self.confirmed_at = self.context.time.now();
             self.context.confirm_system_leadership();
         }
     }
@@ -227,7 +227,7 @@ impl OracleState {
 
     /// Sends all waiters' requests to the system leader, unless too many calls are unanswered.
     fn ask_leader(&mut self) {
-        let now = self.context.now();
+        let now = self.context.time.now();
         if self.calls >= CALLS_UNPACED && !self.pacer.admits(self.calls, now) {
             return;
         }
@@ -250,7 +250,8 @@ impl OracleState {
             self.calls += 1;
             let (context, me) = (self.context.clone(), self.me.clone());
             tokio::spawn(async move {
-                let result = ask(&context, leader, waiters).await.map(|()| context.now().saturating_sub(now));
+                let result =
+                    ask(&context, leader, waiters).await.map(|()| context.time.now().saturating_sub(now));
                 let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(result)));
             });
         }
@@ -273,7 +274,8 @@ impl OracleState {
 
     /// Fails the requests that have waited too long, and schedules a retry for the others.
     fn retry_later(&mut self) {
-        let (now, wait_max) = (self.context.now(), WAIT_MAX + self.context.hub.round_trip() * ROUND_TRIPS);
+        let (now, wait_max) =
+            (self.context.time.now(), WAIT_MAX + self.context.hub.round_trip() * ROUND_TRIPS);
         while self.waiting.front().is_some_and(|waiter| now > waiter.since + wait_max) {
             let waiter = self.waiting.pop_front().expect("just seen");
             (waiter.sink)(Err(Error::unavailable("the system group has no leader to issue timestamps")));

@@ -51,7 +51,8 @@ pub(crate) async fn keep_log_short(
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let measure = context.local.load().values().map(|replica| replica.load().log_measure()).sum();
+        let measure =
+            context.replicas.local.load().values().map(|replica| replica.load().log_measure()).sum();
         let behind = segments_behind(&context.config.storage, measure);
         // A busy or failed log is handled elsewhere.
         let Ok(CallResult::Success(pinned)) =
@@ -79,13 +80,13 @@ async fn unpin(context: &NodeContext, system: &SystemMachine, group: PartitionId
             && let Err(error) = system.checkpoint().await
         {
             tracing::error!(%error, "the system group's checkpoint failed; its log is kept");
-            context.gauges.checkpoint_failed();
+            context.stats.gauges.checkpoint_failed();
             return;
         }
-        if let Some(actor) = context.system_group.actor() {
+        if let Some(actor) = context.replicas.system_group.actor() {
             let _ = actor.cast(SystemMessage::Purge);
         }
-    } else if let Some(replica) = context.replica(group)
+    } else if let Some(replica) = context.replicas.get(group)
         && let Some(actor) = replica.actor()
     {
         // An actor that has just died is asked again when its successor runs.

@@ -3,13 +3,13 @@
 //! The second test uses the default settings except for the segment size: a log that may grow to a gigabyte stays short if there is little
 //! live data.
 
-use crate::database::RequestContext;
 use crate::node::{NodeOptions, RunningNode};
 use crate::testing;
 use crate::testing::write;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::wire::KeyOp;
 use trandb_runtime::disk::{Disk, SimDisk};
 
@@ -69,7 +69,7 @@ async fn log_stays_short_with_little_live_data() {
 
 async fn execute(node: &RunningNode, ops: Vec<KeyOp>) {
     let context = RequestContext::until(Instant::now() + Duration::from_secs(20));
-    for reply in node.database().execute(ops, &context).await {
+    for reply in node.kv().execute(ops, &context).await {
         reply.result.unwrap_or_else(|error| panic!("{error}"));
     }
 }

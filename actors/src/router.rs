@@ -133,7 +133,7 @@ impl RouterState {
             Arc::make_mut(&mut self.routes.leads).retain(|id, _| is_kept(id));
         }
         self.publish();
-        self.context.accounts.update_users(|user| self.routes.describe_user(user));
+        self.context.budgets.accounts.update_users(|user| self.routes.describe_user(user));
         self.context.transactions.locking().held.follow(self.routes.table.map());
         self.gossip();
         if is_new {
@@ -192,7 +192,7 @@ impl RouterState {
             return self.flush();
         }
         let pause = pause_max.min(per_group * groups as u32);
-        let at = self.context.now() + pause;
+        let at = self.context.time.now() + pause;
         if self.flush_clock.set(at) {
             self.me.send_after(pause, move || RouterMessage::Flush(at));
         }
@@ -262,7 +262,7 @@ impl RouterState {
             self.routes.loads = Arc::new(loads.collect());
             self.publish_quietly();
         }
-        self.context.transactions.record_peer_snapshots(snapshots, self.context.now());
+        self.context.transactions.record_peer_snapshots(snapshots, self.context.time.now());
         if *self.routes.stopping != stopping || *self.routes.full != full {
             (self.routes.stopping, self.routes.full) = (Arc::new(stopping), Arc::new(full));
             self.publish();
@@ -320,13 +320,13 @@ impl RouterState {
             .filter(|(_, lead)| !lead.learners.is_empty())
             .map(|(&id, lead)| (id, lead.learners.clone()))
             .collect();
-        let local = self.context.local.load();
+        let local = self.context.replicas.local.load();
         let loads = led()
             .filter_map(|(id, _)| Some((*id, local.get(id)?.load().now())))
             .map(|(id, PartitionLoad { keys, bytes, reads, writes })| (id, [keys, bytes, reads, writes]))
             .collect();
 
-        let (stopping, full) = (!self.context.may_lead(), self.context.memory.is_full());
+        let (stopping, full) = (!self.context.lifecycle.may_lead(), self.context.budgets.memory.is_full());
         let epoch = self.context.system().epoch;
         let oldest_snapshot = self.context.transactions.oldest_snapshot_here();
         let cut_off = led().map(|(&id, _)| id).filter(|&id| self.context.is_cut_off(id)).collect();
@@ -351,10 +351,10 @@ impl RouterState {
             cut_off,
             read_only,
             usage,
-            stalled: (*self.context.replica_health.stalled()).clone(),
-            catching_up: self.context.replica_health.catching_up().is_some(),
-            unfit: self.context.unfit(),
-            disk_short: self.context.storage.is_short(),
+            stalled: (*self.context.replicas.health.stalled()).clone(),
+            catching_up: self.context.replicas.health.catching_up().is_some(),
+            unfit: self.context.lifecycle.unfit(),
+            disk_short: self.context.disk.load.is_short(),
         };
         let bytes = Bytes::from(wire::encode(&gossip));
         self.context.hub.gossip().send_if_modified(|current| {

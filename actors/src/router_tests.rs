@@ -13,17 +13,16 @@ async fn a_follower_does_not_override_its_leader_within_a_term() {
     let options = testing::options(&SimDisk::new(), |_| ());
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    let database = node.database();
-    let context = database.context();
+    let context = &node.kv().context;
     let (leader, voters) = (NodeId(7), vec![NodeId(7), NodeId(8), NodeId(9)]);
     let [same_term, later_term, last] = [101, 102, 103].map(PartitionId);
 
     let leads = [same_term, later_term].map(|group| (group, 2, 10, voters.clone())).into();
     let gossip = wire::encode(&Gossip { leads, ..Gossip::default() });
-    context.notify_router(RouterMessage::Heard(Arc::new(BTreeMap::from([(leader, gossip.into())]))));
+    context.actors.notify_router(RouterMessage::Heard(Arc::new(BTreeMap::from([(leader, gossip.into())]))));
     for (group, term) in [(same_term, 2), (later_term, 3), (last, 1)] {
         let without_members = Lead { term, leader: Some(leader), ..Lead::default() };
-        context.notify_router(RouterMessage::Seen(group, without_members));
+        context.actors.notify_router(RouterMessage::Seen(group, without_members));
     }
 
     let mut routes = context.routes.subscribe();

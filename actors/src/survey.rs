@@ -35,13 +35,13 @@ impl<'a> Survey<'a> {
             context,
             state: context.system(),
             groups: GroupHealth::now(context),
-            observed: context.observed.load_full(),
+            observed: context.stats.observed.load_full(),
         }
     }
 
     /// A partition's size and counters, as its leader last reported them.
     pub(crate) fn load(&self, id: PartitionId) -> Option<PartitionLoad> {
-        let own = || self.context.replica(id).map(|replica| replica.load().now());
+        let own = || self.context.replicas.get(id).map(|replica| replica.load().now());
         if self.groups.routes.leader(id) == Some(self.context.node) {
             own()
         } else {
@@ -233,6 +233,7 @@ impl<'a> Survey<'a> {
     pub(crate) fn is_empty(&self, node: NodeId) -> bool {
         let votes = self
             .context
+            .replicas
             .with_group(PartitionId::SYSTEM, |group| group.is_settling() || group.voters().contains(&node));
         let is_free = |&id: &PartitionId| {
             (self.has_majority(id) || self.state.is_of_dropped_keyspace(id))

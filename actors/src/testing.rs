@@ -1,6 +1,7 @@
 //! A single node on a simulated disk, for tests that need a whole one.
 
 use crate::node::{DiskWork, NodeOptions, ProcessInfo, RunningNode, StartError, StorageSource, open};
+use crate::status::StatusReader;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex};
@@ -49,8 +50,8 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
 /// Waits until the node serves.
 pub(crate) async fn wait_ready(node: &RunningNode) {
     let founded = Instant::now() + Duration::from_secs(30);
-    while !node.database().health().ready {
-        assert!(Instant::now() < founded, "{:?}", node.database().health());
+    while !StatusReader::of(node.kv()).health().ready {
+        assert!(Instant::now() < founded, "{:?}", StatusReader::of(node.kv()).health());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -19,10 +19,24 @@ const PAUSE_MAX: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(crate) struct BulkReads(Mutex<Option<Instant>>);
 
+impl BulkReads {
+    /// Pauses for several times the duration of a page. The pauses of all readers add up.
+    pub(crate) async fn pause_after_page(&self, page_began: Instant) {
+        let (now, pause) = (Instant::now(), PAUSE_MAX.min(page_began.elapsed() * PAUSE_FACTOR));
+        let until = {
+            let mut paused = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let until = paused.map_or(now, |paused| paused.max(now)) + pause;
+            *paused = Some(until);
+            until
+        };
+        sleep_until(until).await;
+    }
+}
+
 impl NodeContext {
     /// How many partitions or files a job processes at once: `wanted`, or fewer on a node with little memory.
     pub(crate) fn streams(&self, wanted: usize) -> usize {
-        self.memory.limit().map_or(wanted, |limit| ((limit / STREAM_BYTES) as usize).clamp(1, wanted))
+        self.budgets.memory.limit().map_or(wanted, |limit| ((limit / STREAM_BYTES) as usize).clamp(1, wanted))
     }
 
     /// Pauses after a page of a snapshot, unless an administrator has set the rate of backups.
@@ -30,18 +44,6 @@ impl NodeContext {
         if self.system().layout.settings.0.contains_key(BACKUP_RATE.name) {
             return;
         }
-        self.pause_after_page(page_began).await;
-    }
-
-    /// Pauses for several times the duration of a page. The pauses of all readers add up.
-    pub(crate) async fn pause_after_page(&self, page_began: Instant) {
-        let (now, pause) = (Instant::now(), PAUSE_MAX.min(page_began.elapsed() * PAUSE_FACTOR));
-        let until = {
-            let mut paused = self.bulk_reads.0.lock().unwrap_or_else(PoisonError::into_inner);
-            let until = paused.map_or(now, |paused| paused.max(now)) + pause;
-            *paused = Some(until);
-            until
-        };
-        sleep_until(until).await;
+        self.jobs.bulk_reads.pause_after_page(page_began).await;
     }
 }

@@ -27,14 +27,9 @@ impl ClusterClock {
 }
 
 impl NodeContext {
-    /// By how many milliseconds this node's clock is ahead of cluster time.
-    fn clock_offset_ms(&self) -> Option<i64> {
-        Some(self.clock.now_ms() as i64 - self.cluster_clock.at(self.now())? as i64)
-    }
-
     /// The warning about this node's clock, if it disagrees with the others.
     pub(crate) fn clock_warning(&self) -> Option<String> {
-        let offset_ms = self.clock_offset_ms()?;
+        let offset_ms = self.time.clock_offset_ms()?;
         let offset = Duration::from_millis(offset_ms.unsigned_abs());
         let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
         (offset > OFFSET_MAX + self.hub.round_trip()).then(|| {
@@ -48,7 +43,7 @@ impl NodeContext {
 
     /// Corrects the estimate if a majority of the system group's voters is reachable, as it is for any leader that may issue timestamps.
     fn read_clocks(&self) {
-        let voters = self.system_group.core(|group| group.voters()).unwrap_or_default();
+        let voters = self.replicas.system_group.core(|group| group.voters()).unwrap_or_default();
         let peers = self.hub.clocks();
         let in_view =
             voters.iter().filter(|&&voter| voter == self.node || peers.contains_key(&voter)).count();
@@ -56,13 +51,13 @@ impl NodeContext {
             return;
         }
 
-        let own_ms = self.clock.now_ms();
+        let own_ms = self.time.clock.now_ms();
         let own = Reading { earliest_ms: own_ms, latest_ms: own_ms + 1 };
         let readings: Vec<Reading> = peers.into_values().chain([own]).collect();
         let members = self.system_to_reach().members().count().max(voters.len());
-        let mut time = **self.cluster_clock.0.load();
-        time.observe(self.uptime_ms(), &readings, members);
-        self.cluster_clock.0.store(Arc::new(time));
+        let mut time = **self.time.cluster_clock.0.load();
+        time.observe(self.time.uptime_ms(), &readings, members);
+        self.time.cluster_clock.0.store(Arc::new(time));
     }
 }
 
@@ -72,7 +67,7 @@ pub(crate) async fn watch_clocks(context: Arc<NodeContext>) {
     let mut has_warned = false;
     loop {
         context.read_clocks();
-        let Some(offset_ms) = context.clock_offset_ms() else {
+        let Some(offset_ms) = context.time.clock_offset_ms() else {
             tokio::time::sleep(FIRST_INTERVAL).await;
             continue;
         };

@@ -13,11 +13,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Passes each new verdict to the router, which tells the other nodes. Runs until the node stops.
 pub(crate) async fn watch_cpu(context: Arc<NodeContext>) {
     let (mut meter, cores) = (CpuMeter::default(), context.config.node.worker_threads());
-    let Some(mut times) = context.clock.cpu_times() else { return std::future::pending().await };
-    let mut then = context.now();
+    let Some(mut times) = context.time.clock.cpu_times() else { return std::future::pending().await };
+    let mut then = context.time.now();
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let (Some(next), now) = (context.clock.cpu_times(), context.now()) else { continue };
+        let (Some(next), now) = (context.time.clock.cpu_times(), context.time.now()) else { continue };
         let used = CpuUse {
             elapsed: now.saturating_sub(then).as_secs_f64(),
             process: next.process.saturating_sub(times.process).as_secs_f64(),
@@ -28,14 +28,14 @@ pub(crate) async fn watch_cpu(context: Arc<NodeContext>) {
 
         let report: CpuReport = meter.add(&used, cores);
         if context.routes.borrow().cpu.get(&context.node) != Some(&report) {
-            context.notify_router(RouterMessage::Cpu(report));
+            context.actors.notify_router(RouterMessage::Cpu(report));
         }
     }
 }
 
 /// The time that the turns of the partitions that this node leads have taken since the last call.
 fn take_turn_seconds(context: &NodeContext) -> BTreeMap<PartitionId, f64> {
-    let local = context.local.load();
+    let local = context.replicas.local.load();
     let all = local
         .iter()
         .filter(|(_, replica)| !replica.sleeps())

@@ -16,20 +16,15 @@ use trandb_controller::{is_majority, outranks};
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
 
 impl NodeContext {
-    /// This node's verdict.
-    pub(crate) fn unfit(&self) -> Option<Unfit> {
-        self.unfit.load().as_deref().copied()
-    }
-
     /// Why this node is running but not ready: its WAL accepts no writes.
     pub(crate) fn why_log_is_stuck(&self) -> Option<String> {
-        let stalled = self.unfit().filter(|unfit| *unfit == Unfit::DiskStalled);
+        let stalled = self.lifecycle.unfit().filter(|unfit| *unfit == Unfit::DiskStalled);
         self.log_write_error().map(|why| why.message).or_else(|| Some(stalled?.describe(self.node)))
     }
 
     /// The verdict of any node, as of its last heartbeat.
     pub(crate) fn unfit_at(&self, routes: &Routes, node: NodeId) -> Option<Unfit> {
-        if node == self.node { self.unfit() } else { routes.impaired.get(&node)?.unfit }
+        if node == self.node { self.lifecycle.unfit() } else { routes.impaired.get(&node)?.unfit }
     }
 
     /// Whether a node is reachable, fit and not about to stop.
@@ -46,7 +41,7 @@ impl NodeContext {
 
     /// Whether a node should leave the leadership of a group to others.
     pub(crate) fn steps_aside(&self, node: NodeId, group: PartitionId) -> bool {
-        if node == self.node && self.unfit().is_none() {
+        if node == self.node && self.lifecycle.unfit().is_none() {
             return false;
         }
         let routes = self.routes.borrow().clone();
@@ -58,7 +53,8 @@ impl NodeContext {
 
     /// Why a reachable node currently rejects puts: it lacks memory or disk space.
     fn shortage_at(&self, routes: &Routes, node: NodeId) -> Option<Unfit> {
-        let is_full = if node == self.node { self.memory.is_full() } else { routes.full.contains(&node) };
+        let is_full =
+            if node == self.node { self.budgets.memory.is_full() } else { routes.full.contains(&node) };
         let of_disk = self.unfit_at(routes, node).filter(|unfit| unfit.lacks_disk_space());
         of_disk.or(is_full.then_some(Unfit::OutOfMemory)).filter(|_| self.is_node_up(node))
     }
@@ -94,11 +90,11 @@ impl NodeContext {
 
     /// Whether this node's replica of a partition refuses further entries. Its leader sends them again later.
     pub(super) fn lags(&self, partition: PartitionId) -> bool {
-        if self.unfit().is_none() {
+        if self.lifecycle.unfit().is_none() {
             return false;
         }
         let routes = self.routes.borrow().clone();
-        self.log.queued_bytes() > QUEUED_BYTES_MAX
+        self.disk.log.queued_bytes() > QUEUED_BYTES_MAX
             || self.shortage_at(&routes, self.node).is_some() && self.can_do_without_full(&routes, partition)
     }
 
@@ -108,6 +104,6 @@ impl NodeContext {
         let is_short = |node: &NodeId| {
             routes.impaired.get(node).is_some_and(|it| it.disk_short) && self.is_node_up(*node)
         };
-        self.storage.is_short() || routes.voters(partition).unwrap_or_default().iter().any(is_short)
+        self.disk.load.is_short() || routes.voters(partition).unwrap_or_default().iter().any(is_short)
     }
 }

@@ -13,7 +13,7 @@ impl NodeContext {
     /// Zero if it can already free enough below the oldest hold.
     pub(crate) fn held_disk_bytes(&self, oldest_hold: Timestamp, now: Timestamp) -> u64 {
         let (held, unheld) = self.stored_history_bytes(oldest_hold, now);
-        if self.storage.is_volatile || unheld >= self.storage.missing_bytes() { 0 } else { held }
+        if self.disk.load.is_volatile || unheld >= self.disk.load.missing_bytes() { 0 } else { held }
     }
 
     /// The same for memory. Old versions are evicted, unless runs are stored in memory too. A dropped keyspace keeps its replicas and,
@@ -22,8 +22,8 @@ impl NodeContext {
         let state = self.system();
         let retained: BTreeSet<KeyspaceId> = state.jobs.journal.retained().collect();
         let mut bytes =
-            if self.storage.is_volatile { self.stored_history_bytes(oldest_hold, now).0 } else { 0 };
-        for (id, replica) in self.local.load().iter() {
+            if self.disk.load.is_volatile { self.stored_history_bytes(oldest_hold, now).0 } else { 0 };
+        for (id, replica) in self.replicas.local.load().iter() {
             let usage = replica.load().usage();
             let dropped = usage.iter().filter(|&(keyspace, _)| retained.contains(keyspace));
             bytes += dropped.map(|(_, usage)| usage.bytes).sum::<u64>().min(replica.load().resident_bytes());
@@ -37,7 +37,7 @@ impl NodeContext {
         let state = self.system();
         let retained: BTreeSet<KeyspaceId> = state.jobs.journal.retained().collect();
         let (mut held, mut unheld) = (0, 0);
-        for (id, replica) in self.local.load().iter() {
+        for (id, replica) in self.replicas.local.load().iter() {
             let Some(last) = replica.checkpointed_runs() else { continue };
             // A shortage does not shorten the history that a keyspace has asked for.
             let floor =

@@ -139,11 +139,11 @@ pub(crate) async fn publish_loads(context: Arc<NodeContext>) {
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         every.tick().await;
-        let local = context.local.load_full();
+        let local = context.replicas.local.load_full();
         let loads: Vec<PartitionLoad> = local.values().map(|replica| replica.load().now()).collect();
         if loads != published {
             published = loads;
-            context.notify_router(RouterMessage::Publish);
+            context.actors.notify_router(RouterMessage::Publish);
         }
 
         // The gauges visit every keyspace, and reads do not change them.

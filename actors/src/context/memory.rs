@@ -220,39 +220,40 @@ impl Memory {
 impl NodeContext {
     /// The error for puts if this node is out of memory.
     pub(crate) fn no_memory(&self) -> Option<Error> {
-        let why = || format!("{} is out of memory and rejects puts: {}", self.node, self.memory.summary());
-        self.memory.is_full().then(|| Error::out_of_memory(why()))
+        let why =
+            || format!("{} is out of memory and rejects puts: {}", self.node, self.budgets.memory.summary());
+        self.budgets.memory.is_full().then(|| Error::out_of_memory(why()))
     }
 
     /// Whether memory is used up here, or at another node that the partition waits for.
     pub(crate) fn lacks_memory(&self, partition: PartitionId) -> bool {
-        self.memory.is_full() || self.rejection_at(partition).is_some_and(|error| error.out_of_memory)
+        self.budgets.memory.is_full() || self.rejection_at(partition).is_some_and(|error| error.out_of_memory)
     }
 
     /// The account of a user for work outside of SQL sessions.
     pub(crate) fn account_of(&self, user: Option<UserId>) -> Account {
-        self.accounts.of_user(user.map(|user| u64::from(user.0)), |id| self.routes.borrow().describe_user(id))
+        self.budgets
+            .accounts
+            .of_user(user.map(|user| u64::from(user.0)), |id| self.routes.borrow().describe_user(id))
     }
 
     /// Whether memory or disk space is short, so that optional work should wait.
     pub(crate) fn is_under_pressure(&self) -> bool {
-        self.memory.is_short() || self.memory.is_full() || self.storage.is_short()
-    }
-
-    /// Whether data can leave memory for the disk.
-    fn can_evict(&self) -> bool {
-        !self.storage.is_volatile
+        self.budgets.memory.is_short() || self.budgets.memory.is_full() || self.disk.load.is_short()
     }
 
     /// Whether a put that does not fit should wait for eviction.
     pub(crate) fn is_freeing_memory(&self) -> bool {
-        self.memory.limit().is_some() && self.can_evict() && self.memory.stalled_for() < STALL
+        self.budgets.memory.limit().is_some()
+            && self.disk.can_evict()
+            && self.budgets.memory.stalled_for() < STALL
     }
 
     /// The memory that must be freed for puts to be accepted again. Zero unless they are rejected and eviction cannot help.
     pub(crate) fn missing_memory_bytes(&self) -> u64 {
-        let is_exhausted = (self.memory.is_full() || self.memory.is_short()) && !self.is_freeing_memory();
-        self.memory.limit().filter(|_| is_exhausted).map_or(0, |limit| limit / 8)
+        let is_exhausted =
+            (self.budgets.memory.is_full() || self.budgets.memory.is_short()) && !self.is_freeing_memory();
+        self.budgets.memory.limit().filter(|_| is_exhausted).map_or(0, |limit| limit / 8)
     }
 
     /// How much history a partition keeps next, given that it kept `before_ms` a second ago. It shrinks while it occupies scarce space.
@@ -261,7 +262,8 @@ impl NodeContext {
         if let Some(own_ms) = self.system().history_ms(partition) {
             return own_ms;
         }
-        let lacks_memory = !self.can_evict() && (self.memory.is_short() || self.lacks_memory(partition));
+        let lacks_memory =
+            !self.disk.can_evict() && (self.budgets.memory.is_short() || self.lacks_memory(partition));
         let wanted_ms = if lacks_memory || self.is_disk_short(partition) {
             let now = self.turn_now(partition);
             let age_ms = now.oldest_snapshot.map_or(0, |at| now.clock_ms.saturating_sub(at.millis()));
@@ -288,7 +290,8 @@ impl NodeContext {
         let elsewhere = self.rejection_at(partition);
         let needs_disk = || {
             let routes = self.routes.borrow().clone();
-            !is_catalog() && (self.unfit().is_none() || !self.can_do_without_full(&routes, partition))
+            !is_catalog()
+                && (self.lifecycle.unfit().is_none() || !self.can_do_without_full(&routes, partition))
         };
         let no_disk_space = self.no_disk_space().filter(|_| needs_disk());
         if let Some(error) =
@@ -296,27 +299,27 @@ impl NodeContext {
         {
             return Err(Rejection { error, is_transient: false });
         }
-        if !self.storage.admit(bytes) && needs_disk() {
+        if !self.disk.load.admit(bytes) && needs_disk() {
             let why = format!("{} temporarily rejects puts because its disk is nearly full", self.node);
             return Err(Rejection { error: Error::unavailable(why), is_transient: true });
         }
         let refused = match elsewhere {
-            None if self.memory.admit(count, bytes) => return Ok(()),
+            None if self.budgets.memory.admit(count, bytes) => return Ok(()),
             None => self.no_memory().unwrap_or_else(|| {
                 let why = "temporarily rejects puts because its memory is nearly used up";
-                Error::out_of_memory(format!("{} {why}: {}", self.node, self.memory.summary()))
+                Error::out_of_memory(format!("{} {why}: {}", self.node, self.budgets.memory.summary()))
             }),
             Some(elsewhere) => elsewhere,
         };
-        if is_catalog() && self.memory.has_reserve() {
+        if is_catalog() && self.budgets.memory.has_reserve() {
             return Ok(());
         }
 
         let is_transient = self.is_freeing_memory();
         if is_transient {
-            self.memory.wanted_bytes.fetch_max(cost(count, bytes), Ordering::Relaxed);
+            self.budgets.memory.wanted_bytes.fetch_max(cost(count, bytes), Ordering::Relaxed);
         } else {
-            self.memory.refused.store(SHORT_READINGS, Ordering::Relaxed);
+            self.budgets.memory.refused.store(SHORT_READINGS, Ordering::Relaxed);
             counter!("trandb_memory_refused_writes_total").increment(count as u64);
         }
 
@@ -326,18 +329,18 @@ impl NodeContext {
 
 /// Records the advice, and asks each partition to evict its share of the excess.
 fn apply_advice(context: &NodeContext, mut advice: CacheAdvice) {
-    let memory = &context.memory;
+    let memory = &context.budgets.memory;
     // A waiting put must fit in the allowance, which is a quarter of the free memory.
     let wanted = memory.wanted_bytes.swap(0, Ordering::Relaxed);
     advice.excess = advice.excess.max(4 * wanted.saturating_sub(memory.allowance.load(Ordering::Relaxed)));
-    advice.excess = advice.excess.max(context.headroom.take_missing());
+    advice.excess = advice.excess.max(context.budgets.headroom.take_missing());
     memory.lacks_spare.store(!advice.has_spare || advice.excess > 0, Ordering::Relaxed);
     memory.is_evicting.store(advice.excess > 0, Ordering::Relaxed);
     memory.pressure.store((advice.pressure * 1000.0) as u32, Ordering::Relaxed);
     if advice.excess == 0 {
         return;
     }
-    let local = context.local.load();
+    let local = context.replicas.local.load();
     let total: u64 = local.values().map(|replica| replica.load().resident_bytes()).sum();
     for replica in local.values() {
         let share =
@@ -350,17 +353,17 @@ fn apply_advice(context: &NodeContext, mut advice: CacheAdvice) {
 }
 
 fn size_client_pools(context: &NodeContext, budget: &mut Budget, usage: Usage) {
-    let (held, local) = (context.accounts.bytes() as u64, context.local.load());
+    let (held, local) = (context.budgets.accounts.bytes() as u64, context.replicas.local.load());
     let cached =
-        local.values().filter(|_| context.can_evict()).map(|replica| replica.load().resident_bytes());
+        local.values().filter(|_| context.disk.can_evict()).map(|replica| replica.load().resident_bytes());
     let (pool, spill_pool) = budget.client_pools(usage, held + cached.sum::<u64>());
-    context.accounts.set_pool(pool as usize, spill_pool as usize);
+    context.budgets.accounts.set_pool(pool as usize, spill_pool as usize);
     gauge!("trandb_memory_client_bytes").set(held as f64);
 }
 
 /// Whether this node lacks memory for puts and frees none, or a partition waits for another node that is full.
 fn lacks_progress(context: &NodeContext) -> bool {
-    let memory = &context.memory;
+    let memory = &context.budgets.memory;
     let freed = memory.evicted_bytes.swap(0, Ordering::Relaxed);
     let routes = context.routes.borrow().clone();
     let is_other_full = !routes.full.is_empty()
@@ -368,7 +371,7 @@ fn lacks_progress(context: &NodeContext) -> bool {
             .table
             .partitions()
             .any(|id| context.rejection_at(id).is_some_and(|error| error.out_of_memory));
-    let is_flushing = memory.limit().is_some_and(|limit| context.storage.unflushed_bytes() > limit / 32);
+    let is_flushing = memory.limit().is_some_and(|limit| context.disk.load.unflushed_bytes() > limit / 32);
     let lacks_free_space = memory.is_full()
         || memory.wanted_bytes.load(Ordering::Relaxed) > 0
         || memory.refused.load(Ordering::Relaxed) > 0;
@@ -389,7 +392,7 @@ pub(crate) async fn watch_memory(
     process_meter: Arc<dyn Meter>,
     available: Option<u64>,
 ) {
-    let Some(limit) = context.memory.limit() else { return };
+    let Some(limit) = context.budgets.memory.limit() else { return };
     let mut meter = meter_for(Some(limit), process_meter.clone());
     gauge!("trandb_memory_limit_bytes").set(limit as f64);
     gauge!("trandb_memory_full").set(0.0);
@@ -402,18 +405,18 @@ pub(crate) async fn watch_memory(
         let limit = context.live.get().memory.limit.of(available).unwrap_or(budget.limit());
         if limit != budget.limit() {
             (budget, meter) = (Budget::new(limit), meter_for(Some(limit), process_meter.clone()));
-            context.memory.limit.set(limit);
-            context.headroom.set_limit(limit);
-            context.runs.resize_cache(block_cache_bytes(Some(limit)));
+            context.budgets.memory.limit.set(limit);
+            context.budgets.headroom.set_limit(limit);
+            context.disk.runs.resize_cache(block_cache_bytes(Some(limit)));
             gauge!("trandb_memory_limit_bytes").set(limit as f64);
         }
 
         let Some(usage) = meter.usage_within(budget.release_bytes()) else { return };
         stalled_for = if lacks_progress(&context) { stalled_for + rest } else { Duration::ZERO };
-        context.memory.stalled_ms.store(stalled_for.as_millis() as u64, Ordering::Relaxed);
+        context.budgets.memory.stalled_ms.store(stalled_for.as_millis() as u64, Ordering::Relaxed);
         rest = pause(limit, usage);
 
-        let changed = context.memory.read(&mut budget, usage);
+        let changed = context.budgets.memory.read(&mut budget, usage);
         apply_advice(&context, budget.advise(usage));
         size_client_pools(&context, &mut budget, usage);
         if let Some(allocated) = usage.allocated {
@@ -423,13 +426,13 @@ pub(crate) async fn watch_memory(
         if !changed {
             continue;
         }
-        let full = context.memory.is_full();
+        let full = context.budgets.memory.is_full();
         gauge!("trandb_memory_full").set(f64::from(u8::from(full)));
-        let usage = context.memory.summary();
+        let usage = context.budgets.memory.summary();
         if full {
             tracing::warn!(usage, "memory is exhausted: puts are rejected until memory is freed");
             // Only checkpoints collect garbage.
-            let local = context.local.load();
+            let local = context.replicas.local.load();
             for actor in local.values().filter_map(|replica| replica.actor()) {
                 // An actor that has died checks for garbage itself after its restart.
                 let _ = actor.cast(PartitionMessage::Local(LocalPartition::Collect));
@@ -437,7 +440,7 @@ pub(crate) async fn watch_memory(
         } else {
             tracing::info!(usage, "memory is available again: puts are accepted");
         }
-        context.notify_router(RouterMessage::Publish);
+        context.actors.notify_router(RouterMessage::Publish);
     }
 }
 

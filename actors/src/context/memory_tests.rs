@@ -1,13 +1,15 @@
 //! Tests of nodes that are out of memory, as a single node and as a follower.
 
 use super::*;
-use crate::database::RequestContext;
 use crate::node::{NodeOptions, RunningNode, StorageSource};
+use crate::status::StatusReader;
 use crate::testing;
 use crate::testing::write;
+use crate::txn::Txns;
 use std::net::TcpListener;
 use std::sync::Mutex;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::command::{Condition, Write};
 use trandb_cluster::txn::{Isolation, SqlOp, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult};
@@ -36,7 +38,7 @@ fn request() -> RequestContext {
 }
 
 async fn execute(node: &RunningNode, op: KeyOp) -> Result<KeyResult, Error> {
-    node.database().execute(vec![op], &request()).await.remove(0).result
+    node.kv().execute(vec![op], &request()).await.remove(0).result
 }
 
 fn get(key: &str, at: Option<Timestamp>) -> KeyOp {
@@ -78,7 +80,7 @@ async fn full_node_rejects_only_puts() {
     testing::wait_ready(&node).await;
     execute(&node, write("before", 100)).await.unwrap();
     execute(&node, write("deleted", 100)).await.unwrap();
-    let ask = |request_: TxnRequest| async { node.database().txn(request_, &request()).await };
+    let ask = |request_: TxnRequest| async { Txns::of(node.kv()).txn(request_, &request()).await };
     let put = |key: &str, value: Option<&'static [u8]>| {
         let key = TxnKey { keyspace: None, key: key.to_owned().into() };
         TxnOp::Write(TxnWrite {
@@ -104,7 +106,7 @@ async fn full_node_rejects_only_puts() {
     until_refused(&node, "refused", true).await;
     // In a mixed request, the deletes succeed.
     let mixed = vec![write("while full", 100), delete("deleted"), get("before", None), write("this too", 1)];
-    let replies = node.database().execute(mixed, &request()).await;
+    let replies = node.kv().execute(mixed, &request()).await;
     let results: Vec<_> = replies.into_iter().map(|reply| reply.result).collect();
     for refused in [&results[0], &results[3]] {
         let error = refused.as_ref().unwrap_err();
@@ -112,7 +114,7 @@ async fn full_node_rejects_only_puts() {
     }
     assert!(matches!(results[1], Ok(KeyResult::Write(_))), "{:?}", results[1]);
     assert!(matches!(results[2], Ok(KeyResult::Value(Some(_)))), "{:?}", results[2]);
-    let readiness = node.database().health();
+    let readiness = StatusReader::of(node.kv()).health();
     assert!(
         readiness.ready && readiness.details.iter().any(|detail| detail.contains("rejects puts")),
         "{readiness:?}"
@@ -130,7 +132,9 @@ async fn full_node_rejects_only_puts() {
     meter.full(false);
     until_refused(&node, "after", false).await;
     // It stays unfit for its probation.
-    assert!(node.database().health().details.iter().all(|detail| !detail.contains("rejects puts")));
+    assert!(
+        StatusReader::of(node.kv()).health().details.iter().all(|detail| !detail.contains("rejects puts"))
+    );
     node.shutdown().await;
 }
 
@@ -140,7 +144,8 @@ async fn a_key_value_client_cannot_raise_the_size_limits_of_its_transaction() {
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    let ask = |asked| trandb_backend::KeyValue::txn(node.database(), asked, request());
+    let backend = node.backend();
+    let ask = |asked| backend.txn(asked, request());
     let begin = TxnRequest::Begin {
         isolation: Isolation::default(),
         read_only: false,
@@ -199,7 +204,7 @@ async fn puts_tolerate_one_full_node_but_not_two() {
     };
     meters[2].full(true);
     eventually("the others name the node", || async {
-        let details = nodes[0].database().health().details;
+        let details = StatusReader::of(nodes[0].kv()).health().details;
         let is_named = details.iter().any(|detail| detail.contains("is unfit to lead: it is out of memory"));
         if is_named { Ok(()) } else { Err(format!("{details:?}")) }
     })

@@ -5,8 +5,20 @@ use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use bytes::Bytes;
 use std::time::Duration;
 use trandb_cluster::{Error, NodeId};
+use trandb_runtime::rpc::RpcError;
 
 impl NodeContext {
+    /// Calls the control actor of any node. `weight` is the size of the call in the link's budget.
+    pub(crate) fn call_control(
+        &self,
+        node: NodeId,
+        call: ControlCall,
+        within: Duration,
+        weight: usize,
+    ) -> impl Future<Output = Result<Result<ControlAnswer, String>, RpcError>> {
+        self.hub.call(node, "control", within, weight, |reply| ControlMessage::Control(call, reply))
+    }
+
     /// Both the request and the response are encoded. The other node checks no rights.
     pub(crate) async fn ask_other_node(
         &self,
@@ -19,8 +31,7 @@ impl NodeContext {
         }
 
         let weight = request.len();
-        let make = |reply| ControlMessage::Control(ControlCall::Node(request), reply);
-        match self.hub.call(node, "control", within, weight, make).await {
+        match self.call_control(node, ControlCall::Node(request), within, weight).await {
             Ok(Ok(ControlAnswer::Node(response))) => response,
             Ok(other) => Err(Error::internal(format!("unexpected response from {node}: {other:?}"))),
             Err(error) => Err(Error::unavailable(format!("{node} did not respond: {error}"))),

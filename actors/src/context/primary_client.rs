@@ -44,7 +44,7 @@ impl NodeContext {
             .name("trandb standby")
             .timeout(TIMEOUT)
             .seed(self.random.next_u64())
-            .dialer(NodeDialer { net: self.net.clone(), tls_dir: primary.tls_dir.clone() });
+            .dialer(NodeDialer { net: self.jobs.net.clone(), tls_dir: primary.tls_dir.clone() });
         let builder = match &primary.credentials {
             Some(Credentials::Password { user, password }) => builder.user(user, &password.0),
             Some(Credentials::Token(token)) => builder.token(&token.0),

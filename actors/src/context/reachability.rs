@@ -45,7 +45,7 @@ impl NodeContext {
     pub(crate) async fn answers_at(&self, addresses: &str, within: Duration) -> bool {
         let answered = Arc::new(Notify::new());
         let client = |address: &str| {
-            let dialer = ProbeDialer { net: self.net.clone(), answered: answered.clone(), within };
+            let dialer = ProbeDialer { net: self.jobs.net.clone(), answered: answered.clone(), within };
             let builder = Client::builder().name("trandb standby").timeout(within);
             builder.seed(self.random.next_u64()).dialer(dialer).build(address).ok()
         };

@@ -1,4 +1,4 @@
-//! The transaction steps that a partition needs from other partitions. The database layer implements them.
+//! The transaction steps that a partition needs from other partitions. The `txn` module implements them.
 
 use super::NodeContext;
 use futures_util::future::BoxFuture;

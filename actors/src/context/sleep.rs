@@ -23,9 +23,9 @@ impl NodeContext {
             if node != self.node {
                 self.post(node, partition, &GroupMessage::wake());
             } else if let Some(input_queue) =
-                self.replica(partition).and_then(|replica| replica.input_queue())
+                self.replicas.get(partition).and_then(|replica| replica.input_queue())
             {
-                self.turns.give(&input_queue, Input::Peer(node, GroupMessage::wake()));
+                self.replicas.turns.give(&input_queue, Input::Peer(node, GroupMessage::wake()));
             }
         }
     }

@@ -160,8 +160,8 @@ impl StorageLoad {
 impl NodeContext {
     /// The error for puts if this node is out of disk space.
     pub(crate) fn no_disk_space(&self) -> Option<Error> {
-        self.storage.is_full().then(|| {
-            let free_mib = self.storage.free_bytes() >> 20;
+        self.disk.load.is_full().then(|| {
+            let free_mib = self.disk.load.free_bytes() >> 20;
             Error::unavailable(format!(
                 "{} rejects puts because its disk is full: {free_mib} MiB are free",
                 self.node
@@ -171,8 +171,8 @@ impl NodeContext {
 
     /// The unflushed bytes at which a partition is checkpointed at once.
     pub(crate) fn flush_bytes(&self) -> u64 {
-        let share = |limit| limit / 16 / self.local.load().len().max(1) as u64;
-        self.memory.limit().map_or(u64::MAX, share).clamp(FLUSH_BYTES.0, FLUSH_BYTES.1)
+        let share = |limit| limit / 16 / self.replicas.local.load().len().max(1) as u64;
+        self.budgets.memory.limit().map_or(u64::MAX, share).clamp(FLUSH_BYTES.0, FLUSH_BYTES.1)
     }
 
     /// Whether compaction is leveled.
@@ -200,21 +200,9 @@ impl NodeContext {
 
     /// How much the writers of a partition with this number of runs should slow down, from 0 to 1.
     pub(crate) fn write_pressure(&self, runs: usize) -> f64 {
-        let unflushed = self.storage.unflushed_bytes() as f64;
-        let flushing = self.memory.limit().map_or(0.0, |limit| unflushed / (limit / 8) as f64 - 1.0);
-        flushing.max(self.memory.pressure()).max(compaction_debt(runs)).min(1.0)
-    }
-
-    /// Deletes the runs that are no longer needed, in the background.
-    pub(crate) fn delete_retired_runs(&self) {
-        if self.runs.has_garbage() && !self.is_disk_read_only() {
-            let runs = self.runs.clone();
-            self.runs.background.submit(move || {
-                if let Err(error) = runs.delete_garbage() {
-                    tracing::warn!(%error, "an obsolete run could not be deleted");
-                }
-            });
-        }
+        let unflushed = self.disk.load.unflushed_bytes() as f64;
+        let flushing = self.budgets.memory.limit().map_or(0.0, |limit| unflushed / (limit / 8) as f64 - 1.0);
+        flushing.max(self.budgets.memory.pressure()).max(compaction_debt(runs)).min(1.0)
     }
 }
 
@@ -245,9 +233,9 @@ impl RunSums {
 pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<PathBuf>) {
     let (mut shown, mut known) = (None, BTreeMap::<PartitionId, RunSums>::new());
     loop {
-        let unflushed = context.storage.unflushed_bytes();
+        let unflushed = context.disk.load.unflushed_bytes();
         let (mut tiers, mut runs, mut runs_max, mut largest, mut roots) = ([0; 3], 0, 0, 0, 0);
-        let local = context.local.load_full();
+        let local = context.replicas.local.load_full();
         if known.len() > local.len() {
             known.retain(|id, _| local.contains_key(id));
         }
@@ -280,14 +268,14 @@ pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<P
         match directory.as_deref().and_then(space).filter(|space| space.total > 0) {
             Some(Space { free, total }) => {
                 let segment_bytes = context.config.storage.wal_segment_bytes;
-                context.storage.measure(free, reserve(total, segment_bytes, unflushed, largest));
+                context.disk.load.measure(free, reserve(total, segment_bytes, unflushed, largest));
             }
-            None => context.storage.allowance.store(i64::MAX, Ordering::Relaxed),
+            None => context.disk.load.allowance.store(i64::MAX, Ordering::Relaxed),
         }
-        context.delete_retired_runs();
+        context.disk.delete_retired_runs();
 
         let measured = Instant::now();
-        if tokio::time::timeout(TICK, context.storage.exhausted.notified()).await.is_ok() {
+        if tokio::time::timeout(TICK, context.disk.load.exhausted.notified()).await.is_ok() {
             tokio::time::sleep_until(measured + TICK_MIN).await;
         }
     }

@@ -43,7 +43,7 @@ impl Sweep {
     /// Whether to sweep now.
     pub(crate) fn is_due(&mut self, context: &NodeContext) -> bool {
         let changes = context.routes.borrow().changes;
-        let latest = (changes, context.may_lead());
+        let latest = (changes, context.lifecycle.may_lead());
         let has_other_peers = self.peers.has_changed().unwrap_or(false);
         self.peers.mark_unchanged();
         if std::mem::replace(&mut self.seen, latest) != latest || has_other_peers {

@@ -1,7 +1,7 @@
 //! Access to the system group from the rest of the node: the status of the local replica, and command proposals.
 
-use super::NodeContext;
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, SystemMessage};
+use super::{LocalReplicas, NodeContext};
+use crate::mailboxes::{ControlAnswer, ControlCall, SystemMessage};
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::sync::{Mutex, PoisonError};
@@ -45,25 +45,25 @@ pub(crate) struct ExpectedSystem {
 
 /// Proposes a command to the system group, if this node leads it. A refused command is an error.
 pub(crate) async fn propose(context: &NodeContext, command: SystemCommand) -> Result<SystemApplied, String> {
-    match propose_here(context, command).await {
+    match propose_local(&context.replicas, command).await {
         Ok(SystemApplied::Refused(why)) => Err(why),
         applied => applied,
     }
 }
 
 /// Like [`propose`], but distinguishes a refused command ([`SystemApplied::Refused`]) from an unknown outcome (an error).
-pub(crate) async fn propose_here(
-    context: &NodeContext,
+pub(crate) async fn propose_local(
+    replicas: &LocalReplicas,
     command: SystemCommand,
 ) -> Result<SystemApplied, String> {
-    let actor = context.system_group.actor().ok_or("the system group does not run here")?;
+    let actor = replicas.system_group.actor().ok_or("the system group does not run here")?;
     match actor.call(|reply| SystemMessage::Propose(command, reply), None).await {
         Ok(CallResult::Success(applied)) => applied,
         _ => Err("the system group's replica has stopped".into()),
     }
 }
 
-/// Like [`propose_here`], but forwards the command if another node is the leader.
+/// Like [`propose_local`], but forwards the command if another node is the leader.
 pub(crate) async fn propose_anywhere(
     context: &NodeContext,
     command: SystemCommand,
@@ -71,12 +71,11 @@ pub(crate) async fn propose_anywhere(
 ) -> Result<SystemApplied, String> {
     let leader = context.leader(PartitionId::SYSTEM).ok_or("the system group has no leader")?;
     if leader == context.node {
-        return tokio::time::timeout(deadline, propose_here(context, command))
+        return tokio::time::timeout(deadline, propose_local(&context.replicas, command))
             .await
             .map_err(|_| "timed out waiting for the system group".to_owned())?;
     }
-    let make = |reply| ControlMessage::Control(ControlCall::Propose(command), reply);
-    match context.hub.call(leader, "control", deadline, 1024, make).await {
+    match context.call_control(leader, ControlCall::Propose(command), deadline, 1024).await {
         Ok(Ok(ControlAnswer::Applied(applied))) => Ok(applied),
         Ok(Ok(_)) => Err("unexpected response".into()),
         Ok(Err(refusal)) => Err(refusal),

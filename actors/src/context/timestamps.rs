@@ -64,9 +64,9 @@ fn lacks_timeline(state: &SystemState, term: u64) -> bool {
 impl NodeContext {
     /// Issues `count` timestamps in a row, if this node may. `asked_at` is the uptime at which a waiting request arrived.
     pub(crate) fn issue(&self, count: u64, asked_at: Option<Duration>) -> Grant {
-        let mut issuing = self.timestamps.lock();
-        let (now, lease) = (self.now(), self.granted_lease());
-        let leads = self.system_group.core(|group| {
+        let mut issuing = self.time.timestamps.lock();
+        let (now, lease) = (self.time.now(), self.granted_lease());
+        let leads = self.replicas.system_group.core(|group| {
             let is_confirmed = || asked_at.is_some() && group.heard_majority(now) >= asked_at;
             group.is_ready_leader().then(|| (group.term(), group.has_lease(now, lease) || is_confirmed()))
         });
@@ -100,7 +100,7 @@ impl NodeContext {
             && let Some(until) = issuing.core.wants_more(time)
         {
             // If the message is lost, the request that finds the window empty asks again.
-            let _ = self.oracle(OracleMessage::Local(LocalOracle::Reserve(until)));
+            let _ = self.actors.oracle(OracleMessage::Local(LocalOracle::Reserve(until)));
         }
         grant
     }
@@ -115,10 +115,10 @@ impl NodeContext {
 
     /// The command that reserves timestamps, and starts a timeline if this leader lacks one.
     pub(crate) fn reservation(&self, until: Timestamp) -> SystemCommand {
-        let mut issuing = self.timestamps.lock();
+        let mut issuing = self.time.timestamps.lock();
         let state = self.system();
         if let Some(term) = issuing.leading.filter(|&term| lacks_timeline(&state, term))
-            && let Some(time) = self.oracle_time(&mut issuing, self.now())
+            && let Some(time) = self.oracle_time(&mut issuing, self.time.now())
             && let Some((start, until)) = issuing.core.next_timeline(time)
         {
             let previous = state.timelines.newest().map(|newest| newest.id);
@@ -131,20 +131,20 @@ impl NodeContext {
     /// The system group has reserved more timestamps, `took` after the proposal.
     pub(crate) fn timestamps_reserved(&self, from: Timestamp, until: Timestamp, took: Duration) {
         let from = if is_planted(Planted::ReuseWindow) { Timestamp(0) } else { from };
-        let mut issuing = self.timestamps.lock();
+        let mut issuing = self.time.timestamps.lock();
         issuing.core.reservation_took(took.as_millis() as u64);
-        if let Some(time) = self.oracle_time(&mut issuing, self.now()) {
+        if let Some(time) = self.oracle_time(&mut issuing, self.time.now()) {
             issuing.core.reserved(from, until, time);
         }
     }
 
     /// Asks a majority to confirm that this node leads the system group, unless it holds a lease.
     pub(crate) fn confirm_system_leadership(&self) {
-        let (now, lease) = (self.now(), self.granted_lease());
-        let asked = self.system_group.core(|group| {
+        let (now, lease) = (self.time.now(), self.granted_lease());
+        let asked = self.replicas.system_group.core(|group| {
             (group.leads() && !group.has_lease(now, lease)).then(|| group.ask_majority()).is_some()
         });
-        if let Some(actor) = self.system_group.actor().filter(|_| asked == Some(true)) {
+        if let Some(actor) = self.replicas.system_group.actor().filter(|_| asked == Some(true)) {
             // The actor sends what the group has queued. If it has died, its successor does not lead.
             let _ = actor.cast(SystemMessage::Tick);
         }
@@ -155,12 +155,12 @@ impl NodeContext {
         let clock_ms = match () {
             // The real clock would be ahead of most earlier timestamps.
             () if is_planted(Planted::ReuseWindow) => 0,
-            () if is_planted(Planted::TrustOwnClock) => self.clock.now_ms(),
-            () => self.cluster_clock.at(now)?,
+            () if is_planted(Planted::TrustOwnClock) => self.time.clock.now_ms(),
+            () => self.time.cluster_clock.at(now)?,
         };
         let mut uptime_ms = now.as_millis() as u64;
         if is_planted(Planted::WallClockElapsed) {
-            let wall_ms = self.clock.now_ms();
+            let wall_ms = self.time.clock.now_ms();
             uptime_ms = issuing.wall_ms.map_or(uptime_ms, |(last, sum)| sum + wall_ms.saturating_sub(last));
             issuing.wall_ms = Some((wall_ms, uptime_ms));
         }

@@ -1,9 +1,9 @@
-use crate::database::RequestContext;
 use crate::testing;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_runtime::clock::{Clock, SystemClock};
 use trandb_runtime::disk::SimDisk;
 
@@ -13,13 +13,13 @@ async fn timestamps_resume_after_the_pausing_actor_dies() {
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    let context = node.database().context();
+    let context = &node.kv().context;
     // The actor does this before it transfers leadership of the system group.
-    context.timestamps.pause(true);
+    context.time.timestamps.pause(true);
     assert_eq!(context.timestamps_now(1), None);
-    context.system_group.actor().expect("it runs").kill();
+    context.replicas.system_group.actor().expect("it runs").kill();
     let until = RequestContext::until(Instant::now() + Duration::from_secs(30));
-    let mut results = node.database().execute(vec![testing::write("key", 1)], &until).await;
+    let mut results = node.kv().execute(vec![testing::write("key", 1)], &until).await;
     results.remove(0).result.unwrap_or_else(|error| panic!("{error}"));
     node.shutdown().await;
 }
@@ -48,7 +48,7 @@ async fn lease_clock_includes_suspended_time() {
     options.clock = clock.clone();
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     clock.suspended_ms.store(3_600_000, Ordering::Relaxed);
-    let now = node.database().context().turn_now(trandb_cluster::PartitionId(1));
+    let now = node.kv().context.turn_now(trandb_cluster::PartitionId(1));
     assert!(now.time > Duration::from_secs(3600), "{now:?}");
     node.shutdown().await;
 }

@@ -4,13 +4,14 @@
 //! still runs: both send a key's versions oldest first, and a target skips those that it has.
 
 use crate::context::NodeContext;
-use crate::database::{Database, RequestContext};
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use crate::kv::KvClient;
+use crate::mailboxes::{ControlAnswer, ControlCall};
 use futures_util::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use trandb_backend::RequestContext;
 use trandb_cluster::calls::CopyPage;
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::history::{HistoryPage, HistoryScan, KeyVersion, ScanPosition};
@@ -43,9 +44,9 @@ pub(crate) async fn copy_delegated(
     context: &Arc<NodeContext>,
     page: CopyPage,
 ) -> Result<Option<EncodedKey>, String> {
-    let (database, state) = (Database::new(context.clone()), context.system());
+    let (kv, state) = (KvClient::new(context.clone()), context.system());
     let reshape = state.layout.reshapes.get(&page.reshape).ok_or("the split or merge is not known here")?;
-    let copier = Copier { database: &database, id: page.reshape, reshape };
+    let copier = Copier { kv: &kv, id: page.reshape, reshape };
     let copied = timeout(DELEGATED_MAX, copier.copy_page(page)).await.map_err(|error| error.to_string())?;
     let next = copied.map_err(|error| error.message)?;
     tracing::debug!(reshape = copier.id, "a page was copied for the controller");
@@ -54,7 +55,7 @@ pub(crate) async fn copy_delegated(
 
 /// See the module.
 pub(super) struct Copier<'a> {
-    pub(super) database: &'a Database,
+    pub(super) kv: &'a KvClient,
     pub(super) id: u64,
     pub(super) reshape: &'a Reshape,
 }
@@ -65,7 +66,7 @@ impl Copier<'_> {
         partition: PartitionId,
         step: ReshapeStep,
     ) -> Result<ReshapeStatus, Error> {
-        match self.database.txn_step(partition, TxnStep::Reshape(self.id, step), &request()).await? {
+        match self.kv.txn_step(partition, TxnStep::Reshape(self.id, step), &request()).await? {
             TxnApplied::Reshaped(status) => Ok(*status),
             _ => Err(Error::not_found(format!("{partition} was removed"))),
         }
@@ -111,10 +112,10 @@ impl Copier<'_> {
 
     /// Asks the source's leader to copy a page. None if that is this node, or if it fails.
     async fn delegate(&self, page: &CopyPage) -> Option<ControlAnswer> {
-        let context = self.database.context();
+        let context = &self.kv.context;
         let leader = context.leader(page.source).filter(|leader| *leader != context.node)?;
-        let make = |reply| ControlMessage::Control(ControlCall::CopyPage(page.clone()), reply);
-        context.hub.call(leader, "control", DELEGATED_MAX, 256, make).await.ok()?.ok()
+        let call = ControlCall::CopyPage(page.clone());
+        context.call_control(leader, call, DELEGATED_MAX, 256).await.ok()?.ok()
     }
 
     /// Returns the first key of the next page.
@@ -187,7 +188,7 @@ impl Copier<'_> {
         let scan = HistoryScan { start, end: end.clone(), since, upto, bytes_max: PAGE_BYTES as u32 };
         let until = Instant::now() + PATIENCE;
         loop {
-            match self.database.stored_history(source, &scan, &request()).await {
+            match self.kv.stored_history(source, &scan, &request()).await {
                 Err(error) if error.is_retryable() && !is_moved(&error) && Instant::now() < until => {
                     sleep(RETRY).await
                 }
@@ -214,7 +215,7 @@ impl Copier<'_> {
         try_join_all(writes.collect::<Vec<_>>()).await?;
         metrics::counter!("trandb_reshape_copied_bytes_total").increment(bytes as u64);
         if is_throttled {
-            let rate = self.database.context().system().layout.settings.get(COPY_RATE);
+            let rate = self.kv.context.system().layout.settings.get(COPY_RATE);
             sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64)).await;
         }
         Ok(())
@@ -235,8 +236,7 @@ impl Copier<'_> {
             let count = versions.iter().take(BATCH_WRITES_MAX).take_while(fits).count().max(1);
             let until = Instant::now() + PATIENCE;
             while is_throttled
-                && let Err(rejection) =
-                    self.database.context().admit(target, None, count, bytes.min(2 * PAGE_BYTES))
+                && let Err(rejection) = self.kv.context.admit(target, None, count, bytes.min(2 * PAGE_BYTES))
             {
                 if Instant::now() >= until {
                     return Err(rejection.error);

@@ -2,10 +2,12 @@
 
 use super::copy::request;
 use super::reshape;
+use crate::admin::PlacementAdmin;
 use crate::context::{NodeContext, propose};
-use crate::database::Database;
-use crate::mailboxes::{ControlCall, ControlMessage};
+use crate::kv::KvClient;
+use crate::mailboxes::ControlCall;
 use crate::survey::Survey;
+use crate::system::SystemClient;
 use futures_util::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -79,7 +81,7 @@ impl Elastic {
             tracing::debug!(%error, "a change of the placement failed");
         }
 
-        let (layout, now) = (&survey.state.layout, Timestamp::from_millis(context.clock.now_ms()));
+        let (layout, now) = (&survey.state.layout, Timestamp::from_millis(context.time.clock.now_ms()));
         let is_due = is_calm && (layout.is_rebalancing || maintenance::is_open(&layout.settings, now));
         let may_balance = is_due
             && (layout.is_rebalancing || layout.settings.is_on(BALANCE))
@@ -98,7 +100,7 @@ impl Elastic {
         let moves =
             planner.plan(if has_started { layout.settings.get(MOVES_MAX) as usize } else { 0 }, may_balance);
 
-        let database = Database::new(context.clone());
+        let kv = KvClient::new(context.clone());
         let task = if !moves.is_empty() {
             moves.iter().for_each(|step| tracing::info!(partition = %step.partition, from = ?step.from, to = ?step.to, reason = ?step.reason, "moving a replica"));
             metrics::counter!("trandb_replica_moves_total").increment(moves.len() as u64);
@@ -116,11 +118,11 @@ impl Elastic {
             .then(|| self.resize(survey, &planner, is_balanced))
             .flatten()
         {
-            tokio::spawn(start(database, resize))
+            tokio::spawn(start(kv, resize))
         } else if layout.is_rebalancing && is_balanced {
             propose_task(context, SystemCommand::Layout(LayoutCommand::Rebalance(false)))
         } else if let Some(partition) = expired(survey, now) {
-            tokio::spawn(remove_retired(database, partition))
+            tokio::spawn(remove_retired(kv, partition))
         } else {
             return;
         };
@@ -135,11 +137,11 @@ impl Elastic {
                 Some((task, _)) if !task.0.is_finished() => continue,
                 known => known.map_or(0, |(_, attempts)| attempts + 1),
             };
-            let (database, reshape) = (Database::new(context.clone()), reshape.clone());
+            let (kv, reshape) = (KvClient::new(context.clone()), reshape.clone());
             let task = tokio::spawn(async move {
                 let [sources, targets] = [&reshape.sources, &reshape.targets]
                     .map(|all| all.iter().map(|(id, _)| id.0).collect::<Vec<_>>());
-                let result = reshape::run(&database, id, &reshape, attempts >= ATTEMPTS_MAX).await;
+                let result = reshape::run(&kv, id, &reshape, attempts >= ATTEMPTS_MAX).await;
                 match &result {
                     Ok(true) => tracing::info!(?sources, ?targets, "partitions were replaced"),
                     Ok(false) => tracing::warn!(?sources, "a split or merge was cancelled"),
@@ -199,22 +201,23 @@ fn decommissioned(survey: &Survey<'_>) -> Option<NodeId> {
 
 /// The node shuts down before it is removed, so that its clients' requests end in order.
 async fn stop(context: Arc<NodeContext>, node: NodeId) -> Result<(), Error> {
-    let make = |reply| ControlMessage::Control(ControlCall::Leave, reply);
-    let answered = context.hub.call(node, "control", Duration::from_secs(2), 64, make).await;
+    let answered = context.call_control(node, ControlCall::Leave, Duration::from_secs(2), 64).await;
     answered.map(drop).map_err(|error| Error::unavailable(error.to_string()))
 }
 
-async fn start(database: Database, resize: Resize) -> Result<(), Error> {
+async fn start(kv: KvClient, resize: Resize) -> Result<(), Error> {
     let command = match resize {
         Resize::Merge(partition) => LayoutCommand::Merge(partition),
         Resize::SplitBySize(partition) | Resize::SplitByLoad(partition) => {
-            let at = database.split_point(partition, resize == Resize::SplitByLoad(partition)).await?;
+            let at = PlacementAdmin::of(&kv)
+                .split_point(partition, resize == Resize::SplitByLoad(partition))
+                .await?;
             let at = at.ok_or_else(|| Error::condition_failed(format!("no bound divides {partition}")))?;
             LayoutCommand::Split { partition, at, is_automatic: true }
         }
     };
     tracing::info!(?resize, "resizing a partition");
-    database.change_layout(command, &request()).await.map(drop)
+    SystemClient::of(&kv).change_layout(command, &request()).await.map(drop)
 }
 
 fn expired(survey: &Survey<'_>, now: Timestamp) -> Option<PartitionId> {
@@ -226,12 +229,13 @@ fn expired(survey: &Survey<'_>, now: Timestamp) -> Option<PartitionId> {
 }
 
 /// Other partitions may still need the decisions of its commits.
-async fn remove_retired(database: Database, partition: PartitionId) -> Result<(), Error> {
+async fn remove_retired(kv: KvClient, partition: PartitionId) -> Result<(), Error> {
     // No reshape has the ID zero, so the step only returns the status.
-    match database.txn_step(partition, TxnStep::Reshape(0, ReshapeStep::Pin), &request()).await? {
-        TxnApplied::Reshaped(status) if status.is_removable => {
-            database.change_layout(LayoutCommand::RemoveRetired(partition), &request()).await.map(drop)
-        }
+    match kv.txn_step(partition, TxnStep::Reshape(0, ReshapeStep::Pin), &request()).await? {
+        TxnApplied::Reshaped(status) if status.is_removable => SystemClient::of(&kv)
+            .change_layout(LayoutCommand::RemoveRetired(partition), &request())
+            .await
+            .map(drop),
         _ => Err(Error::unavailable(format!("commits that {partition} decided are not resolved yet"))),
     }
 }

@@ -2,9 +2,11 @@
 
 use super::copy::request;
 use super::{Controller, ControllerMessage};
-use crate::database::Database;
+use crate::admin::PlacementAdmin;
+use crate::kv::KvClient;
 use crate::mailboxes::ControlCall;
 use crate::survey::Survey;
+use crate::system::SystemClient;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::placement::rebalance_leaders;
@@ -25,7 +27,7 @@ impl Controller {
             return;
         }
         let matters = (state.colocates() || !colocation.groups.is_empty()) && survey.knows_sizes();
-        let (now_ms, settings) = (self.context.uptime_ms(), &state.layout.settings);
+        let (now_ms, settings) = (self.context.time.uptime_ms(), &state.layout.settings);
         let spread = matters
             .then(|| self.gathering.next(now_ms, colocation.spread, survey.cluster_load(), settings))
             .flatten();
@@ -34,14 +36,17 @@ impl Controller {
         }
 
         self.placing = true;
-        let (database, me) = (Database::new(self.context.clone()), self.me.clone());
+        let (kv, me) = (KvClient::new(self.context.clone()), self.me.clone());
         tokio::spawn(async move {
             let result = match spread {
                 Some(spread) => {
                     tracing::info!(?spread, "changing the placement of leaders");
-                    database.change_layout(LayoutCommand::SpreadLeaders(spread), &request()).await.map(drop)
+                    SystemClient::of(&kv)
+                        .change_layout(LayoutCommand::SpreadLeaders(spread), &request())
+                        .await
+                        .map(drop)
                 }
-                None => database.decide_colocation(&request()).await,
+                None => PlacementAdmin::of(&kv).decide_colocation(&request()).await,
             };
             if let Err(error) = result {
                 tracing::debug!(%error, "the placement of leaders was not changed");
@@ -64,7 +69,7 @@ impl Controller {
             if let Some(to) = preferred.contains(&me).then_some(me).or_else(any)
                 && !self.busy.contains(&group)
                 && self.busy.len() < self.changing.len() + GATHERED_MAX
-                && self.gathering.try_transfer(self.context.uptime_ms(), group)
+                && self.gathering.try_transfer(self.context.time.uptime_ms(), group)
             {
                 self.ask(group, leader, ControlCall::Transfer { group, to });
             }
@@ -76,7 +81,7 @@ impl Controller {
         let me = self.context.node;
         if !self.up_since.contains_key(&me)
             || survey.status(me) != Status::Up
-            || self.context.unfit().is_some()
+            || self.context.lifecycle.unfit().is_some()
         {
             return;
         }
@@ -87,14 +92,14 @@ impl Controller {
                 continue;
             };
             // A partition accepts no writes while its next leader catches up.
-            let replica = self.context.replica(group).filter(|replica| !replica.is_suspect());
+            let replica = self.context.replicas.get(group).filter(|replica| !replica.is_suspect());
             let applied = replica.and_then(|replica| replica.core(|core| core.applied().id.index));
             if applied.is_some_and(|applied| applied >= lead.applied)
                 && lead.voters.contains(&me)
                 && survey.state.partitions[&group].replicas.contains(&me)
                 && !self.busy.contains(&group)
                 && self.busy.len() < self.changing.len() + GATHERED_MAX
-                && self.gathering.try_transfer(self.context.uptime_ms(), group)
+                && self.gathering.try_transfer(self.context.time.uptime_ms(), group)
             {
                 self.ask(group, leader, ControlCall::Transfer { group, to: me });
             }

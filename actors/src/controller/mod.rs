@@ -16,9 +16,10 @@ mod share;
 
 pub(crate) use copy::copy_delegated;
 
-use crate::context::{NodeContext, Sweep};
-use crate::database::Database;
-use crate::mailboxes::{ControlCall, ControlMessage};
+use crate::admin::KeyspaceAdmin;
+use crate::context::{NodeContext, NodeStats, Sweep};
+use crate::kv::KvClient;
+use crate::mailboxes::ControlCall;
 use crate::survey::Survey;
 use elastic::Elastic;
 use futures_util::{StreamExt, stream};
@@ -163,7 +164,7 @@ impl Controller {
         }
         let context = self.context.clone();
         let survey = Survey::now(&context);
-        observe(&context, &survey);
+        observe(&context.stats, &survey);
         let state = &survey.state;
         if context.leader(PartitionId::SYSTEM) != Some(context.node) || state.cluster_id.is_none() {
             (self.elastic, self.gathering, self.policies) = Default::default();
@@ -190,7 +191,7 @@ impl Controller {
         up.insert(self.context.node);
         let routes = self.context.routes.borrow().clone();
         up.retain(|node| !routes.stopping.contains(node));
-        if !self.context.may_lead() {
+        if !self.context.lifecycle.may_lead() {
             up.remove(&self.context.node);
         }
         up
@@ -217,11 +218,11 @@ impl Controller {
         if keyspaces.is_empty() || std::mem::replace(&mut self.emptying, true) {
             return;
         }
-        let (database, me) = (Database::new(self.context.clone()), self.me.clone());
+        let (kv, me) = (KvClient::new(self.context.clone()), self.me.clone());
         tokio::spawn(async move {
-            let database = &database;
+            let kv = &kv;
             let empty = |keyspace| async move {
-                match database.empty_keyspace(keyspace, None).await {
+                match KeyspaceAdmin::of(kv).empty_keyspace(keyspace, None).await {
                     Ok(()) => tracing::info!(%keyspace, "dropped keyspace fully deleted"),
                     Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
                 }
@@ -234,7 +235,8 @@ impl Controller {
     /// Sends the desired membership to the group leaders.
     fn reconfigure(&mut self, survey: &Survey<'_>) {
         let state = &survey.state;
-        let system = self.context.with_group(PartitionId::SYSTEM, |group| group.membership().members());
+        let system =
+            self.context.replicas.with_group(PartitionId::SYSTEM, |group| group.membership().members());
         let Some(system) = system else { return };
         let nodes: Vec<NodeId> = state.members().map(|(node, _)| node).collect();
         let presence = self.presence();
@@ -279,8 +281,7 @@ impl Controller {
         }
         let (context, me) = (self.context.clone(), self.me.clone());
         tokio::spawn(async move {
-            let make = |reply| ControlMessage::Control(call, reply);
-            match context.hub.call(leader, "control", CONTROL_DEADLINE, 1024, make).await {
+            match context.call_control(leader, call, CONTROL_DEADLINE, 1024).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(why)) => {
                     tracing::debug!(partition = %group, %leader, why, "the controller's wish was not met")
@@ -295,10 +296,10 @@ impl Controller {
     }
 }
 
-fn observe(context: &NodeContext, survey: &Survey<'_>) {
+fn observe(stats: &NodeStats, survey: &Survey<'_>) {
     let down = survey.state.members().map(|(node, _)| node).filter(|node| !survey.groups.is_up(*node));
     let counter =
         |id| Some((survey.groups.routes.leader(id)?, survey.load(id).map(|load| load.reads + load.writes)?));
     let counters = survey.state.active_partitions().map(|(id, _)| (id, counter(id)));
-    context.observed.store(Arc::new(survey.observed.updated(down, counters)));
+    stats.observed.store(Arc::new(survey.observed.updated(down, counters)));
 }

@@ -3,9 +3,11 @@
 //! It keeps no state beyond a hint of when to check again, so a new system leader continues where the last one stopped.
 
 use super::copy::request;
+use crate::admin::PlacementAdmin;
 use crate::context::NodeContext;
-use crate::database::Database;
+use crate::kv::KvClient;
 use crate::survey::Survey;
+use crate::system::SystemClient;
 use futures_util::FutureExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,18 +72,18 @@ impl Policies {
 
 /// Takes the first step that is possible now. Returns whether none is needed.
 async fn take_step(context: Arc<NodeContext>) -> Result<bool, Error> {
-    let database = Database::new(context.clone());
-    let scopes = database.policy_scopes().await?;
+    let kv = KvClient::new(context.clone());
+    let scopes = PlacementAdmin::of(&kv).policy_scopes().await?;
     let mut steps = policy_steps(&context.system(), &scopes);
     let is_settled = steps.is_empty();
     steps.retain(|step| is_possible(&Survey::now(&context), step));
     let mut refusal = None;
     for PolicyStep { ring, command } in steps {
         let copies = matches!(command, RegionCommand::Relocate { .. });
-        match database.change_layout(LayoutCommand::Regions(command), &request()).await {
+        match SystemClient::of(&kv).change_layout(LayoutCommand::Regions(command), &request()).await {
             Ok(_) => {
                 tracing::info!(
-                    ring = ring.map(|ring| database.keyspace_name(ring)),
+                    ring = ring.map(|ring| kv.keyspace_name(ring)),
                     copies,
                     "applying a placement policy"
                 );

@@ -1,7 +1,8 @@
 //! Drives one [split or merge](trandb_cluster::reshape). It keeps no state of its own, so a new system leader simply starts it again.
 
 use super::copy::{Copier, request};
-use crate::database::Database;
+use crate::kv::KvClient;
+use crate::system::SystemClient;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::time::Duration;
@@ -45,17 +46,12 @@ struct Driver<'a> {
 }
 
 /// Runs a reshape to its end. With `gives_up` it is cancelled if that is still possible. Returns whether its targets serve.
-pub(super) async fn run(
-    database: &Database,
-    id: u64,
-    reshape: &Reshape,
-    gives_up: bool,
-) -> Result<bool, Error> {
-    let driver = Driver { copier: Copier { database, id, reshape }, reshape };
+pub(super) async fn run(kv: &KvClient, id: u64, reshape: &Reshape, gives_up: bool) -> Result<bool, Error> {
+    let driver = Driver { copier: Copier { kv, id, reshape }, reshape };
     let is_done = reshape.is_published || driver.hand_over(gives_up).await?;
     driver.all(&reshape.sources, if is_done { ReshapeStep::Clear } else { ReshapeStep::Cancel }).await?;
     reach("reshape-cleared");
-    database.change_layout(LayoutCommand::Finish(id), &request()).await?;
+    SystemClient::of(kv).change_layout(LayoutCommand::Finish(id), &request()).await?;
     Ok(is_done)
 }
 
@@ -79,7 +75,7 @@ impl Driver<'_> {
 
     /// Returns false if the reshape is cancelled.
     async fn hand_over(&self, gives_up: bool) -> Result<bool, Error> {
-        let (database, Reshape { sources, targets, .. }) = (self.copier.database, self.reshape);
+        let (kv, Reshape { sources, targets, .. }) = (self.copier.kv, self.reshape);
         if gives_up && self.cancel().await? {
             return Ok(false);
         }
@@ -104,8 +100,8 @@ impl Driver<'_> {
             .for_each(|one| inheritance.add(one));
         self.all(targets, ReshapeStep::Open(inheritance)).await?;
         reach("reshape-opened");
-        let now = database.timestamp(&request()).await?;
-        database.change_layout(LayoutCommand::Publish(self.copier.id, now), &request()).await?;
+        let now = kv.timestamp(&request()).await?;
+        SystemClient::of(kv).change_layout(LayoutCommand::Publish(self.copier.id, now), &request()).await?;
         metrics::histogram!("trandb_reshape_pause_seconds").record(paused.elapsed().as_secs_f64());
         reach("reshape-published");
         Ok(true)
@@ -131,7 +127,7 @@ impl Driver<'_> {
             self.all(sources, ReshapeStep::Pin).await?;
             let (commit_time, mut last_pass) = (began.elapsed(), Duration::MAX);
             for _ in 0..PASSES_MAX {
-                let (began, upto) = (Instant::now(), self.copier.database.timestamp(&request()).await?);
+                let (began, upto) = (Instant::now(), self.copier.kv.timestamp(&request()).await?);
                 self.copy_all(Some(copied), upto, copied == filled).await?;
                 copied = upto;
                 let took = began.elapsed();

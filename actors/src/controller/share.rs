@@ -2,7 +2,8 @@
 
 use super::copy::{Copier, request};
 use crate::context::NodeContext;
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::system::SystemClient;
 use futures_util::future::{join_all, try_join_all};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -29,7 +30,7 @@ const POLL: Duration = Duration::from_millis(50);
 impl Copier<'_> {
     /// Gives the targets all versions up to the returned timestamp. `pinned` are the sources' responses to their pins.
     pub(super) async fn share(&self, floor: Timestamp, pinned: &[ReshapeStatus]) -> Result<Timestamp, Error> {
-        let base = match self.base_in(&self.database.context().system()) {
+        let base = match self.base_in(&self.kv.context.system()) {
             Some(base) => base,
             None => self.choose_base(floor, pinned).await?,
         };
@@ -45,7 +46,7 @@ impl Copier<'_> {
             self.reshape.sharing_targets().map(|(target, _)| self.await_target(*target, base.floor)),
         )
         .await?;
-        self.database.change_layout(LayoutCommand::Started(self.id), &request()).await?;
+        SystemClient::of(self.kv).change_layout(LayoutCommand::Started(self.id), &request()).await?;
         Ok(base.upto)
     }
 
@@ -56,26 +57,26 @@ impl Copier<'_> {
     /// Returns the base that the system group has recorded, which may be that of another driver.
     async fn choose_base(&self, floor: Timestamp, pinned: &[ReshapeStatus]) -> Result<Base, Error> {
         let (sources, (first, end)) = (&self.reshape.sources, HistoryScan::all_keys());
-        let upto = self.database.timestamp(&request()).await?;
+        let upto = self.kv.timestamp(&request()).await?;
         // A leader answers only when it has applied all versions up to the window's end.
         let settle = |source| self.read(source, ScanPosition::at(first.clone()), &end, (Some(upto), upto));
         try_join_all(sources.iter().map(|(source, _)| settle(*source))).await?;
 
         // An entry with a later timestamp follows these versions in the log. An idle source needs one.
-        let settled = self.database.timestamp(&request()).await?;
+        let settled = self.kv.timestamp(&request()).await?;
         try_join_all(sources.iter().map(|(source, _)| self.step(*source, ReshapeStep::Pin))).await?;
 
         let mut inheritance = Inheritance::default();
         pinned.iter().for_each(|status| inheritance.add(status.inheritance.clone()));
         let Inheritance { purged, forgotten, .. } = inheritance;
         let command = LayoutCommand::SetBase(self.id, Base { floor, upto, settled, purged, forgotten });
-        let state = self.database.change_layout(command, &request()).await?;
+        let state = SystemClient::of(self.kv).change_layout(command, &request()).await?;
         self.base_in(&state).ok_or_else(|| Error::unavailable("the split or merge has ended"))
     }
 
     /// Waits until a target's replicas have built their state, and it has a leader.
     async fn await_target(&self, target: PartitionId, floor: Timestamp) -> Result<(), Error> {
-        let context = self.database.context();
+        let context = &self.kv.context;
         let mut pending: Vec<NodeId> =
             context.system().partitions.get(&target).map(|info| info.replicas.clone()).unwrap_or_default();
         let (began, majority) = (Instant::now(), pending.len() / 2 + 1);
@@ -103,8 +104,8 @@ impl Copier<'_> {
 }
 
 async fn progress(context: &NodeContext, node: NodeId, target: PartitionId) -> Option<BaseProgress> {
-    let make = |reply| ControlMessage::Control(ControlCall::BaseProgress(target), reply);
-    match context.hub.call(node, "control", ASK_MAX, 64, make).await {
+    let call = ControlCall::BaseProgress(target);
+    match context.call_control(node, call, ASK_MAX, 64).await {
         Ok(Ok(ControlAnswer::BaseProgress(progress))) => Some(progress),
         _ => None,
     }

@@ -1,135 +1,19 @@
-//! Writes the audit log, which records changes to the cluster and refused requests.
+//! Audit events that arise outside the database.
 
-use super::{Database, RequestContext};
+use super::Database;
+use crate::access::{Auditor, Authenticator};
 use std::net::IpAddr;
+use trandb_backend::{Audit, RequestContext};
 use trandb_cluster::Error;
-use trandb_cluster::access::{AccessRequest, AclChange, Grant, Grantee, Login, USER_NAME_BYTES_MAX};
-use trandb_cluster::invitations::InvitationRequest;
-use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings};
-use trandb_runtime::audit::Event;
 
-impl Database {
-    /// Logs an action of the request's user, with its error if it failed.
-    pub(super) fn audit(&self, context: &RequestContext, action: &str, on: &str, error: Option<&Error>) {
-        let rules = self.rules();
-        let user = context.user.and_then(|signed| rules.about(signed.user));
-        self.write_event(user.map(|(name, _)| name), context.from, action, on, error);
+impl Audit for Database {
+    /// Needs no right: the client has not signed in.
+    fn report_refused_sign_in(&self, user: &str, from: IpAddr, error: &Error) {
+        Authenticator::of(&self.kv).report_refused_sign_in(user, from, error);
     }
 
-    /// Logs a refused sign-in, with the user name that was tried.
-    pub(super) fn audit_refused_sign_in(&self, user: Option<&str>, from: Option<IpAddr>, error: &Error) {
-        let user = user.map(|name| &name[..name.floor_char_boundary(USER_NAME_BYTES_MAX)]);
-        self.write_event(user, from, "sign in", "", Some(error));
+    /// Needs no right: it only logs.
+    fn audit_statement(&self, statement: &str, refusal: Option<&Error>, context: RequestContext) {
+        Auditor::of(&self.kv).audit(&context, "sql", statement, refusal);
     }
-
-    fn write_event(
-        &self,
-        user: Option<&str>,
-        from: Option<IpAddr>,
-        action: &str,
-        on: &str,
-        error: Option<&Error>,
-    ) {
-        let Some(log) = &self.context.audit else { return };
-        log.note(&Event {
-            time_ms: self.context.clock.now_ms(),
-            node: self.node().to_string(),
-            from: from.map(|from| from.to_string()),
-            user,
-            action,
-            on: Some(on).filter(|on| !on.is_empty()),
-            result: error.map_or("done", |error| &error.message),
-        });
-    }
-}
-
-/// ` name=value` for each value that is set.
-fn numbers<const N: usize>(all: [(&str, Option<u64>); N]) -> String {
-    all.into_iter().filter_map(|(name, value)| Some(format!(" {name}={}", value?))).collect()
-}
-
-fn settings(settings: &KeyspaceSettings) -> String {
-    let numbers = numbers([
-        ("replicas", settings.replicas.map(u64::from)),
-        ("history_ms", settings.history_ms),
-        ("ttl_ms", settings.ttl_ms),
-        ("keys_max", settings.keys_max),
-        ("bytes_max", settings.bytes_max),
-        ("requests_per_second", settings.requests_per_second),
-        ("bytes_per_second", settings.bytes_per_second),
-    ]);
-    let places: String =
-        settings.directory.iter().map(|(prefix, group)| format!(" place={prefix}={group}")).collect();
-    format!("audit={}{numbers}{places}", settings.audit)
-}
-
-pub(super) fn describe_keyspaces(request: &KeyspaceRequest) -> String {
-    match request {
-        KeyspaceRequest::List => "list".to_owned(),
-        KeyspaceRequest::Make(new) => {
-            format!("create {} placement={} {}", new.name, new.placement, settings(&new.settings))
-        }
-        KeyspaceRequest::Alter { name, settings: new } => format!("alter {name} {}", settings(new)),
-        KeyspaceRequest::Drop { name } => format!("drop {name}"),
-    }
-}
-
-pub(super) fn describe_invitations(request: &InvitationRequest) -> String {
-    match request {
-        InvitationRequest::List => "list".to_owned(),
-        InvitationRequest::Make { directory, uses, lasts_ms } => {
-            let directory = directory.map(|id| format!(" directory={id}")).unwrap_or_default();
-            format!("create uses={uses} lasts_ms={lasts_ms}{directory}")
-        }
-        InvitationRequest::Revoke { id } => format!("revoke {id}"),
-    }
-}
-
-pub(super) fn describe_login(name: &str, login: Login) -> String {
-    let until = numbers([("valid_until_ms", login.valid_until_ms)]);
-    format!("put user {name} login={}{until}", !login.is_disabled)
-}
-
-pub(super) fn describe_access(request: &AccessRequest) -> String {
-    match request {
-        AccessRequest::List => "list".to_owned(),
-        AccessRequest::PutUser { name, password, roles, external, limits } => {
-            let password = if password.is_some() { " password=changed" } else { "" };
-            let roles = roles.as_ref().map(|roles| format!(" roles={}", roles.join(","))).unwrap_or_default();
-            let external = external.map(|external| format!(" external={external}")).unwrap_or_default();
-            let limits = match limits {
-                None => String::new(),
-                Some(limits) if limits.are_none() => " limits=none".to_owned(),
-                Some(limits) => numbers([
-                    ("requests_per_second", limits.requests_per_second),
-                    ("bytes_per_second", limits.bytes_per_second),
-                    ("connections", limits.connections.map(u64::from)),
-                    ("memory_bytes", limits.memory_bytes),
-                ]),
-            };
-            format!("put user {name}{password}{roles}{external}{limits}")
-        }
-        AccessRequest::DropUser { name } => format!("drop user {name}"),
-        AccessRequest::PutRole { name, grants, .. } => {
-            let grant = |Grant { rights, keyspace, prefix }: &Grant| {
-                let rights: Vec<&str> = rights.iter().map(|right| right.name()).collect();
-                format!(" {}:{}/{prefix}", rights.join(","), keyspace.as_deref().unwrap_or("*"))
-            };
-            format!("put role {name}{}", grants.iter().map(grant).collect::<String>())
-        }
-        AccessRequest::DropRole { name } => format!("drop role {name}"),
-        AccessRequest::MakeToken { user, lasts_ms } => {
-            format!("create token user={user} lasts_ms={lasts_ms}")
-        }
-        AccessRequest::DropToken { id } => format!("drop token {id}"),
-    }
-}
-
-/// The grantees of a change. The statement that caused it is logged by SQL, which knows the objects' names.
-pub(super) fn describe_acls(changes: &[AclChange]) -> String {
-    let grantees = changes.iter().map(|change| match &change.grantee {
-        Grantee::Public => "public",
-        Grantee::User(name) | Grantee::Role(name) => name,
-    });
-    format!("change privileges of {}", grantees.collect::<Vec<_>>().join(","))
 }

@@ -1,12 +1,13 @@
 //! Requests to the process of any node: its configuration, logs, profiles and metric history.
 
-use super::access::AuditInfo;
-use super::{Database, RequestContext};
+use super::Database;
+use crate::access::{AuditInfo, Authorizer};
 use crate::context::NodeContext;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::access::Need;
 use trandb_cluster::wire::{decode, encode};
 use trandb_cluster::{Error, NodeId};
@@ -23,7 +24,7 @@ const PROFILE_MEMORY_PAUSE: Duration = Duration::from_millis(100);
 /// A node whose cache fills its memory frees some only after a refusal.
 async fn take_profile_memory(context: &NodeContext) -> Result<(), Error> {
     let deadline = Instant::now() + PROFILE_MEMORY_WAIT;
-    while let Err(error) = context.headroom.take(PROFILE_MEMORY_BYTES, context.now()) {
+    while let Err(error) = context.budgets.headroom.take(PROFILE_MEMORY_BYTES, context.time.now()) {
         if Instant::now() >= deadline {
             // Not `overloaded`, which a client would retry until too little time is left for the profile.
             return Err(Error::invalid(format!(
@@ -40,7 +41,7 @@ async fn take_profile_memory(context: &NodeContext) -> Result<(), Error> {
 pub(crate) async fn serve_node_request(context: &Arc<NodeContext>, request: &[u8]) -> Result<Bytes, Error> {
     let control = || {
         let missing = || Error::invalid(format!("{} shares its process with other programs", context.node));
-        context.process_control.as_ref().ok_or_else(missing)
+        context.lifecycle.process_control.as_ref().ok_or_else(missing)
     };
     Ok(Bytes::from(match decode(request)? {
         NodeRequest::Monitoring(request) => {
@@ -76,24 +77,32 @@ impl Database {
             NodeRequest::Monitoring(_) => ("read measurements", Need::SignedIn, false),
         };
         let entry = AuditInfo { action, on: node.to_string(), is_write: is_audited };
-        let allowed = self.allow(context, &need);
-        let response = self.audited(context, allowed, entry, self.ask_node(node, request, context)).await?;
+        let run = self.send_to_node(node, request, context);
+        let response = Authorizer::of(&self.kv).run_audited(context, &need, entry, run).await?;
         if names_keys { self.hide_unreadable_keys(&response, context) } else { Ok(response) }
     }
 
     /// Removes the keys that the caller may not scan from encoded [`HotPartitions`].
     fn hide_unreadable_keys(&self, response: &[u8], context: &RequestContext) -> Result<Bytes, Error> {
-        let (rules, mut report) = (self.current_rules()?, decode::<HotPartitions>(response)?);
-        let user = self.user(&rules, context);
-        report.hide_keys(|key| self.allow_range(&rules, user, key.keyspace(), &key.user_key()).is_ok());
+        let (rules, mut report) =
+            (Authorizer::of(&self.kv).current_rules()?, decode::<HotPartitions>(response)?);
+        let user = Authorizer::of(&self.kv).user(&rules, context);
+        report.hide_keys(|key| {
+            Authorizer::of(&self.kv).allow_range(&rules, user, key.keyspace(), &key.user_key()).is_ok()
+        });
         Ok(encode(&report).into())
     }
 
-    async fn ask_node(&self, node: NodeId, request: Bytes, context: &RequestContext) -> Result<Bytes, Error> {
-        if node == self.node() {
-            return serve_node_request(&self.context, &request).await;
+    async fn send_to_node(
+        &self,
+        node: NodeId,
+        request: Bytes,
+        context: &RequestContext,
+    ) -> Result<Bytes, Error> {
+        if node == self.kv.context.node {
+            return serve_node_request(&self.kv.context, &request).await;
         }
         let within = context.deadline.saturating_duration_since(Instant::now());
-        self.context.ask_other_node(node, request, within).await
+        self.kv.context.ask_other_node(node, request, within).await
     }
 }

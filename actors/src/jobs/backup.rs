@@ -2,7 +2,8 @@
 
 use super::backup_writer::Writer;
 use super::run::{Run, persist};
-use crate::database::{history_is_gone, partitions_since};
+use crate::kv::{history_is_gone, partitions_since};
+use crate::replication::Replication;
 use trandb_cluster::backup::Manifest;
 use trandb_cluster::jobs::{Checkpoint, Destination, JOB_HOLD_MS, JobCommand, JobStep};
 use trandb_cluster::metadata::JournalEntry;
@@ -56,7 +57,7 @@ async fn write_backups(
     repository: &Repository,
     full_every_ms: u64,
 ) -> Result<(Manifest, Option<String>), Error> {
-    let cluster = run.database.cluster_id().unwrap_or_default();
+    let cluster = run.kv.cluster_id().unwrap_or_default();
     let is_enough = |manifest: &Manifest| {
         manifest.since.is_none()
             || manifest.upto.millis().saturating_sub(manifest.base_at.millis()) < full_every_ms
@@ -71,7 +72,7 @@ async fn write_backups(
 
     let hold = &run.hold();
     let baseline = persist(|context| {
-        Box::pin(async move { run.database.baseline(hold.clone(), JOB_HOLD_MS, &context).await })
+        Box::pin(async move { Replication::of(&run.kv).baseline(hold.clone(), JOB_HOLD_MS, &context).await })
     })
     .await?;
     let (mut number, mut reason) = (tip.next, None);
@@ -149,7 +150,7 @@ async fn obstacle(run: &Run, repository: &Repository, previous: &Manifest) -> Re
     if let Err(foreign) = run.context.system().check_backup(previous.upto, previous.origin) {
         return Ok(Some(format!("backup {} {foreign}", previous.number)));
     }
-    let checked = repository.check_base(previous, &run.context.backup_chains).await?;
+    let checked = repository.check_base(previous, &run.context.jobs.backup_chains).await?;
     Ok(checked.err().map(|damage| damage.to_string()))
 }
 

@@ -5,12 +5,14 @@
 //! a file that no manifest lists.
 
 use super::run::{Run, persist};
-use crate::database::{RequestContext, partitions_since};
+use crate::kv::partitions_since;
+use crate::system::SystemClient;
 use futures_util::future::join_all;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
+use trandb_backend::RequestContext;
 use trandb_cluster::backup::{DataFile, Manifest, Record, RecordBuilder};
 use trandb_cluster::history::HistoryPage;
 use trandb_cluster::jobs::{BackupCheckpoint, Checkpoint, ScanCursor};
@@ -133,9 +135,10 @@ impl<'a> Writer<'a> {
         let readers: Vec<_> = (0..self.run.context.streams(READERS)).map(|_| self.read_or_stop()).collect();
         join_all(readers).await.into_iter().collect::<Result<(), Error>>()?;
 
-        let database = &self.run.database;
+        let kv = &self.run.kv;
         let state =
-            persist(|context| Box::pin(async move { database.current_state(&context).await })).await?;
+            persist(|context| Box::pin(async move { SystemClient::of(kv).current_state(&context).await }))
+                .await?;
         let manifest = {
             let written = self.written.lock().await;
             partitions_since(&state, written.checkpoint.journal_from)?;
@@ -158,7 +161,7 @@ impl<'a> Writer<'a> {
     }
 
     async fn read_partitions(&self) -> Result<(), Error> {
-        let (database, window) = (&self.run.database, (self.manifest.since, self.manifest.upto));
+        let (kv, window) = (&self.run.kv, (self.manifest.since, self.manifest.upto));
         let mut buffer = Buffer::default();
         while let Some((partition, cursor)) =
             self.queue.get(self.next.fetch_add(1, Ordering::Relaxed)).cloned()
@@ -172,9 +175,9 @@ impl<'a> Writer<'a> {
                 let (from, began) = (&start, Instant::now());
                 let page = persist(|_| {
                     let context = RequestContext::until(Instant::now() + PAGE_MAX);
-                    Box::pin(async move {
-                        database.partition_page(partition, from.clone(), window, &context).await
-                    })
+                    Box::pin(
+                        async move { kv.partition_page(partition, from.clone(), window, &context).await },
+                    )
                 })
                 .await?;
                 start = page.next.clone();

@@ -1,7 +1,7 @@
 //! Watches the history holds once a second: ends those that cannot stay, and reports the lost ones.
 
+use crate::admin::unservable_keyspaces;
 use crate::context::NodeContext;
-use crate::database::unservable_keyspaces;
 use metrics::gauge;
 use std::collections::BTreeSet;
 use trandb_cluster::jobs::{Hold, HoldExpiry, Jobs, LossReason, Shortage};
@@ -29,9 +29,9 @@ impl HoldWatch {
             && !context.is_cut_off(PartitionId::SYSTEM);
         self.expiry.observe(leads.then_some(now));
 
-        let uptime_ms = context.uptime_ms();
+        let uptime_ms = context.time.uptime_ms();
         let oldest = state.jobs.oldest_hold();
-        let fills_disk = self.disk.observe(uptime_ms, context.storage.missing_bytes(), || {
+        let fills_disk = self.disk.observe(uptime_ms, context.disk.load.missing_bytes(), || {
             oldest.map_or(0, |oldest| context.held_disk_bytes(oldest, now))
         });
         let fills_memory = self.memory.observe(uptime_ms, context.missing_memory_bytes(), || {

@@ -7,7 +7,8 @@
 //! the attempt, so that the writes of a superseded one end within a lease of the takeover.
 
 use super::run::{PATIENCE, PAUSE, Run, is_transient, request};
-use crate::database::{Ingestion, may_repeat_ingest};
+use crate::admin::KeyspaceAdmin;
+use crate::kv::{Ingestion, may_repeat_ingest};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::{Instant, sleep};
@@ -95,7 +96,7 @@ impl<'a> Loader<'a> {
         };
         let keyspaces: Vec<_> = keyspaces.into_iter().collect();
         for chunk in keyspaces.chunks(STAGED_AT_ONCE) {
-            chunk.iter().try_for_each(|(_, new)| run.database.can_audit(&new.settings))?;
+            chunk.iter().try_for_each(|(_, new)| KeyspaceAdmin::of(&run.kv).can_audit(&new.settings))?;
             let before = run.context.system();
             let hidden = |(source, new): &(KeyspaceId, NewKeyspace)| {
                 let mut name = format!("{prefix}{}", source.0);
@@ -117,7 +118,7 @@ impl<'a> Loader<'a> {
                 loader.names.push((name, new.name.clone()));
             }
         }
-        run.database.wait_for_propagation(run.context.system().epoch, &request()).await;
+        run.wait_for_propagation(run.context.system().epoch).await;
         Ok(loader)
     }
 
@@ -179,13 +180,13 @@ impl<'a> Loader<'a> {
     }
 
     async fn ingest_batches(&self, batches: Vec<SortedBatch>) -> Result<(), Error> {
-        let (database, until) = (&self.run.database, Instant::now() + PATIENCE);
+        let (kv, until) = (&self.run.kv, Instant::now() + PATIENCE);
         let mut ingestion = Ingestion::new(batches, self.run.now().await?);
         loop {
-            let mut result = database.route_ingest(&mut ingestion, &request()).await;
+            let mut result = kv.route_ingest(&mut ingestion, &request()).await;
             if result.is_ok() {
                 let before = self.lease_start(self.run.now().await?).await?.plus_millis(WRITE_LEASE_MS);
-                result = database.send_ingest(&mut ingestion, before, &request()).await;
+                result = kv.send_ingest(&mut ingestion, before, &request()).await;
                 if result.as_ref().is_err_and(|error| error.code == ErrorCode::Unknown) {
                     self.unsettled.fetch_max(before.0, Ordering::Relaxed);
                 }
@@ -208,8 +209,7 @@ impl<'a> Loader<'a> {
                 }
                 _ => Write { before: Some(before), ..write.clone() },
             });
-            let replies =
-                self.run.database.execute_settled(ops.map(KeyOp::Write).collect(), &request()).await;
+            let replies = self.run.kv.execute_settled(ops.map(KeyOp::Write).collect(), &request()).await;
 
             for (write, reply) in std::mem::take(&mut pending).into_iter().zip(replies) {
                 match reply.result {
@@ -278,7 +278,7 @@ impl<'a> Loader<'a> {
                 policies: self.policies,
             })))
             .await?;
-        self.run.database.wait_for_propagation(state.epoch, &request()).await;
+        self.run.wait_for_propagation(state.epoch).await;
         Ok(())
     }
 }

@@ -18,7 +18,10 @@ mod standby;
 mod transaction;
 
 use crate::context::NodeContext;
-use crate::database::{Database, RequestContext};
+use crate::context::Principal;
+use crate::kv::KvClient;
+use crate::replication::Replication;
+use crate::system::SystemClient;
 use ages::BackupAges;
 use futures_util::future::BoxFuture;
 use holds::{Ending, HoldWatch};
@@ -30,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::jobs::{Attempt, JobCommand, JobSpec, JobState, Jobs};
 use trandb_cluster::switchover::RoleCommand;
 use trandb_cluster::{Error, PartitionId, Timestamp};
@@ -145,7 +149,7 @@ impl Runner {
             let is_orphaned = self.orphaned.get(&id).is_some_and(|since| since.elapsed() >= TAKEOVER_AFTER);
             if (job.node == me || is_orphaned)
                 && !self.running.contains_key(&id)
-                && !self.context.is_stopping()
+                && !self.context.lifecycle.is_stopping()
             {
                 self.orphaned.remove(&id);
                 let attempt = Attempt { job: id, number: job.attempt + 1 };
@@ -178,8 +182,12 @@ impl Runner {
         if (!endings.is_empty() || fence.is_some() || jobs.standby().is_some())
             && self.housekeeping.as_ref().is_none_or(|task| task.0.is_finished())
         {
-            self.housekeeping =
-                Some(Task::spawn(housekeeping(Database::for_jobs(context.clone()), endings, fence, now)));
+            self.housekeeping = Some(Task::spawn(housekeeping(
+                KvClient::acting_as(Principal::Job, context.clone()),
+                endings,
+                fence,
+                now,
+            )));
         }
     }
 }
@@ -218,22 +226,22 @@ fn export_metrics(jobs: &Jobs, now: Timestamp) {
 }
 
 /// The part of a tick that waits for other nodes. The next tick repeats what fails.
-async fn housekeeping(database: Database, endings: Vec<Ending>, expired_fence: Option<u128>, now: Timestamp) {
+async fn housekeeping(kv: KvClient, endings: Vec<Ending>, expired_fence: Option<u128>, now: Timestamp) {
     let context = RequestContext::until(Instant::now() + 2 * TICK);
     if let Some(token) = expired_fence {
         tracing::warn!("a switchover has not completed in time, so the cluster accepts writes again");
         if let Err(error) =
-            database.change_jobs(JobCommand::Role(token, RoleCommand::Release), &context).await
+            SystemClient::of(&kv).change_jobs(JobCommand::Role(token, RoleCommand::Release), &context).await
         {
             tracing::debug!(%error, "the fence was not released");
         }
     }
     for ending in endings {
-        if let Err(error) = database.end_hold(ending, &context).await {
+        if let Err(error) = SystemClient::of(&kv).end_hold(ending, &context).await {
             tracing::debug!(%error, "a history hold was not released");
         }
     }
-    if let Ok(Some(position)) = database.standby_position(&context).await {
+    if let Ok(Some(position)) = Replication::of(&kv).standby_position(&context).await {
         gauge!("trandb_standby_lag_seconds").set(age_seconds(position.applied, now));
     }
 }

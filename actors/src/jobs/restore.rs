@@ -2,8 +2,9 @@
 
 use super::loader::Loader;
 use super::restore_database;
-use super::run::{Run, persist, request};
+use super::run::{Run, persist};
 use super::source::Source;
+use crate::admin::JobAdmin;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_backend::CATALOG_VERSION;
@@ -25,7 +26,7 @@ pub(super) async fn restore(
         _ => run.job()?.is_published,
     };
     if is_complete {
-        run.database.expire_catalogs(false).await;
+        run.expire_catalogs(false).await;
         return Ok("restored".to_owned());
     }
 
@@ -120,8 +121,9 @@ async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
         .restores_settings
         .then(|| source.settings().ok_or_else(no_settings))
         .transpose()?;
-    let check_empty = || persist(|context| Box::pin(async move { run.database.check_empty(&context).await }));
-    run.database.wait_for_propagation(run.context.system().epoch, &request()).await;
+    let check_empty =
+        || persist(|context| Box::pin(async move { JobAdmin::of(&run.kv).check_empty(&context).await }));
+    run.wait_for_propagation(run.context.system().epoch).await;
     check_empty().await?;
 
     let mut keyspaces = source.metadata.keyspaces.clone();
@@ -134,7 +136,7 @@ async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
 
     check_empty().await?;
     loader.publish(Some(source.metadata.access.clone()), None).await?;
-    run.database.expire_catalogs(false).await;
+    run.expire_catalogs(false).await;
 
     let restored = source.metadata.keyspaces.iter().map(|(id, keyspace)| Some((*id, keyspace.name.as_str())));
     Ok(omitted_settings(run, source)
@@ -145,7 +147,7 @@ async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
 /// If this cluster has had SQL objects, its nodes may cache a catalog and sequence values with the same numbers as the restored ones.
 async fn outdate_caches(run: &Run, source: &Source, loader: &Loader<'_>) -> Result<(), Error> {
     let own = persist(|context| {
-        Box::pin(async move { run.database.value_at((SQL_CATALOG, CATALOG_VERSION), None, &context).await })
+        Box::pin(async move { run.kv.value_at((SQL_CATALOG, CATALOG_VERSION), None, &context).await })
     })
     .await?;
     let (Some(_), Ok((catalog, _))) = (own, source.keyspace(SQL_CATALOG)) else { return Ok(()) };

@@ -3,6 +3,9 @@
 use super::run::{PATIENCE, PAUSE, Run, is_transient, persist, request};
 use super::source::Source;
 use super::transaction::{Transaction, put};
+use crate::admin::{KeyspaceAdmin, UserAdmin};
+use crate::context::Principal;
+use crate::sql_catalog::CatalogReader;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +20,14 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode};
 
 /// The catalog transaction writes this key, so that a later attempt knows that it has committed.
 fn marker(run: &Run) -> Bytes {
-    format!("restore/{}/{}", run.database.cluster_id().unwrap_or_default(), run.attempt.job).into()
+    format!("restore/{}/{}", run.kv.cluster_id().unwrap_or_default(), run.attempt.job).into()
 }
 
 pub(super) async fn is_committed(run: &Run) -> Result<bool, Error> {
     let key = &marker(run);
-    let found = persist(|context| {
-        Box::pin(async move { run.database.value_at((SQL_CATALOG, key), None, &context).await })
-    })
-    .await?;
+    let found =
+        persist(|context| Box::pin(async move { run.kv.value_at((SQL_CATALOG, key), None, &context).await }))
+            .await?;
     Ok(found.is_some())
 }
 
@@ -35,7 +37,7 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     let entries = source.entries(catalog).await?;
     let snapshot = run.context.sql.parse_catalog(&mut entries.iter())?;
 
-    if run.database.keyspace(Some(SQL_CATALOG)).is_err() {
+    if run.kv.keyspace(Some(SQL_CATALOG)).is_err() {
         change_keyspace(run, &KeyspaceRequest::Make(definition.clone())).await?;
     }
     let target = persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
@@ -75,8 +77,10 @@ async fn change_acls(run: &Run, changes: &[AclChange]) -> Result<(), Error> {
     if changes.is_empty() {
         return Ok(());
     }
-    persist(|context| Box::pin(async move { run.database.change_acls(changes.to_vec(), &context).await }))
-        .await
+    persist(|context| {
+        Box::pin(async move { UserAdmin::of(&run.kv).change_acls(changes.to_vec(), &context).await })
+    })
+    .await
 }
 
 /// Creates the roles that replace missing owners.
@@ -87,8 +91,10 @@ async fn create_roles(run: &Run, copy: &DatabaseCopy) -> Result<(), Error> {
             return Err(Error::invalid(format!("the role {name} already exists: run the restore again")));
         }
         let create = &AccessRequest::PutRole { name: name.clone(), grants: Vec::new(), was: None };
-        persist(|context| Box::pin(async move { run.database.access(create.clone(), &context).await }))
-            .await?;
+        persist(|context| {
+            Box::pin(async move { UserAdmin::of(&run.kv).access(create.clone(), &context).await })
+        })
+        .await?;
     }
     Ok(())
 }
@@ -100,9 +106,9 @@ async fn rewrite_rows(run: &Run, source: &Source, copy: &DatabaseCopy) -> Result
         let definition = NewKeyspace { name: new.clone(), ..source.keyspace(old)?.1.clone() };
         let made = change_keyspace(run, &KeyspaceRequest::Make(definition)).await;
         // A request whose outcome was unknown may have created it.
-        made.or_else(|error| run.database.keyspace(Some(new.as_str())).map(drop).map_err(|_| error))?;
+        made.or_else(|error| run.kv.keyspace(Some(new.as_str())).map(drop).map_err(|_| error))?;
     }
-    run.context.sql.rewrite_rows(Arc::new(run.database.clone()), copy).await?;
+    run.context.sql.rewrite_rows(run.kv.backend(Principal::Job), copy).await?;
 
     for name in &copy.temporary {
         match change_keyspace(run, &KeyspaceRequest::Drop { name: name.clone() }).await {
@@ -114,9 +120,11 @@ async fn rewrite_rows(run: &Run, source: &Source, copy: &DatabaseCopy) -> Result
 }
 
 async fn change_keyspace(run: &Run, change: &KeyspaceRequest) -> Result<(), Error> {
-    persist(|context| Box::pin(async move { run.database.keyspaces(change.clone(), &context).await }))
-        .await
-        .map(drop)
+    persist(|context| {
+        Box::pin(async move { KeyspaceAdmin::of(&run.kv).keyspaces(change.clone(), &context).await })
+    })
+    .await
+    .map(drop)
 }
 
 /// Fails if a role or a keyspace of the copy was dropped during the restore.
@@ -140,7 +148,7 @@ fn check_references(run: &Run, copy: &DatabaseCopy) -> Result<(), Error> {
 
 /// Returns the current catalog.
 async fn check_name_is_free(run: &Run, name: &str) -> Result<Arc<dyn CatalogSnapshot>, Error> {
-    let entries = run.database.catalog_objects(run.now().await?, &request()).await?;
+    let entries = CatalogReader::of(&run.kv).catalog_objects(run.now().await?, &request()).await?;
     let catalog =
         run.context.sql.parse_catalog(&mut entries.iter().map(|entry| (&entry.key, &entry.value)))?;
     match catalog.has_database(name) {
@@ -151,14 +159,14 @@ async fn check_name_is_free(run: &Run, name: &str) -> Result<Arc<dyn CatalogSnap
 
 /// Returns the counter after the allocation. A repeated one only leaves a gap.
 async fn allocate_oids(run: &Run, count: i64) -> Result<i64, Error> {
-    let key = EncodedKey::from_parts(run.database.keyspace(Some(SQL_CATALOG))?, OID_COUNTER);
+    let key = EncodedKey::from_parts(run.kv.keyspace(Some(SQL_CATALOG))?, OID_COUNTER);
     let write = &Write {
         change: Some(Change::Increment(Increment { by: count })),
         ..Write::new(key, None, Condition::Any)
     };
     persist(|context| {
         Box::pin(async move {
-            let mut replies = run.database.execute_settled(vec![KeyOp::Write(write.clone())], &context).await;
+            let mut replies = run.kv.execute_settled(vec![KeyOp::Write(write.clone())], &context).await;
             match replies.pop().map(|reply| reply.result).transpose()? {
                 Some(KeyResult::Write(WriteOutcome::Changed { result, .. })) => Ok(result),
                 other => Err(Error::internal(format!("unexpected response to an increment: {other:?}"))),
@@ -190,7 +198,7 @@ async fn commit_catalog(run: &Run, name: &str, copy: &DatabaseCopy) -> Result<()
             Err(error)
                 if (is_transient(&error) || error.code == ErrorCode::Conflict) && Instant::now() < until => {}
             result => {
-                run.database.expire_catalogs(false).await;
+                run.expire_catalogs(false).await;
                 return result;
             }
         }
@@ -199,7 +207,7 @@ async fn commit_catalog(run: &Run, name: &str, copy: &DatabaseCopy) -> Result<()
 }
 
 async fn try_commit(run: &Run, name: &str, copy: &DatabaseCopy) -> Result<(), Error> {
-    let transaction = Transaction::begin(&run.database).await?;
+    let transaction = Transaction::begin(&run.kv).await?;
     // Every schema change takes this lock, so the catalog stays as it is read below.
     let version = transaction.lock(SQL_CATALOG, CATALOG_VERSION).await?;
     if is_committed(run).await? {
@@ -214,6 +222,6 @@ async fn try_commit(run: &Run, name: &str, copy: &DatabaseCopy) -> Result<(), Er
     let writes =
         copy.entries.iter().cloned().chain(own).map(|(key, value)| put(SQL_CATALOG, key, Some(value), None));
     transaction.write(writes.collect()).await?;
-    run.database.expire_catalogs(true).await;
+    run.expire_catalogs(true).await;
     transaction.commit().await
 }

@@ -1,16 +1,21 @@
 //! One attempt of a job: its claim, its progress reports and its result.
 
+use crate::admin::JobAdmin;
 use crate::context::NodeContext;
-use crate::database::{Database, RequestContext};
+use crate::context::Principal;
+use crate::kv::KvClient;
+use crate::system::SystemClient;
+use crate::txn::SchemaLeases;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_backend::RequestContext;
 use trandb_cluster::jobs::{
     Attempt, Checkpoint, Destination, JOB_HOLD_MS, Job, JobCommand, JobStep, Progress, job_hold,
 };
 use trandb_cluster::system::SystemState;
-use trandb_cluster::{Error, ErrorCode, Reason, Timestamp};
+use trandb_cluster::{Epoch, Error, ErrorCode, Reason, Timestamp};
 use trandb_runtime::backup::{Repository, StoreClient};
 
 /// How long one request to the cluster may take.
@@ -60,7 +65,7 @@ fn bounded(message: &str) -> String {
 /// See the module.
 pub(super) struct Run {
     pub(super) context: Arc<NodeContext>,
-    pub(super) database: Database,
+    pub(super) kv: KvClient,
     pub(super) attempt: Attempt,
     pub(super) store: StoreClient,
     hold: String,
@@ -72,7 +77,7 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn new(context: Arc<NodeContext>, attempt: Attempt) -> Self {
         Self {
-            database: Database::for_jobs(context.clone()),
+            kv: KvClient::acting_as(Principal::Job, context.clone()),
             store: StoreClient::for_job(&context.random),
             context,
             attempt,
@@ -135,8 +140,10 @@ impl Run {
 
     pub(super) async fn command(&self, command: JobCommand) -> Result<Arc<SystemState>, Error> {
         let command = &command;
-        persist(|context| Box::pin(async move { self.database.change_jobs(command.clone(), &context).await }))
-            .await
+        persist(|context| {
+            Box::pin(async move { SystemClient::of(&self.kv).change_jobs(command.clone(), &context).await })
+        })
+        .await
     }
 
     /// # Errors
@@ -164,8 +171,18 @@ impl Run {
         self.step(JobStep::Checkpoint(url.to_owned(), checkpoint.map(Box::new))).await.map(drop)
     }
 
+    /// See [`SystemClient::wait_for_propagation`].
+    pub(super) async fn wait_for_propagation(&self, epoch: Epoch) {
+        SystemClient::of(&self.kv).wait_for_propagation(epoch, &request()).await;
+    }
+
+    /// See [`SchemaLeases::expire_catalogs`].
+    pub(super) async fn expire_catalogs(&self, is_pending: bool) {
+        SchemaLeases::of(&self.kv).expire_catalogs(is_pending).await;
+    }
+
     pub(super) async fn now(&self) -> Result<Timestamp, Error> {
-        persist(|context| Box::pin(async move { self.database.timestamp(&context).await })).await
+        persist(|context| Box::pin(async move { self.kv.timestamp(&context).await })).await
     }
 
     /// The end of the newest backup to a destination, if it was taken since the job was submitted.
@@ -186,8 +203,8 @@ impl Run {
 
     /// Checks that this node's directory is the shared one. Another node that has lost it does not stop the backups.
     async fn check_mounted(&self, destination: &Destination, repository: &Repository) -> Result<(), Error> {
-        let sharing = self.database.sharing(repository).await?;
-        let unshared = sharing.blind.map(|node| self.database.not_shared(repository, node));
+        let sharing = JobAdmin::of(&self.kv).sharing(repository).await?;
+        let unshared = sharing.blind.map(|node| JobAdmin::of(&self.kv).not_shared(repository, node));
         match unshared {
             Some(error) if !sharing.is_confirmed => return Err(error),
             Some(error) => *self.warning() = Some(error.message),

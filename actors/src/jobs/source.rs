@@ -61,7 +61,7 @@ impl Source {
         point: RestorePoint,
     ) -> Result<Self, Error> {
         let (repository, cluster) =
-            (run.open(destination, false).await?, run.database.cluster_id().unwrap_or_default());
+            (run.open(destination, false).await?, run.kv.cluster_id().unwrap_or_default());
         let resumed = match run.checkpoint(&destination.url) {
             Some(Checkpoint::Restore(checkpoint)) if checkpoint.cluster == cluster => Some(checkpoint),
             _ => None,

@@ -1,7 +1,8 @@
 //! A serializable transaction of a job. It is aborted when it is dropped.
 
 use super::run::request;
-use crate::database::Database;
+use crate::kv::KvClient;
+use crate::txn::Txns;
 use bytes::Bytes;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
@@ -10,7 +11,7 @@ use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 
 /// See the module.
 pub(super) struct Transaction {
-    database: Database,
+    kv: KvClient,
     id: TxnId,
     is_open: bool,
 }
@@ -30,12 +31,12 @@ fn unexpected(response: &TxnResponse) -> Error {
     Error::internal(format!("unexpected response in a transaction: {response:?}"))
 }
 
-async fn send(database: &Database, ask: TxnRequest) -> Result<TxnResponse, Error> {
-    Box::pin(database.txn(ask, &request())).await
+async fn send(kv: &KvClient, ask: TxnRequest) -> Result<TxnResponse, Error> {
+    Box::pin(Txns::of(kv).txn(ask, &request())).await
 }
 
 impl Transaction {
-    pub(super) async fn begin(database: &Database) -> Result<Self, Error> {
+    pub(super) async fn begin(kv: &KvClient) -> Result<Self, Error> {
         let begin = TxnRequest::Begin {
             isolation: Isolation::Serializable,
             read_only: false,
@@ -43,8 +44,8 @@ impl Transaction {
             idle_timeout_ms: 0,
             run: 0,
         };
-        match send(database, begin).await? {
-            TxnResponse::Begun { txn, .. } => Ok(Self { database: database.clone(), id: txn, is_open: true }),
+        match send(kv, begin).await? {
+            TxnResponse::Begun { txn, .. } => Ok(Self { kv: kv.clone(), id: txn, is_open: true }),
             other => Err(unexpected(&other)),
         }
     }
@@ -59,7 +60,7 @@ impl Transaction {
     }
 
     async fn read(&self, op: TxnOp) -> Result<Option<Bytes>, Error> {
-        match send(&self.database, TxnRequest::Op { txn: self.id, op }).await? {
+        match send(&self.kv, TxnRequest::Op { txn: self.id, op }).await? {
             TxnResponse::Value(found) => Ok(found.map(|found| found.value)),
             other => Err(unexpected(&other)),
         }
@@ -68,7 +69,7 @@ impl Transaction {
     /// A later write of a key replaces an earlier one.
     pub(super) async fn write(&self, writes: Vec<TxnWrite>) -> Result<(), Error> {
         let count = writes.len();
-        match send(&self.database, TxnRequest::Op { txn: self.id, op: TxnOp::Writes(writes) }).await? {
+        match send(&self.kv, TxnRequest::Op { txn: self.id, op: TxnOp::Writes(writes) }).await? {
             TxnResponse::Upto(done) if done == count => Ok(()),
             other => Err(unexpected(&other)),
         }
@@ -76,7 +77,7 @@ impl Transaction {
 
     pub(super) async fn commit(mut self) -> Result<(), Error> {
         self.is_open = false;
-        match send(&self.database, TxnRequest::Commit { txn: self.id }).await? {
+        match send(&self.kv, TxnRequest::Commit { txn: self.id }).await? {
             TxnResponse::Outcome(TxnOutcome::Committed(_)) => Ok(()),
             TxnResponse::Outcome(TxnOutcome::Aborted(why)) => Err(Error::decoded(ErrorCode::Conflict, why)),
             _ => Err(Error::unknown("the outcome of the commit is unknown")),
@@ -87,9 +88,9 @@ impl Transaction {
 impl Drop for Transaction {
     fn drop(&mut self) {
         if let Some(runtime) = tokio::runtime::Handle::try_current().ok().filter(|_| self.is_open) {
-            let (database, txn) = (self.database.clone(), self.id);
+            let (kv, txn) = (self.kv.clone(), self.id);
             // If this fails, the idle timeout aborts it.
-            runtime.spawn(async move { drop(send(&database, TxnRequest::Abort { txn }).await) });
+            runtime.spawn(async move { drop(send(&kv, TxnRequest::Abort { txn }).await) });
         }
     }
 }

@@ -72,14 +72,14 @@ trandb_runtime::wire_message! {
 
 /// A coordinator's message. It ignores one for a transaction that it no longer has.
 #[derive(Debug)]
-pub(crate) struct SessionMessage {
+pub(crate) struct TxnMessage {
     pub(crate) txn: TxnId,
-    pub(crate) request: SessionRequest,
+    pub(crate) request: TxnAction,
 }
 
-/// See [`SessionMessage`].
+/// See [`TxnMessage`].
 #[derive(Debug)]
-pub(crate) enum SessionRequest {
+pub(crate) enum TxnAction {
     /// Executes an operation.
     Op(Box<TxnOp>, RequestContext, RpcReplyPort<Result<TxnResponse, Error>>),
     /// Commit, and count its round trips for the statement.
@@ -90,4 +90,4 @@ pub(crate) enum SessionRequest {
     Idle,
 }
 
-impl ractor::Message for SessionMessage {}
+impl ractor::Message for TxnMessage {}

@@ -11,7 +11,7 @@ mod turns;
 mod waiting_caller;
 
 pub(crate) use control::ControlMessage;
-pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, SessionMessage, SessionRequest};
+pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, TxnAction, TxnMessage};
 pub(crate) use oracle::{GrantSink, LocalOracle, OracleMessage, Waiter};
 pub(crate) use partition::{Begun, CheckpointStep, Fetched, LocalPartition, PartitionMessage, Written};
 pub(crate) use root::RootMessage;

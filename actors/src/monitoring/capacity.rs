@@ -1,6 +1,5 @@
 //! Collects the history of all nodes for the capacity forecast, and exports that as metrics.
 
-use super::now_ms;
 use crate::context::NodeContext;
 use futures_util::future::join_all;
 use metrics::gauge;
@@ -24,7 +23,7 @@ pub(super) async fn forecast(context: &NodeContext, days: u32) -> Result<Forecas
         )));
     }
 
-    let (system, time) = (context.system(), now_ms(context) / 1000);
+    let (system, time) = (context.system(), context.time.cluster_ms() / 1000);
     let is_other = |node: &NodeId| *node != context.node;
     let members = system.nodes.iter().filter(|(_, member)| !member.removed);
     let others: Vec<NodeId> = members.map(|(node, _)| *node).filter(is_other).collect();
@@ -33,7 +32,7 @@ pub(super) async fn forecast(context: &NodeContext, days: u32) -> Result<Forecas
         others.iter().map(|node| context.ask_other_node(*node, request.clone(), NODE_WAIT)).collect();
 
     let (mut histories, mut unreachable) =
-        (vec![context.metric_history.query(&usage_query(), time)?], Vec::new());
+        (vec![context.stats.metric_history.query(&usage_query(), time)?], Vec::new());
     for (node, response) in others.iter().zip(join_all(asked).await) {
         match response.and_then(|bytes| decode::<History>(&bytes)) {
             Ok(history) => histories.push(history),

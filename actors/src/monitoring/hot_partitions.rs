@@ -16,7 +16,7 @@ const SAMPLES_MIN: u32 = 3;
 
 /// The busiest partitions that this node leads, with all of their hot keys.
 pub(super) fn report(context: &NodeContext) -> HotPartitions {
-    let (local, observed) = (context.local.load_full(), context.observed.load_full());
+    let (local, observed) = (context.replicas.local.load_full(), context.stats.observed.load_full());
     let led = local.iter().filter(|(id, _)| context.leader(**id) == Some(context.node));
     let mut busiest: Vec<_> = led.map(|(id, replica)| (observed.rate(*id).0, *id, replica)).collect();
     busiest.retain(|(rate, ..)| *rate > 0);
@@ -40,7 +40,7 @@ fn hot_keys(context: &NodeContext, sample: Vec<EncodedKey>) -> Vec<HotKey> {
         *counts.entry(key).or_default() += 1;
     }
 
-    let table = context.routes.borrow().table.clone();
+    let table = context.routing_table();
     let named = |(key, samples): (EncodedKey, u32)| {
         let keyspace = table.keyspace_name(key.keyspace()).filter(|name| !is_hidden(name))?.to_owned();
         Some(HotKey { keyspace, key: Some(key), samples })

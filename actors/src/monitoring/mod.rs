@@ -17,15 +17,10 @@ use trandb_runtime::monitoring::MonitoringRequest;
 pub(crate) async fn serve(context: &Arc<NodeContext>, request: MonitoringRequest) -> Result<Bytes, Error> {
     Ok(Bytes::from(match request {
         MonitoringRequest::History(query) => {
-            encode(&context.metric_history.query(&query, now_ms(context) / 1000)?)
+            encode(&context.stats.metric_history.query(&query, context.time.cluster_ms() / 1000)?)
         }
         // The client's node removes the keys that its user may not read.
         MonitoringRequest::HotPartitions => encode(&hot_partitions::report(context)),
         MonitoringRequest::Forecast { days } => encode(&capacity::forecast(context, days).await?),
     }))
-}
-
-/// Cluster time, so that the points of all nodes line up.
-fn now_ms(context: &NodeContext) -> u64 {
-    context.cluster_clock.at(context.now()).unwrap_or_else(|| context.clock.now_ms())
 }

@@ -1,6 +1,6 @@
 //! Samples `/metrics` into the node's history, saves that, and renews the metrics of the forecast.
 
-use super::{capacity, now_ms};
+use super::capacity;
 use crate::context::NodeContext;
 use std::num::NonZero;
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ pub(crate) async fn record(context: Arc<NodeContext>, metrics: Render, directory
     let pool = Pool::threads("metric-history", 2, false);
     if let Some(directory) = directory.clone() {
         match pool.run(move || load_history(&directory)).await {
-            Ok(saved) => context.metric_history.restore(&saved, now_ms(&context) / 1000),
+            Ok(saved) => context.stats.metric_history.restore(&saved, context.time.cluster_ms() / 1000),
             Err(error) => tracing::warn!(%error, "the history of the metrics is lost, and starts again"),
         }
     }
@@ -53,7 +53,7 @@ async fn sample(context: &NodeContext, metrics: Render, pool: &Pool) {
     let cores = context.config.node.worker_threads().min(machine);
     let mut readings = NodeReadings { cores, ..NodeReadings::default() };
     loop {
-        (readings.time, readings.uptime) = (now_ms(context) / 1000, context.now());
+        (readings.time, readings.uptime) = (context.time.cluster_ms() / 1000, context.time.now());
         readings.nodes = context.system().nodes.values().filter(|node| !node.removed).count();
         let render = metrics.clone();
         let sampled = pool.run(move || {
@@ -62,18 +62,18 @@ async fn sample(context: &NodeContext, metrics: Render, pool: &Pool) {
         });
         let mut periods = 1;
         if let Ok((snapshot, bytes)) = sampled.await {
-            context.metric_history.record(snapshot);
+            context.stats.metric_history.record(snapshot);
             periods += (bytes / TEXT_BYTES_PER_PERIOD) as u64;
         }
 
         // The timers in between measure how long the node's tasks wait for a core.
         let interval = INTERVAL_SECONDS_MAX.min(periods * MetricHistory::PERIOD_SECONDS);
         loop {
-            let due = Instant::now() + Duration::from_millis(1000 - now_ms(context) % 1000);
+            let due = Instant::now() + Duration::from_millis(1000 - context.time.cluster_ms() % 1000);
             sleep_until(due).await;
             readings.timers += 1;
             readings.timer_delay += due.elapsed();
-            if now_ms(context) / 1000 / interval != readings.time / interval {
+            if context.time.cluster_ms() / 1000 / interval != readings.time / interval {
                 break;
             }
         }
@@ -85,9 +85,9 @@ async fn save_and_forecast(context: &NodeContext, directory: Option<PathBuf>, po
     let mut has_failed = false;
     for round in (0..SAVES_PER_FORECAST).cycle() {
         // The last free space is left to the log.
-        let is_writable = !context.storage.is_short() && context.log_write_error().is_none();
+        let is_writable = !context.disk.load.is_short() && context.log_write_error().is_none();
         if let Some(directory) = directory.clone().filter(|_| is_writable) {
-            let resolutions = context.metric_history.export();
+            let resolutions = context.stats.metric_history.export();
             let failure = pool.run(move || save_history(&directory, resolutions)).await.err();
             if let Some(error) = failure.as_ref().filter(|_| !has_failed) {
                 tracing::warn!(%error, "the history of the metrics cannot be saved");

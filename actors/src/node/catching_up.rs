@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The interval between checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Sets [`NodeContext::caught_up`] once that is true.
+/// Sets [`Lifecycle::caught_up`](crate::context::Lifecycle::caught_up) once that is true.
 pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>) {
     while !has_caught_up(&context, &machine) {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -26,20 +26,22 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
     }
     super::upgrade::finalize_if_alone(&context).await;
     super::first_admin::create(&context).await;
-    context.caught_up.set(()).expect("only this task sets it");
+    context.lifecycle.caught_up.set(()).expect("only this task sets it");
     super::upgrade::warn_about_logins(&context).await;
 }
 
 /// Keeps the listeners closed for a moment, so that the first clients of a healthy cluster are not refused.
 pub(super) async fn wait(context: &NodeContext) {
     let patience = Duration::from_millis(context.live.get().limits.leader_wait_ms);
-    if tokio::time::timeout(patience, context.caught_up.wait()).await.is_err() {
+    if tokio::time::timeout(patience, context.lifecycle.caught_up.wait()).await.is_err() {
         tracing::info!("data is unavailable until the node has caught up with the system group");
     }
 }
 
 fn has_caught_up(context: &NodeContext, machine: &SystemMachine) -> bool {
-    let Some((Some(leader), term)) = context.system_group.core(|group| (group.leader(), group.term())) else {
+    let Some((Some(leader), term)) =
+        context.replicas.system_group.core(|group| (group.leader(), group.term()))
+    else {
         return false;
     };
     // An entry of this term follows everything that earlier leaders committed. The leader's epoch covers its own changes.

@@ -29,18 +29,18 @@ pub const ENGINE_FREE_BYTES: u64 = 64 << 20;
 
 /// Runs until the node stops.
 pub(super) async fn watch_log(context: Arc<NodeContext>) {
-    let mut full = context.log_full.clone();
+    let mut full = context.disk.log_full.clone();
     while full.wait_for(Option::is_some).await.is_ok() {
-        context.notify_router(RouterMessage::Publish);
-        let local: Vec<PartitionId> = context.local.load().keys().copied().collect();
-        for actor in local.into_iter().filter_map(|id| context.partition(id)) {
+        context.actors.notify_router(RouterMessage::Publish);
+        let local: Vec<PartitionId> = context.replicas.local.load().keys().copied().collect();
+        for actor in local.into_iter().filter_map(|id| context.replicas.actor(id)) {
             // An actor that has died has already dropped its waiting callers.
             let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));
         }
         if full.wait_for(Option::is_none).await.is_err() {
             return;
         }
-        context.notify_router(RouterMessage::Publish);
+        context.actors.notify_router(RouterMessage::Publish);
     }
 }
 
@@ -55,9 +55,9 @@ pub(super) async fn watch_engine(context: Arc<NodeContext>, directory: PathBuf) 
                 && !is_read_only(&directory))
         };
         // The engine's thread ends only when the node stops.
-        if context.engine.run(check).await.is_ok_and(|can_reopen| can_reopen) {
+        if context.disk.engine.run(check).await.is_ok_and(|can_reopen| can_reopen) {
             tracing::error!("the storage engine has failed; the node must restart and recover from disk");
-            context.fail_node(Fatal::engine());
+            context.lifecycle.fail(Fatal::engine());
             return;
         }
     }

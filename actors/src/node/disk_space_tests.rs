@@ -1,7 +1,7 @@
 //! Tests of a single node whose disk fills up or fails to sync.
 
 use super::{DiskWork, NodeOptions, RunningNode, StartError, StorageSource};
-use crate::database::RequestContext;
+use crate::status::StatusReader;
 use crate::testing;
 use crate::testing::write;
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Timestamp};
@@ -27,7 +28,7 @@ fn options(disk: &SimDisk) -> NodeOptions {
 
 pub(super) async fn execute(node: &RunningNode, op: KeyOp, within: Duration) -> Result<KeyResult, Error> {
     let context = RequestContext::until(Instant::now() + within);
-    node.database().execute(vec![op], &context).await.remove(0).result
+    node.kv().execute(vec![op], &context).await.remove(0).result
 }
 
 pub(super) async fn put(node: &RunningNode, key: &str) -> Result<KeyResult, Error> {
@@ -49,7 +50,7 @@ pub(super) async fn eventually(what: &str, mut is: impl FnMut() -> bool) {
 }
 
 pub(super) fn reasons(node: &RunningNode) -> String {
-    node.database().health().reasons.join(", ")
+    StatusReader::of(node.kv()).health().reasons.join(", ")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,7 +75,7 @@ async fn full_disk_rejects_only_writes_and_reports_why() {
     }
 
     disk.fill(None);
-    eventually("the node is ready again", || node.database().health().ready).await;
+    eventually("the node is ready again", || StatusReader::of(node.kv()).health().ready).await;
     put(&node, "after").await.unwrap();
     assert!(!is_there(&node, "while full").await);
     // A write that waited for free space has been applied since.

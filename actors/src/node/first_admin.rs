@@ -1,8 +1,9 @@
 //! The administrator that `auth.admin_password` declares. No client is served before the cluster has a user.
 
 use super::StartError;
+use crate::admin::UserAdmin;
 use crate::context::NodeContext;
-use crate::database::Database;
+use crate::kv::KvClient;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -19,9 +20,10 @@ pub(super) async fn create(context: &Arc<NodeContext>) {
     let (auth, mut system) = (&context.config.auth, context.system.subscribe());
     while auth.declares_admin() && context.system().access.users.is_empty() {
         let request = RequestContext::until(Instant::now() + DEADLINE);
-        let database = Database::new(context.clone());
-        let created =
-            database.create_first_admin(&auth.admin_user, auth.admin_password.expose(), &request).await;
+        let kv = KvClient::new(context.clone());
+        let created = UserAdmin::of(&kv)
+            .create_first_admin(&auth.admin_user, auth.admin_password.expose(), &request)
+            .await;
 
         // Another node may have been first.
         let has_users = timeout(RETRY, system.wait_for(|state| !state.access.users.is_empty())).await.is_ok();
@@ -40,10 +42,10 @@ pub(super) async fn wait(context: &NodeContext) -> Result<(), StartError> {
     if !context.config.auth.declares_admin() || !context.system_to_reach().access.users.is_empty() {
         return Ok(());
     }
-    let mut failed = context.failed.subscribe();
+    let mut failed = context.lifecycle.failed.subscribe();
     tokio::select! {
         biased;
         Ok(why) = failed.wait_for(Option::is_some) => Err(StartError::Failed(why.clone().expect("was waited for"))),
-        _ = context.caught_up.wait() => Ok(()),
+        _ = context.lifecycle.caught_up.wait() => Ok(()),
     }
 }

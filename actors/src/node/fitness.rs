@@ -1,7 +1,7 @@
 //! Evaluates this node's fitness, publishes the verdict, and transfers leadership away while the node is unfit.
 
 use super::handover::step_aside;
-use crate::context::NodeContext;
+use crate::context::{NodeContext, NodeDisk};
 use crate::mailboxes::{LocalPartition, PartitionMessage, RouterMessage};
 use metrics::gauge;
 use std::sync::Arc;
@@ -37,49 +37,50 @@ async fn judge(context: &NodeContext, announce: watch::Sender<bool>) {
     export(None);
     loop {
         let sample = sample(context);
-        let (verdict, before) = (fitness.judge(context.uptime_ms(), sample), context.unfit());
+        let (verdict, before) = (fitness.judge(context.time.uptime_ms(), sample), context.lifecycle.unfit());
         if verdict != before {
             publish(context, verdict);
             announce.send_replace(verdict.is_some());
         }
-        if std::mem::replace(&mut was_short, context.storage.is_short()) != was_short {
-            context.notify_router(RouterMessage::Publish);
+        if std::mem::replace(&mut was_short, context.disk.load.is_short()) != was_short {
+            context.actors.notify_router(RouterMessage::Publish);
         }
         if matches!(verdict, Some(Unfit::DiskSlow | Unfit::Probation))
             && sample.syncs == 0
-            && context.log.queued_bytes() == 0
+            && context.disk.log.queued_bytes() == 0
         {
-            probe(context);
+            probe(&context.disk);
         }
         sleep(INTERVAL).await;
     }
 }
 
 fn sample(context: &NodeContext) -> Sample {
-    let syncs = context.log.syncs().take(Duration::from_millis(context.config.storage.slow_sync_ms));
-    let is_full = context.log_full.borrow().is_some() || context.storage.is_full();
+    let syncs = context.disk.log.syncs().take(Duration::from_millis(context.config.storage.slow_sync_ms));
+    let is_full = context.disk.log_full.borrow().is_some() || context.disk.load.is_full();
     Sample {
         syncs: syncs.count,
         slow_syncs: syncs.slow,
         slow_ms: syncs.slow_time.as_millis() as u64,
         pending_ms: syncs.pending.as_millis() as u64,
         disk: context
-            .is_disk_read_only()
+            .disk
+            .is_read_only()
             .then_some(Unfit::DiskReadOnly)
             .or(is_full.then_some(Unfit::DiskFull)),
-        is_memory_full: context.memory.is_full(),
+        is_memory_full: context.budgets.memory.is_full(),
     }
 }
 
 fn publish(context: &NodeContext, verdict: Option<Unfit>) {
-    context.unfit.store(verdict.map(Arc::new));
+    context.lifecycle.unfit.store(verdict.map(Arc::new));
     export(verdict);
     match verdict {
         Some(reason) => tracing::warn!(%reason, "the node is unfit to lead"),
         None => tracing::info!("the node is fit to lead again"),
     }
-    context.notify_router(RouterMessage::Publish);
-    for actor in context.local.load().values().filter_map(|replica| replica.actor()) {
+    context.actors.notify_router(RouterMessage::Publish);
+    for actor in context.replicas.local.load().values().filter_map(|replica| replica.actor()) {
         // An actor that has died reads the verdict itself after its restart.
         let _ = actor.cast(PartitionMessage::Local(LocalPartition::Wake));
     }
@@ -92,9 +93,9 @@ fn export(verdict: Option<Unfit>) {
 }
 
 /// Makes an idle log sync, so that the verdict follows the disk. The record drops a group that never exists.
-fn probe(context: &NodeContext) {
+fn probe(disk: &NodeDisk) {
     let (group, payload) = (PartitionId(u32::MAX), bytes::Bytes::new());
     let record = Record { group, kind: RecordKind::Dropped, term: 0, index: 0, payload };
     // The next sample tries again.
-    let _ = context.log.submit(vec![record], Box::new(drop));
+    let _ = disk.log.submit(vec![record], Box::new(drop));
 }

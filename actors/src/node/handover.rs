@@ -1,7 +1,7 @@
 //! Transfers leadership away from a node that is stopping or unfit.
 
 use crate::context::NodeContext;
-use crate::mailboxes::{ControlCall, ControlMessage};
+use crate::mailboxes::ControlCall;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,8 +102,8 @@ fn successors(context: &NodeContext) -> BTreeSet<NodeId> {
 
 /// Transfers a group's leadership, and returns the group when the attempt has ended.
 async fn transfer(context: &NodeContext, group: PartitionId, to: NodeId) -> PartitionId {
-    let make = move |reply| ControlMessage::Control(ControlCall::Transfer { group, to }, reply);
-    let why = match context.hub.call(context.node, "control", TRANSFER_MAX, 64, make).await {
+    let call = ControlCall::Transfer { group, to };
+    let why = match context.call_control(context.node, call, TRANSFER_MAX, 64).await {
         Ok(Ok(_)) => return group,
         Ok(Err(why)) => why,
         Err(error) => error.to_string(),

@@ -1,6 +1,6 @@
 //! Kills supervised actors, for tests of the supervisors. Only debug builds have a route to it.
 
-use crate::mailboxes::{PartitionMessage, SessionMessage, SystemMessage};
+use crate::mailboxes::{PartitionMessage, SystemMessage, TxnMessage};
 use crate::replica::ReplicasMessage;
 use crate::wal::WalMessage;
 use ractor::{ActorCell, ActorId};
@@ -36,7 +36,7 @@ pub(super) fn kill_actors(
 
 fn kind_by_mailbox(actor: &ActorCell) -> &'static str {
     let kinds = [
-        ("coordinator", TypeId::of::<SessionMessage>()),
+        ("coordinator", TypeId::of::<TxnMessage>()),
         ("group", TypeId::of::<SystemMessage>()),
         ("partition", TypeId::of::<PartitionMessage>()),
         ("replicas", TypeId::of::<ReplicasMessage>()),

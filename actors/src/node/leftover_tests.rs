@@ -1,12 +1,12 @@
 //! Checks that a stopped node leaks nothing in its process.
 
 use super::StorageSource;
-use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_runtime::disk::SimDisk;
 
 /// Cancelled tasks may take a moment to end.
@@ -28,12 +28,10 @@ async fn stopped_node_leaks_nothing() {
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = RequestContext::until(Instant::now() + Duration::from_secs(20));
-    for done in
-        node.database().execute((0..8).map(|at| write(&format!("k{at}"), 100)).collect(), &context).await
-    {
+    for done in node.kv().execute((0..8).map(|at| write(&format!("k{at}"), 100)).collect(), &context).await {
         done.result.unwrap();
     }
-    let replicas: Vec<_> = node.context.local.load().values().map(Arc::downgrade).collect();
+    let replicas: Vec<_> = node.context.replicas.local.load().values().map(Arc::downgrade).collect();
     assert_eq!(replicas.len(), 4);
     let context = Arc::downgrade(&node.context);
     node.shutdown().await;

@@ -38,7 +38,7 @@ pub(super) async fn admit(
         return Answer::Removed;
     }
     if system.instances().get(&node) == Some(&instance) {
-        context.notify_router(RouterMessage::Moved(node, addresses.peer.clone()));
+        context.actors.notify_router(RouterMessage::Moved(node, addresses.peer.clone()));
     }
     let leader = context.leader(PartitionId::SYSTEM);
     if leader == Some(context.node)
@@ -63,7 +63,7 @@ pub(super) async fn admit(
     } else if is_planted(Planted::TakesInAnybody) {
         SystemCommand::Join { instance, node, addresses }
     } else {
-        let now_ms = context.clock.now_ms();
+        let now_ms = context.time.clock.now_ms();
         match system.admission(instance, &peer, &shown, now_ms) {
             Err(why) => return Answer::Uninvited(how_to_invite(context, &system, instance, &why)),
             Ok(Admission::Successor(id) | Admission::Invited(_, Some(id))) if is_up(context, id) => {
@@ -153,7 +153,7 @@ pub(super) async fn handle_rollback(context: Arc<NodeContext>) {
         && let Some(why) = &*why
     {
         tracing::error!(peer = %why.peer, known = why.known, has = why.has, "this node's log is shorter than a peer has seen it (data directory restored from an older copy?)");
-        context.fail_node(Fatal::reverted(why));
+        context.lifecycle.fail(Fatal::reverted(why));
     }
 }
 
@@ -182,7 +182,7 @@ pub(super) async fn catch_up(context: Arc<NodeContext>) {
             Ok(Answer::Discovered { members, .. }) => {
                 let peers = members.into_iter().map(|(node, addresses)| (node, addresses.peer));
                 let peers = peers.filter(|(node, peer)| *node != context.node && !peer.is_empty()).collect();
-                context.notify_router(RouterMessage::Members(epoch, peers));
+                context.actors.notify_router(RouterMessage::Members(epoch, peers));
             }
             Ok(other) => tracing::debug!(at, ?other, "the members were not told"),
             Err(error) => tracing::debug!(at, %error, "the members were not told"),
@@ -294,7 +294,7 @@ async fn announce_to(context: &NodeContext, door: &str, addresses: &NodeAddresse
     match context.hub.ask(door, ask).await {
         Ok(Answer::Removed) => {
             tracing::error!(door, "this node was removed from the cluster");
-            context.fail_node(Fatal::removed(context.node));
+            context.lifecycle.fail(Fatal::removed(context.node));
         }
         Ok(answer) => tracing::debug!(door, ?answer, "it was said where this node is"),
         Err(error) => tracing::debug!(door, %error, "it was not said where this node is"),

@@ -11,10 +11,10 @@ async fn unchanged_join_request_writes_no_log_entry() {
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    let context = node.database().context();
+    let context = &node.kv().context;
     let before = context.system();
     let NodeInfo { instance, addresses, .. } = before.nodes[&context.node].clone();
-    let entries = || context.system_group.core(|group| group.last().index).unwrap_or(0);
+    let entries = || context.replicas.system_group.core(|group| group.last().index).unwrap_or(0);
 
     let had = entries();
     for _ in 0..TIMES {

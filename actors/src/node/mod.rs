@@ -38,6 +38,7 @@ mod storage;
 mod tasks;
 mod upgrade;
 
+use crate::context::Principal;
 use handover::hand_over;
 
 pub use crate::context::Fatal;
@@ -48,7 +49,6 @@ pub use recovery::{Recovery, RecoveryError};
 pub use status::NodeStatus;
 
 use crate::context::NodeContext;
-use crate::database::Database;
 use crate::mailboxes::RootMessage;
 use forming::JoinHandler;
 use futures_util::future::BoxFuture;
@@ -132,7 +132,8 @@ pub struct OpenedNode {
 /// A member of a cluster whose actors run.
 pub struct RunningNode {
     context: Arc<NodeContext>,
-    database: Database,
+    #[cfg(test)]
+    kv: crate::kv::KvClient,
     addresses: Addresses,
     cluster: ClusterId,
     /// Whether its data directory belonged to no cluster before this start.
@@ -265,9 +266,10 @@ impl OpenedNode {
             let Self { beginning, mut parts } = self;
             let (status, is_new) = (beginning.status.clone(), beginning.storage.identity().cluster.is_none());
             match beginning.start_actors(&mut parts, sql).await {
-                Ok(Serving { context, database, addresses, failed, cluster, storage }) => Ok(RunningNode {
+                Ok(Serving { context, addresses, failed, cluster, storage }) => Ok(RunningNode {
+                    #[cfg(test)]
+                    kv: crate::kv::KvClient::new(context.clone()),
                     context,
-                    database,
                     addresses,
                     cluster,
                     is_new,
@@ -291,7 +293,7 @@ impl RunningNode {
     /// The database for protocols and SQL.
     #[inline(never)]
     pub fn backend(&self) -> Arc<dyn Backend> {
-        Arc::new(self.database.clone())
+        crate::database::backend(Principal::Client, self.context.clone())
     }
 
     /// Its data directory, if it has one.
@@ -340,9 +342,9 @@ impl RunningNode {
         self.context.node
     }
 
-    /// The database, for callers in this process.
-    pub fn database(&self) -> &Database {
-        &self.database
+    #[cfg(test)]
+    pub(crate) fn kv(&self) -> &crate::kv::KvClient {
+        &self.kv
     }
 
     /// Waits until the node has failed, and returns the reason.
@@ -378,7 +380,7 @@ impl RunningNode {
             let _ = protocol.await;
         }
         self.parts.end().await;
-        if self.context.started.elapsed() > self.context.owed_lease
+        if self.context.time.started.elapsed() > self.context.replicas.owed_lease
             && let Err(error) = self.storage.shorten_recorded_lease(self.context.config.raft.election_max_ms)
         {
             tracing::warn!(%error, "cannot record the lease duration; the next start will wait for leases that have already expired");

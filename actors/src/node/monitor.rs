@@ -1,9 +1,10 @@
 //! Detects stalled groups, and exports what `/readyz` reports as gauges.
 
 use crate::context::{NodeContext, Sweep};
-use crate::database::Database;
 use crate::group_health::GroupHealth;
+use crate::kv::KvClient;
 use crate::mailboxes::RouterMessage;
+use crate::status::StatusReader;
 use metrics::gauge;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,20 +17,20 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until the node stops.
 pub(super) async fn watch(context: Arc<NodeContext>) {
-    let database = Database::new(context.clone());
+    let kv = KvClient::new(context.clone());
     let (mut stalls, mut sweep) = (Stalls::default(), Sweep::new(&context));
     loop {
-        let stalled = stalls.observe(context.uptime_ms(), waiting_groups(&context));
+        let stalled = stalls.observe(context.time.uptime_ms(), waiting_groups(&context));
         let ids: Vec<PartitionId> = stalled.iter().copied().collect();
-        if context.replica_health.set_stalled(stalled) {
+        if context.replicas.health.set_stalled(stalled) {
             sweep.hurry();
-            context.notify_router(RouterMessage::Publish);
+            context.actors.notify_router(RouterMessage::Publish);
             if !ids.is_empty() {
                 tracing::warn!(partitions = names(&ids), "replication is stalled");
             }
         }
         if sweep.is_due(&context) {
-            export(&context, &database);
+            export(&context, &kv);
         }
         tokio::time::sleep(INTERVAL).await;
     }
@@ -37,11 +38,11 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
 
 /// The applied index of each group that this node leads, hears a majority of, and has unapplied entries for.
 fn waiting_groups(context: &NodeContext) -> Vec<(PartitionId, u64)> {
-    let local = context.local.load_full();
+    let local = context.replicas.local.load_full();
     let waiting = |id| {
-        let applied = context.with_group(id, |group| {
+        let applied = context.replicas.with_group(id, |group| {
             let applied = group.applied().index;
-            (group.leads() && !group.is_cut_off(context.now()) && group.last().index > applied)
+            (group.leads() && !group.is_cut_off(context.time.now()) && group.last().index > applied)
                 .then_some(applied)
         });
         Some((id, applied??))
@@ -50,8 +51,8 @@ fn waiting_groups(context: &NodeContext) -> Vec<(PartitionId, u64)> {
     std::iter::once(PartitionId::SYSTEM).chain(awake).filter_map(waiting).collect()
 }
 
-fn export(context: &NodeContext, database: &Database) {
-    let health = database.health();
+fn export(context: &NodeContext, kv: &KvClient) {
+    let health = StatusReader::of(kv).health();
     gauge!("trandb_ready").set(u8::from(health.ready));
     gauge!("trandb_partitions_unavailable").set(health.partitions.nothing);
     gauge!("trandb_partitions_read_only").set(health.partitions.reads_only);
@@ -67,13 +68,13 @@ fn export(context: &NodeContext, database: &Database) {
 
 #[cfg(test)]
 mod tests {
-    use crate::database::RequestContext;
     use crate::node::{DiskWork, StorageSource};
     use crate::testing;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::time::Duration;
     use tokio::time::{Instant, sleep};
+    use trandb_backend::RequestContext;
     use trandb_cluster::health::STALL_MS;
     use trandb_runtime::disk::SimDisk;
 
@@ -92,16 +93,15 @@ mod tests {
 
         hangs.store(true, Ordering::Relaxed);
         let soon = RequestContext::until(Instant::now() + Duration::from_millis(100));
-        node.database().execute(vec![testing::write("key", 1)], &soon).await;
+        node.kv().execute(vec![testing::write("key", 1)], &soon).await;
         let deadline = Instant::now() + Duration::from_secs(30);
-        while !node
-            .database()
+        while !StatusReader::of(node.kv())
             .health()
             .reasons
             .iter()
             .any(|reason| reason.starts_with("replication is stalled"))
         {
-            assert!(Instant::now() < deadline, "{:?}", node.database().health());
+            assert!(Instant::now() < deadline, "{:?}", StatusReader::of(node.kv()).health());
             sleep(Duration::from_millis(50)).await;
         }
 

@@ -2,6 +2,7 @@
 
 use super::disk_space_tests::{eventually, execute, is_there, put, reasons};
 use super::{DiskWork, NodeOptions, StorageSource};
+use crate::status::StatusReader;
 use crate::testing;
 use crate::testing::write;
 use std::time::Duration;
@@ -50,7 +51,7 @@ async fn read_only_disk_rejects_only_writes_and_reports_why() {
         } else {
             node
         };
-        eventually("the node is ready again", || node.database().health().ready).await;
+        eventually("the node is ready again", || StatusReader::of(node.kv()).health().ready).await;
         put(&node, "after").await.unwrap();
         assert!(is_there(&node, "before").await && !is_there(&node, "while read-only").await);
         if is_refused {

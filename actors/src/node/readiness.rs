@@ -31,7 +31,7 @@ const QUESTIONS_MAX: usize = 32;
 
 /// Publishes the groups whose replicas are behind, until there are none.
 pub(super) async fn watch(context: Arc<NodeContext>) {
-    context.caught_up.wait().await;
+    context.lifecycle.caught_up.wait().await;
     let mut placement = Placement::of(&context.system(), context.node);
     let mut current = BTreeSet::new();
     loop {
@@ -49,15 +49,16 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
 
         let groups = std::iter::once(PartitionId::SYSTEM).chain(placement.here.keys().copied());
         let is_current = |id: PartitionId| id.is_system() || current.contains(&id);
-        let abstains = |id| context.with_group(id, |group| group.has_votes(context.now())) == Some(false);
+        let abstains =
+            |id| context.replicas.with_group(id, |group| group.has_votes(context.time.now())) == Some(false);
         let behind: Vec<_> = groups
             .filter(|&id| !is_current(id) || abstains(id) || placement.awaits_vote(&context, id))
             .collect();
         let is_done = behind.is_empty();
-        context.replica_health.set_behind(behind);
+        context.replicas.health.set_behind(behind);
         if is_done {
             tracing::info!("the replicas on this node have caught up");
-            return context.notify_router(RouterMessage::Publish);
+            return context.actors.notify_router(RouterMessage::Publish);
         }
         sleep(INTERVAL).await;
     }
@@ -100,7 +101,7 @@ impl Placement {
 
     /// Whether the controller gives this node a vote in the group without waiting to see whether it stays.
     fn awaits_vote(&self, context: &NodeContext, id: PartitionId) -> bool {
-        let Some(membership) = context.with_group(id, |group| group.membership().clone()) else {
+        let Some(membership) = context.replicas.with_group(id, |group| group.membership().clone()) else {
             return true;
         };
         let members = membership.members();
@@ -123,9 +124,9 @@ impl Placement {
 
 /// Returns the partition if its replica here has what its leader has.
 async fn caught_up(context: Arc<NodeContext>, id: PartitionId) -> Option<PartitionId> {
-    let leader = context.with_group(id, |group| group.leader())??;
+    let leader = context.replicas.with_group(id, |group| group.leader())??;
     if leader == context.node {
-        return context.with_group(id, |group| group.is_ready_leader())?.then_some(id);
+        return context.replicas.with_group(id, |group| group.is_ready_leader())?.then_some(id);
     }
 
     let target = digest(&context, leader, id, None).await.ok()?.applied;
@@ -133,6 +134,7 @@ async fn caught_up(context: Arc<NodeContext>, id: PartitionId) -> Option<Partiti
     // A leader that has just restarted may not have applied its own log yet.
     let has_reached = || {
         context
+            .replicas
             .with_group(id, |group| group.applied().index >= target && group.applied().term == group.term())
     };
     while !has_reached()? {

@@ -8,13 +8,13 @@ use crate::context::Fatal;
 use crate::context::{NodeContext, watch_exits};
 use crate::control::NodeControl;
 use crate::controller::ControllerActor;
-use crate::database::{CoordinatorsActor, coordinators};
 use crate::jobs::JobsActor;
 use crate::mailboxes::{COORDINATORS, RootMessage, RouterMessage, Turns};
 use crate::oracle::OracleActor;
 use crate::replica::{ReplicasActor, ReplicasArguments, ReplicasMessage, SystemMachine};
 use crate::router::RouterActor;
 use crate::supervise::Restarts;
+use crate::txn::CoordinatorsActor;
 use crate::wal::{Log, WalActor, WalMessage, WalSink};
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::collections::BTreeMap;
@@ -137,7 +137,8 @@ impl Actor for RootActor {
             sql: None,
             log_failed: log_failed.clone(),
         };
-        root.start_task(Task::new("turns", OnFailure::StopNode, &context.turns, Turns::run), &me).await?;
+        root.start_task(Task::new("turns", OnFailure::StopNode, &context.replicas.turns, Turns::run), &me)
+            .await?;
         for child in Child::INITIAL {
             root.spawn(child, &me).await?;
         }
@@ -217,7 +218,7 @@ impl Actor for RootActor {
             tracing::error!(why, "fatal error, the node is stopping");
             // A failed log makes actors die, possibly before the log's failure has been reported.
             let fatal = root.log_failed.borrow().as_ref().map_or_else(|| Fatal::actor(why), Fatal::log);
-            root.context.fail_node(fatal);
+            root.context.lifecycle.fail(fatal);
         }
         Ok(())
     }
@@ -255,7 +256,7 @@ impl Root {
     /// Fails if the child has died too often.
     fn count_restart(&mut self, name: &'static str, why: &str) -> Result<(), String> {
         tracing::error!(actor = name, why, "an actor failed and is being restarted");
-        self.context.gauges.restarted(name);
+        self.context.stats.gauges.restarted(name);
         self.restarts
             .count(name, tokio::time::Instant::now())
             .map_err(|too_often| format!("{too_often}; last: {why}"))
@@ -291,13 +292,13 @@ impl Root {
             Child::Router => {
                 let (actor, _task) =
                     Actor::spawn_linked(None, RouterActor, context.clone(), supervisor).await?;
-                context.router.store(Arc::new(Some(actor.clone())));
+                context.actors.router.store(Arc::new(Some(actor.clone())));
                 actor.get_cell()
             }
             Child::Oracle => {
                 let (actor, _task) =
                     Actor::spawn_linked(None, OracleActor, context.clone(), supervisor).await?;
-                context.oracle.store(Arc::new(Some(actor.clone())));
+                context.actors.oracle.store(Arc::new(Some(actor.clone())));
                 context.hub.register("oracle", actor.clone());
                 actor.get_cell()
             }
@@ -310,11 +311,11 @@ impl Root {
             Child::Coordinators => {
                 let (actor, _task) =
                     Actor::spawn_linked(None, CoordinatorsActor, context.clone(), supervisor).await?;
-                context.coordinators.store(Arc::new(Some(actor.clone())));
+                context.actors.coordinators.store(Arc::new(Some(actor.clone())));
                 let (node, supervisor) = (Arc::downgrade(&context), actor.clone());
                 context.hub.register_with(COORDINATORS, actor.get_cell(), move |message| {
                     if let Some(context) = node.upgrade() {
-                        coordinators::deliver(&context, &supervisor, message);
+                        crate::txn::deliver(&context, &supervisor, message);
                     }
                 });
                 actor.get_cell()
@@ -338,7 +339,7 @@ async fn watch_log(mut log: watch::Receiver<Option<WalError>>, context: Arc<Node
     if let Ok(error) = log.wait_for(Option::is_some).await {
         let error = error.as_ref().expect("waited for");
         tracing::error!(%error, "fatal error: the write-ahead log has failed");
-        context.fail_node(Fatal::log(error));
+        context.lifecycle.fail(Fatal::log(error));
     }
 }
 
@@ -349,7 +350,7 @@ async fn watch_map(context: Arc<NodeContext>) {
         // Also on the first iteration: the log may have been replayed between the router's start and this task's. A restarted node that
         // missed that change would know no peers, and so would never receive another.
         system.borrow_and_update();
-        context.notify_router(RouterMessage::MapChanged);
+        context.actors.notify_router(RouterMessage::MapChanged);
         if system.changed().await.is_err() {
             return;
         }
@@ -363,7 +364,7 @@ async fn watch_gossip(context: Arc<NodeContext>) {
         let news = Arc::new(heard.borrow_and_update().clone());
         // The router reads the gossip of all peers each time, so a large cluster collects changes for longer.
         let pause = Duration::from_millis(news.len() as u64 / 8 * 16);
-        context.notify_router(RouterMessage::Heard(news));
+        context.actors.notify_router(RouterMessage::Heard(news));
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
@@ -388,7 +389,7 @@ async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessa
             tracing::info!(peer = %found, "a peer is up");
             let _ = replicas.cast(ReplicasMessage::PeerFound(*found));
             // The peer has missed everything published before its link was established.
-            context.notify_router(RouterMessage::Publish);
+            context.actors.notify_router(RouterMessage::Publish);
         }
         up = now;
         if states.changed().await.is_err() {

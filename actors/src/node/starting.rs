@@ -13,19 +13,23 @@ use super::{
     upgrade,
 };
 use crate::alarms::Alarms;
+use crate::closed_timestamps::Publisher;
 use crate::context::{
-    ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
+    ActorRefs, AuthState, Budgets, ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, JobResources,
+    Lifecycle, LocalReplicas, Memory, Meters, NodeContext, NodeDisk, NodeStats, NodeTime, ReplicaHealth,
     SignIns, StorageLoad, SystemGroup, Timestamps, Transactions, VersionFence, publish_loads, watch_clocks,
     watch_cpu, watch_memory, watch_storage,
 };
-use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
+use crate::kv::KvClient;
 use crate::large;
 use crate::large::LargeWrites;
 use crate::mailboxes::Turns;
 use crate::replica::{SystemMachine, checkpoint_loop};
 use crate::retention::keep_log_short;
 use crate::snapshot_throttle::SnapshotThrottle;
+use crate::sql_peers::ANNOUNCEMENTS_MAX;
+use crate::txn::{Resolver, TxnIds};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -73,7 +77,7 @@ pub(super) struct Starting {
 /// A started node, apart from its [`Parts`].
 pub(super) struct Serving {
     pub(super) context: Arc<NodeContext>,
-    pub(super) database: Database,
+
     pub(super) addresses: Addresses,
     pub(super) failed: watch::Receiver<Option<Fatal>>,
     pub(super) cluster: ClusterId,
@@ -117,78 +121,92 @@ impl Starting {
         let context = Arc::new(NodeContext {
             node: view.me,
             instance,
-            version_fence,
             hub: hub.clone(),
-            snapshot_throttle: SnapshotThrottle::new(),
-            fetch_turn: Semaphore::new(1),
-            changing: Mutex::default(),
-            timestamps: Timestamps::default(),
-            granted: Granted::default(),
-            closed: Default::default(),
-            clock: self.clock,
-            cluster_clock: ClusterClock::default(),
-            replica_health: ReplicaHealth::default(),
             random: self.random,
-            engine: storage.engine(),
-            runs: storage.runs(),
-            storage: StorageLoad::new(
-                config.node.ephemeral || config.storage.engine.named() == Some(EngineKind::Memory),
-            ),
-            turns,
-            log_reader: storage.reader(),
-            log_full,
-            log: writer,
-            unfit: ArcSwapOption::default(),
-            accounts: Default::default(),
-            started,
-            started_since_boot: self.started_since_boot,
-            owed_lease: self.owed_lease,
-            checkpoint_turn: Semaphore::new(1),
-            large_writes: LargeWrites::new(large::at_once(config.node.worker_threads())),
-            memory,
-            headroom: Arc::new(Headroom::new(self.memory_bytes, self.meter.clone())),
-            gauges: Gauges::default(),
-            metric_history: Default::default(),
-            alarms: Alarms::default(),
             sql,
             announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),
-            failed: watch::Sender::new(None),
-            stopping: AtomicBool::new(false),
-            caught_up: SetOnce::new(),
             system: Published::default(),
             expected_system: Arc::new(ArcSwapOption::new(view.expected)),
             routes: Published::default(),
-            local: ArcSwap::default(),
-            system_group: SystemGroup::default(),
-            oracle: ArcSwap::default(),
-            router: ArcSwap::default(),
-            coordinators: ArcSwap::default(),
             transactions: Transactions::default(),
-            sign_ins,
-            backup_chains: Default::default(),
             feeds: Default::default(),
-            large_responses: Default::default(),
-            observed: ArcSwap::default(),
-            bulk_reads: Default::default(),
-            net: self.net,
-            meters: Meters::default(),
-            issuer,
-            audit,
-            others: &ForPartitions,
+            resolver: &Resolver,
+            backend: crate::database::backend,
             config: config.clone(),
             live: self.process.live_config(&config),
-            process_control: self.process.control,
+            time: NodeTime {
+                clock: self.clock,
+                cluster_clock: ClusterClock::default(),
+                started,
+                started_since_boot: self.started_since_boot,
+                timestamps: Timestamps::default(),
+                granted: Granted::default(),
+                closed: Default::default(),
+            },
+            disk: NodeDisk {
+                engine: storage.engine(),
+                runs: storage.runs(),
+                load: StorageLoad::new(
+                    config.node.ephemeral || config.storage.engine.named() == Some(EngineKind::Memory),
+                ),
+                log: writer,
+                log_reader: storage.reader(),
+                log_full,
+                checkpoint_turn: Semaphore::new(1),
+            },
+            replicas: LocalReplicas {
+                local: ArcSwap::default(),
+                system_group: SystemGroup::default(),
+                turns,
+                changing: Mutex::default(),
+                health: ReplicaHealth::default(),
+                owed_lease: self.owed_lease,
+                snapshot_throttle: SnapshotThrottle::new(),
+                fetch_turn: Semaphore::new(1),
+            },
+            actors: ActorRefs {
+                oracle: ArcSwap::default(),
+                router: ArcSwap::default(),
+                coordinators: ArcSwap::default(),
+            },
+            lifecycle: Lifecycle {
+                caught_up: SetOnce::new(),
+                unfit: ArcSwapOption::default(),
+                stopping: AtomicBool::new(false),
+                failed: watch::Sender::new(None),
+                version_fence,
+                process_control: self.process.control,
+            },
+            budgets: Budgets {
+                memory,
+                headroom: Arc::new(Headroom::new(self.memory_bytes, self.meter.clone())),
+                accounts: Default::default(),
+                large_writes: LargeWrites::new(large::at_once(config.node.worker_threads())),
+                large_responses: Default::default(),
+            },
+            auth: AuthState { sign_ins, meters: Meters::default(), issuer, audit },
+            stats: NodeStats {
+                gauges: Gauges::default(),
+                metric_history: Default::default(),
+                alarms: Alarms::default(),
+                observed: ArcSwap::default(),
+            },
+            jobs: JobResources {
+                backup_chains: Default::default(),
+                bulk_reads: Default::default(),
+                net: self.net,
+            },
         });
         self.status.attach(&context);
-        let (engine, published) = (context.engine.clone(), context.system.clone());
+        let (engine, published) = (context.disk.engine.clone(), context.system.clone());
         let system = SystemMachine::load(engine, published, context.expected_system.clone())
             .await
             .map_err(StartError::Checkpoint)?;
         hub.set_peers(view.peers.clone());
-        let failed = context.failed.subscribe();
+        let failed = context.lifecycle.failed.subscribe();
         let directory: Option<PathBuf> = storage.directory().map(Into::into);
         let (with_system, with_addresses) = (&(context.clone(), system.clone()), &(context.clone(), own));
-        let database = Database::new(context.clone());
+        let kv = KvClient::new(context.clone());
         let mut tasks = vec![
             Task::new("system_checkpoints", StopNode, with_system, |(context, system)| {
                 checkpoint_loop(context, system)
@@ -207,12 +225,14 @@ impl Starting {
             Task::new("rollback_detection", Restart, &context, members::handle_rollback),
             Task::new("version_fence", Restart, &context, upgrade::follow_version),
             Task::new("clocks", Restart, &context, watch_clocks),
-            Task::new("start_time", StopNode, &database, Database::record_start),
+            Task::new("start_time", StopNode, &kv, |kv| async move { TxnIds::of(&kv).record_start().await }),
             Task::new("readiness", Restart, &context, readiness::watch),
             Task::new("replica_monitor", Restart, &context, monitor::watch),
             Task::new("loads", Restart, &context, publish_loads),
             Task::new("cpu", Restart, &context, watch_cpu),
-            Task::new("closed_timestamps", Restart, &database, Database::close_timestamps),
+            Task::new("closed_timestamps", Restart, &kv, |kv| async move {
+                Publisher::of(&kv).close_timestamps().await
+            }),
             Task::new(
                 "metric_history",
                 Restart,
@@ -269,7 +289,7 @@ impl Starting {
         })
         .await
         // The cause of an actor's failure is more informative than the failure to start.
-        .map_err(|error| context.failed.borrow().clone().map_or(error, StartError::Failed))?;
+        .map_err(|error| context.lifecycle.failed.borrow().clone().map_or(error, StartError::Failed))?;
         self.join_handler.hand_over(&context);
 
         parts.root = Some(root);
@@ -281,7 +301,7 @@ impl Starting {
         catching_up::wait(&context).await;
         first_admin::wait(&context).await?;
 
-        Ok(Serving { context, database, addresses, failed, cluster, storage })
+        Ok(Serving { context, addresses, failed, cluster, storage })
     }
 }
 

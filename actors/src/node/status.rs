@@ -57,9 +57,10 @@ impl Probed for NodeStatus {
         if !is_serving {
             return Err(startup.map_or_else(|| "the node is recovering its log".to_owned(), |it| it.reason()));
         }
-        let context = context.upgrade().filter(|it| !it.is_stopping()).ok_or("the node is stopping")?;
+        let context =
+            context.upgrade().filter(|it| !it.lifecycle.is_stopping()).ok_or("the node is stopping")?;
         context.check_caught_up().map_err(|why| why.message)?;
-        context.why_log_is_stuck().or_else(|| context.replica_health.catching_up()).map_or(Ok(()), Err)
+        context.why_log_is_stuck().or_else(|| context.replicas.health.catching_up()).map_or(Ok(()), Err)
     }
 
     fn safe_to_stop(&self) -> BoxFuture<'_, Result<(), String>> {
@@ -90,7 +91,7 @@ impl Probed for NodeStatus {
 /// Returns the group if its majority depends on this node.
 async fn dependent(context: Arc<NodeContext>, id: PartitionId) -> Option<PartitionId> {
     let (membership, applied) =
-        context.with_group(id, |group| (group.membership().clone(), group.applied().index))?;
+        context.replicas.with_group(id, |group| (group.membership().clone(), group.applied().index))?;
     if !membership.votes(context.node) {
         return None;
     }

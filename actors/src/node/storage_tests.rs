@@ -95,7 +95,7 @@ async fn expected_system_state_needs_no_checkpoint() {
     let disk = SimDisk::new();
     let node = crate::testing::start(crate::testing::options(&disk, |_| ())).await.expect("starts");
     crate::testing::wait_ready(&node).await;
-    let (cluster, peer) = (node.database().context().system().cluster_id, node.addresses().peer.clone());
+    let (cluster, peer) = (node.kv().context.system().cluster_id, node.addresses().peer.clone());
     node.shutdown().await;
 
     let storage = open(&disk, &MemoryEngine::new()).await.expect("nothing was purged");

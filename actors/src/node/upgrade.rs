@@ -1,7 +1,8 @@
 //! The steps of an upgrade that a node takes without an operator.
 
+use crate::admin::ClusterAdmin;
 use crate::context::{NodeContext, propose};
-use crate::database::Database;
+use crate::kv::KvClient;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -26,7 +27,7 @@ const RETRY_DISK: Duration = Duration::from_secs(10);
 pub(super) async fn finalize_if_outdated(context: &NodeContext) {
     let version = ClusterVersion::CURRENT;
     while !context.cluster_version().is_served() {
-        if let Err(error) = context.version_fence.raise(version).await {
+        if let Err(error) = context.lifecycle.version_fence.raise(version).await {
             tracing::warn!(%error, "the upgrade is not finalized, so this node serves no clients");
             tokio::time::sleep(RETRY_DISK).await;
         } else if context.leader(PartitionId::SYSTEM) == Some(context.node)
@@ -45,7 +46,7 @@ pub(super) async fn finalize_if_alone(context: &NodeContext) {
     let version = ClusterVersion::CURRENT;
     let is_alone = || context.system().members().map(|(node, _)| node).eq([context.node]);
     while context.cluster_version() < version && is_alone() && context.log_write_error().is_none() {
-        if let Err(error) = context.version_fence.raise(version).await {
+        if let Err(error) = context.lifecycle.version_fence.raise(version).await {
             return tracing::warn!(%error, "the upgrade is not finalized");
         }
         match tokio::time::timeout(DEADLINE, propose(context, SystemCommand::Finalize { version })).await {
@@ -59,7 +60,7 @@ pub(super) async fn finalize_if_alone(context: &NodeContext) {
 pub(super) async fn warn_about_logins(context: &Arc<NodeContext>) {
     loop {
         let request = RequestContext::until(Instant::now() + DEADLINE);
-        match Database::new(context.clone()).login_warning(&request).await {
+        match ClusterAdmin::of(&KvClient::new(context.clone())).login_warning(&request).await {
             Ok(Some(warning)) => return tracing::warn!("{warning}"),
             Ok(None) => return,
             Err(_) => tokio::time::sleep(DEADLINE).await,
@@ -73,7 +74,7 @@ pub(super) async fn follow_version(context: Arc<NodeContext>) {
     let mut fenced = ClusterVersion::V1;
     while system.wait_for(|state| state.version() > fenced).await.is_ok() {
         let version = context.cluster_version();
-        match context.version_fence.raise(version).await {
+        match context.lifecycle.version_fence.raise(version).await {
             Ok(()) => fenced = version,
             Err(error) => {
                 tracing::warn!(%error, %version, "cannot record the cluster version in the data directory");

@@ -22,7 +22,7 @@
 use super::Partition;
 use super::digests::reports;
 use crate::alarms::About;
-use crate::context::NodeContext;
+use crate::context::{NodeContext, NodeStats};
 use crate::mailboxes::{DigestCall, DigestReply, Fetched, LocalPartition, PartitionMessage, SuspectCall};
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Partition {
             Some(_) => {}
             None => {
                 // The current leader does its own checks.
-                self.context.alarms.end_all(self.id, |about| about != About::Own);
+                self.context.stats.alarms.end_all(self.id, |about| about != About::Own);
                 (self.audit.agreed, self.audit.has_findings) = (None, false);
                 self.notify_leader();
             }
@@ -220,7 +220,7 @@ impl Partition {
             Verdict::Undecided { digests } => return self.undecided(index, &digests),
         };
         let is_wrong = |node: NodeId| wrong.iter().any(|&(other, _)| other == node);
-        self.context.alarms.end_all(self.id, |about| match about {
+        self.context.stats.alarms.end_all(self.id, |about| match about {
             About::Own => false,
             About::Replica(node) => {
                 !voters.contains(&node) || !is_wrong(node) && reports.iter().any(|report| report.node == node)
@@ -233,9 +233,9 @@ impl Partition {
         }
         for (node, fault) in wrong {
             let text = format!("{}: the replica on {node} has diverged at index {index}: {fault}", self.id);
-            if self.context.alarms.raise(self.id, About::Replica(node), text) {
+            if self.context.stats.alarms.raise(self.id, About::Replica(node), text) {
                 tracing::error!(partition = %self.id, replica = %node, index, %fault, ?lenders, "a replica has diverged");
-                self.context.gauges.divergence_found(self.id, node);
+                self.context.stats.gauges.divergence_found(self.id, node);
             }
             let call = SuspectCall { index, fault, lenders: lenders.clone() };
             if node == self.context.node {
@@ -251,7 +251,7 @@ impl Partition {
         self.audit.ticks = TICKS_PER_ROUND;
         let text =
             format!("{}: replicas have diverged at index {index}, and none is known to be correct", self.id);
-        if self.context.alarms.raise(self.id, About::All, text) {
+        if self.context.stats.alarms.raise(self.id, About::All, text) {
             tracing::error!(partition = %self.id, index, ?digests, "replicas have diverged, and none is known to be correct");
         }
     }
@@ -286,8 +286,8 @@ impl Partition {
 
     fn raise_own(&self, fault: Fault) {
         let text = format!("{}: the replica on {} has diverged: {fault}", self.id, self.context.node);
-        self.context.alarms.raise(self.id, About::Own, text);
-        self.context.gauges.wrong(self.id, true);
+        self.context.stats.alarms.raise(self.id, About::Own, text);
+        self.context.stats.gauges.wrong(self.id, true);
     }
 
     /// Records that the state was replaced by a correct and durable one.
@@ -298,9 +298,9 @@ impl Partition {
             core.group().applied().index
         });
         self.audit.rebuild.done = Some((Instant::now(), applied));
-        self.context.alarms.end(self.id, About::Own);
-        self.context.gauges.wrong(self.id, false);
-        self.context.gauges.rebuilt(self.id);
+        self.context.stats.alarms.end(self.id, About::Own);
+        self.context.stats.gauges.wrong(self.id, false);
+        self.context.stats.gauges.rebuilt(self.id);
         tracing::info!(partition = %self.id, %from, applied, "replica rebuilt");
     }
 }
@@ -326,7 +326,7 @@ pub(crate) async fn is_wrong(context: &NodeContext, id: PartitionId, node: NodeI
 }
 
 /// Clears the alarms of a previous actor after the state has been reloaded.
-pub(super) fn loaded(context: &NodeContext, id: PartitionId) {
-    context.alarms.end_all(id, |_| true);
-    context.gauges.wrong(id, false);
+pub(super) fn loaded(stats: &NodeStats, id: PartitionId) {
+    stats.alarms.end_all(id, |_| true);
+    stats.gauges.wrong(id, false);
 }

@@ -5,7 +5,7 @@
 use super::checkpoint::checkpoint_now;
 use super::fetch::{Fetching, pull_runs};
 use super::{FOUNDING, Partition};
-use crate::context::NodeContext;
+use crate::context::{LocalReplicas, NodeContext};
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage};
 use std::io;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl BaseTask {
         }
 
         let runs: Vec<_> = infos.into_iter().zip(held.iter().map(|run| run.run().clone())).collect();
-        let (store, failed) = (self.context.runs.clone(), |error: io::Error| error.to_string());
+        let (store, failed) = (self.context.disk.runs.clone(), |error: io::Error| error.to_string());
         let mut builder = BaseBuilder::new(BASE.index, self.reshape, &base, &slice, &runs);
         let mut index = Vec::new();
         loop {
@@ -137,14 +137,14 @@ impl BaseTask {
             let state = PartitionState::open(&header, &manifest, &readable).map_err(io::Error::other)?;
             Ok(Fetched { from, at, state, runs: Some((header, manifest, runs)) })
         };
-        let fetched = self.context.runs.background.run(open).await.map_err(failed)?;
+        let fetched = self.context.disk.runs.background.run(open).await.map_err(failed)?;
         reach("base-built");
         Ok(fetched)
     }
 
     /// Returns the base, this target's sources, and its part of their runs. The controller sets the base or cancels the reshape.
     async fn wait_for_base(&self) -> Result<(Base, Vec<PartitionId>, Slice), String> {
-        while !self.context.is_stopping() {
+        while !self.context.lifecycle.is_stopping() {
             let state = self.context.system();
             let (_, reshape, span) =
                 state.layout.sharing_into(self.id).ok_or("the split or merge has ended")?;
@@ -194,7 +194,8 @@ impl BaseTask {
         source: PartitionId,
         base: &Base,
     ) -> Result<(Manifest, Vec<StoredRun>), String> {
-        let replica = self.context.replica(source).ok_or_else(|| format!("no replica of {source} here"))?;
+        let replica =
+            self.context.replicas.get(source).ok_or_else(|| format!("no replica of {source} here"))?;
         let usable = || {
             let last = replica.checkpointed_runs().filter(|last| last.header.covers(self.reshape, base))?;
             (!replica.is_suspect()).then(|| (last.manifest.clone(), last.runs.clone()))
@@ -210,15 +211,15 @@ impl BaseTask {
             }
             sleep(POLL).await;
         }
-        checkpoint_now(&self.context, source, CHECKPOINT_MAX).await?;
+        checkpoint_now(&self.context.replicas, source, CHECKPOINT_MAX).await?;
         usable().ok_or_else(|| format!("{source} no longer has the versions"))
     }
 }
 
 /// The progress of this node's replica in building its base.
-pub(crate) async fn base_progress(context: &NodeContext, id: PartitionId) -> Result<BaseProgress, String> {
+pub(crate) async fn base_progress(replicas: &LocalReplicas, id: PartitionId) -> Result<BaseProgress, String> {
     const DEADLINE: Duration = Duration::from_secs(1);
-    let actor = context.partition(id).ok_or_else(|| format!("no replica of {id} runs here"))?;
+    let actor = replicas.actor(id).ok_or_else(|| format!("no replica of {id} runs here"))?;
     match actor
         .call(|reply| PartitionMessage::Local(LocalPartition::BaseProgress(reply)), Some(DEADLINE))
         .await

@@ -44,7 +44,8 @@ pub(crate) async fn begin_group(
     let applied = stored.members_at(context.node, applied);
     let timing = &context.config.raft;
     // A replica that has voted or followed before has forgotten the leases it granted, possibly under different settings.
-    let votes_from = if is_pristine { Duration::ZERO } else { context.now() + context.owed_lease };
+    let votes_from =
+        if is_pristine { Duration::ZERO } else { context.time.now() + context.replicas.owed_lease };
     let options = Options {
         me: context.node,
         lease: context.lease(),
@@ -57,9 +58,9 @@ pub(crate) async fn begin_group(
     };
     let log = EntryLog::new(stored.base().id, stored.terms(), Box::new(journal.clone()));
     let start = Start { vote: stored.vote(), committed: stored.committed(), applied: applied.clone(), log };
-    let group = Group::new(options, start, context.now()).map_err(|why| {
+    let group = Group::new(options, start, context.time.now()).map_err(|why| {
         let why = io::Error::other(format!("{id}: {why}"));
-        context.fail_node(Fatal::unreadable_log(&why));
+        context.lifecycle.fail(Fatal::unreadable_log(&why));
         why
     })?;
     Ok((group, applied))

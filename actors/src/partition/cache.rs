@@ -77,10 +77,10 @@ impl Partition {
         }
         for job in small.chunks(LOADS_PER_JOB).chain(large.chunks(1)).map(<[_]>::to_vec) {
             let (runs, turns, input_queue) =
-                (runs.clone(), self.context.turns.clone(), self.input_queue.clone());
+                (runs.clone(), self.context.replicas.turns.clone(), self.input_queue.clone());
             let (id, node, required) = (self.id, self.context.node, required.to_vec());
-            let (headroom, now) = (self.context.headroom.clone(), self.context.now());
-            self.context.runs.readers.submit(move || {
+            let (headroom, now) = (self.context.budgets.headroom.clone(), self.context.time.now());
+            self.context.disk.runs.readers.submit(move || {
                 let read = |(number, load): &(u64, Arc<Load>)| -> Result<_, Error> {
                     if matches!(**load, Load::ExpiryIndex { .. }) {
                         counter!("trandb_expiry_index_reads_total").increment(1);
@@ -116,7 +116,7 @@ impl Partition {
     fn is_paced(&self, load: &Load) -> bool {
         matches!(load, Load::Range { scan, is_cached: true } if scan.access == Access::Background)
             && self.seen.leader != Some(self.context.node)
-            && self.context.observed.load().is_serving()
+            && self.context.stats.observed.load().is_serving()
     }
 
     /// Loads a page with low priority, and pauses before the next can start.
@@ -124,7 +124,7 @@ impl Partition {
         let (context, input_queue) = (self.context.clone(), self.input_queue.clone());
         tokio::spawn(async move {
             let began = Instant::now();
-            let result = match context.runs.background.run(move || Ok(load.read(&runs))).await {
+            let result = match context.disk.runs.background.run(move || Ok(load.read(&runs))).await {
                 Ok(Ok(loaded)) => Ok(loaded),
                 Ok(Err(error)) => {
                     let failure = Error::unavailable(error.to_string());
@@ -135,8 +135,8 @@ impl Partition {
                 }
                 Err(error) => Err(Error::unavailable(error.to_string())),
             };
-            context.pause_after_page(began).await;
-            context.turns.give(&input_queue, Input::Loaded(number, result));
+            context.jobs.bulk_reads.pause_after_page(began).await;
+            context.replicas.turns.give(&input_queue, Input::Loaded(number, result));
         });
     }
 
@@ -154,14 +154,15 @@ impl Partition {
         let now = self.context.turn_now(self.id);
         let recent = Timestamp::from_millis(now.clock_ms.saturating_sub(HOT_HISTORY_MS));
         let snapshot = now.oldest_snapshot.filter(|at| at.millis() + HOT_SNAPSHOT_MS_MAX >= now.clock_ms);
-        let floor = if self.context.memory.is_evicting() {
+        let floor = if self.context.budgets.memory.is_evicting() {
             Timestamp::MAX
         } else {
             snapshot.map_or(recent, |at| at.min(recent))
         };
-        let partitions = self.context.local.load().len().max(1) as u64;
-        let share =
-            |part: u64| self.context.memory.limit().map_or(u64::MAX, |limit| limit / part / partitions);
+        let partitions = self.context.replicas.local.load().len().max(1) as u64;
+        let share = |part: u64| {
+            self.context.budgets.memory.limit().map_or(u64::MAX, |limit| limit / part / partitions)
+        };
         let (pinned, recent_bytes) = (self.pinned_keyspaces(share(CATALOG_SHARE)), share(RECENT_SHARE));
         self.state(|state| {
             state.set_memory_floor(floor);
@@ -178,7 +179,7 @@ impl Partition {
 
     fn pinned_keyspaces(&self, catalog_bytes_max: u64) -> BTreeSet<KeyspaceId> {
         let settings = self.context.live.get();
-        let (table, config) = (self.context.routes.borrow().table.clone(), &settings.memory);
+        let (table, config) = (self.context.routing_table(), &settings.memory);
         let usage = self.replica.load().usage();
         let is_small = |id: &KeyspaceId| usage.get(id).is_none_or(|usage| usage.bytes <= catalog_bytes_max);
         let mut pinned: BTreeSet<KeyspaceId> =
@@ -192,7 +193,7 @@ impl Partition {
     /// Reports this partition's memory use to the node, and starts a checkpoint if too much of it is unflushed.
     pub(super) fn report_memory(&mut self) {
         let (resident, unflushed) = self.state(|state| (state.bytes(), state.unflushed_bytes()));
-        self.context.storage.report(&self.replica, resident, unflushed);
+        self.context.disk.load.report(&self.replica, resident, unflushed);
         if unflushed >= self.flush_bytes {
             self.start_checkpoint_if_due();
         }
@@ -230,10 +231,10 @@ impl Partition {
     pub(super) fn evict_more(&mut self) {
         let Some(mut eviction) = self.cache.evicting.take() else { return };
         let (freed, has_ended_pass) = self.state(|state| state.evict_step(EVICTED_LEAVES_MAX));
-        self.context.memory.evicted(freed);
+        self.context.budgets.memory.evicted(freed);
         eviction.bytes = eviction.bytes.saturating_sub(freed);
         eviction.passes += u32::from(has_ended_pass);
-        if eviction.bytes == 0 || !self.context.memory.is_evicting() {
+        if eviction.bytes == 0 || !self.context.budgets.memory.is_evicting() {
             self.report_memory();
         } else if eviction.passes >= PASSES_MAX {
             // The rest cannot be evicted now, and looking for it must not take all of a core.

@@ -5,7 +5,7 @@ use super::Partition;
 use super::ReplicaState;
 use super::manifest;
 use super::slot::{make_valid, next_generation, slot};
-use crate::context::{Checkpointed, NodeContext};
+use crate::context::{Checkpointed, LocalReplicas, NodeContext, NodeDisk};
 use crate::mailboxes::{Begun, CheckpointStep, LocalPartition, PartitionMessage};
 use bytes::Bytes;
 use ractor::ActorRef;
@@ -146,7 +146,7 @@ impl Partition {
         }
         // Corrupt memory must not become durable; the log keeps the correct data until the replica is rebuilt. And a storage engine that
         // hits a read-only disk is unusable afterwards.
-        if !self.is_memory_sound() || self.context.is_disk_read_only() {
+        if !self.is_memory_sound() || self.context.disk.is_read_only() {
             return;
         }
         self.checkpoint.running = true;
@@ -157,7 +157,7 @@ impl Partition {
     /// Whether a checkpoint is worth its cost for the memory or the disk space that it frees.
     fn frees_space(&self, since_last: Duration) -> bool {
         let flush_bytes = self.context.flush_bytes();
-        let needs_space = self.context.memory.is_evicting() || self.context.storage.is_full();
+        let needs_space = self.context.budgets.memory.is_evicting() || self.context.disk.load.is_full();
         let reclaimable_at = self.merges.reclaimable_at;
         self.state(|state| {
             let (unflushed, history) = (state.unflushed_bytes(), state.unflushed_history_bytes());
@@ -189,7 +189,7 @@ impl Partition {
             }
             CheckpointStep::Entries(..) | CheckpointStep::End(..) => {}
         }
-        self.context.gauges.checkpoint_stepped(began.elapsed());
+        self.context.stats.gauges.checkpoint_stepped(began.elapsed());
     }
 
     fn begin_checkpoint(&mut self) -> Option<Begun> {
@@ -255,12 +255,13 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Makes the local replica write a checkpoint of everything applied so far. Returns the log index of its newest checkpoint.
 pub(crate) async fn checkpoint_now(
-    context: &NodeContext,
+    replicas: &LocalReplicas,
     id: PartitionId,
     within: Duration,
 ) -> Result<u64, String> {
     let until = Instant::now() + within;
-    let replica = context.local.load().get(&id).cloned().ok_or_else(|| format!("no replica of {id} here"))?;
+    let replica =
+        replicas.local.load().get(&id).cloned().ok_or_else(|| format!("no replica of {id} here"))?;
     let actor = || replica.actor().ok_or_else(|| format!("the replica of {id} is being started"));
     let applied = replica.core(|core| core.applied().id.index);
     let applied = applied.ok_or_else(|| format!("the replica of {id} is being started"))?;
@@ -287,20 +288,20 @@ async fn run(
     replica: Arc<ReplicaState>,
 ) {
     // One checkpoint at a time on a node: they share one disk, and none of them is urgent.
-    let Ok(_turn) = context.checkpoint_turn.acquire().await else { return };
+    let Ok(_turn) = context.disk.checkpoint_turn.acquire().await else { return };
     let _writing = replica.writing().await;
     if let Err(error) = write(&context, id, &actor, &replica).await {
-        if context.is_stopping() {
+        if context.lifecycle.is_stopping() {
             return tracing::info!(partition = %id, "checkpoint abandoned because the node is stopping");
         }
         tracing::error!(partition = %id, %error, "checkpoint failed; the log is kept until one succeeds");
-        context.gauges.checkpoint_failed();
+        context.stats.gauges.checkpoint_failed();
     }
 }
 
 /// Writes a fetched state beside the engine's current one, and makes it the valid checkpoint. Returns its generation.
 pub(super) async fn write_whole(
-    context: &NodeContext,
+    disk: &NodeDisk,
     id: PartitionId,
     replica: &ReplicaState,
     at: &MembershipAt,
@@ -309,18 +310,18 @@ pub(super) async fn write_whole(
     let old = replica.generation();
     let new = next_generation(old);
     let place = slot(id, new);
-    context.engine.run(move |engine| engine.drop_partition(place)).await.map_err(io::Error::other)?;
+    disk.engine.run(move |engine| engine.drop_partition(place)).await.map_err(io::Error::other)?;
     let meta = Bytes::from(wire::encode(&StoredMeta::new(state.begin_checkpoint(), at.clone())));
     while let Some(puts) = state.checkpoint_puts(CHUNK_BYTES) {
         let started = Instant::now();
-        context.engine.run(move |engine| engine.put(place, &puts)).await.map_err(io::Error::other)?;
+        disk.engine.run(move |engine| engine.put(place, &puts)).await.map_err(io::Error::other)?;
         tokio::time::sleep(started.elapsed().min(SNAPSHOT_PAUSE_MAX)).await;
     }
     let commit = move |engine: &dyn Engine| {
         engine.commit(place, &meta)?;
         make_valid(engine, id, old, new)
     };
-    context.engine.run(commit).await.map_err(io::Error::other)?;
+    disk.engine.run(commit).await.map_err(io::Error::other)?;
     state.end_checkpoint(true);
     while !state.checkpoint_removes(REMOVES_MAX).is_empty() {}
     Ok(new)
@@ -340,7 +341,7 @@ async fn write(
     let is_committed = committed.is_ok();
     ask_step(actor, |reply| CheckpointStep::End(run, is_committed, reply)).await?;
     committed?;
-    context.gauges.checkpointed(started.elapsed());
+    context.stats.gauges.checkpointed(started.elapsed());
     Ok(())
 }
 
@@ -352,19 +353,21 @@ async fn flush_and_commit(
     Begun { run, mut flush, at }: Begun,
 ) -> io::Result<()> {
     flush = context
+        .disk
         .engine
         .run(move |_| {
             flush.sort();
             io::Result::Ok(flush)
         })
         .await?;
-    let mut output = context.runs.create(Tier::Warm);
+    let mut output = context.disk.runs.create(Tier::Warm);
     loop {
         let entries;
         (flush, entries) = ask_step(actor, |reply| CheckpointStep::Entries(run, flush, reply)).await?;
         let Some(entries) = entries else { break };
         let large = entries.entries().map(|entry| entry.bytes()).filter(|&bytes| bytes >= LARGE_BYTES).sum();
         output = context
+            .disk
             .engine
             .run(move |_| {
                 entries.entries().for_each(|entry| output.builder.add(entry));
@@ -372,10 +375,10 @@ async fn flush_and_commit(
             })
             .await?;
         if large > 0 {
-            tokio::time::sleep(context.large_writes.checkpoint_pause(large)).await;
+            tokio::time::sleep(context.budgets.large_writes.checkpoint_pause(large)).await;
         }
     }
-    let (info, new_run) = context.engine.run(move |_| output.finish()).await?.unzip();
+    let (info, new_run) = context.disk.engine.run(move |_| output.finish()).await?.unzip();
 
     let old = replica.checkpointed_runs();
     let (infos, mut runs) =
@@ -388,12 +391,12 @@ async fn flush_and_commit(
         runs,
     };
     if old.is_some() {
-        manifest::commit(context, id, replica, new).await?;
+        manifest::commit(&context.disk, id, replica, new).await?;
     } else {
         if replica.checkpointed_to().is_some() {
             tracing::info!(partition = %id, "converting the checkpoint to runs");
         }
-        replica.set_generation(manifest::commit_generation(context, id, replica, &new).await?);
+        replica.set_generation(manifest::commit_generation(&context.disk, id, replica, &new).await?);
         replica.set_checkpointed_runs(Some(Arc::new(new)));
     }
     replica.checkpointed(at);

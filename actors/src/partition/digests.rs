@@ -87,7 +87,7 @@ pub(crate) async fn digest(
             .await
             .map_err(|error| error.to_string());
     }
-    let actor = context.partition(id).ok_or("no replica here")?;
+    let actor = context.replicas.actor(id).ok_or("no replica here")?;
     match actor.call(|port| make(Reply::Local(port)), Some(REPLICA_DEADLINE)).await {
         Ok(CallResult::Success(reply)) => Ok(reply),
         _ => Err("the partition's actor did not respond".into()),

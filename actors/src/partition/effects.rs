@@ -101,7 +101,7 @@ impl Partition {
                 None => break then,
             }
         };
-        self.replica.load().add_turn_time(self.context.now().saturating_sub(now.time));
+        self.replica.load().add_turn_time(self.context.time.now().saturating_sub(now.time));
         self.wake_at(due, now.time);
         self.report_leader(lead, is_cut_off);
         self.notice_sleep(sleeps);
@@ -134,7 +134,7 @@ impl Partition {
             self.push(push);
         }
         for orphan in effects.orphans {
-            tokio::spawn(self.context.others.end_orphan(self.context.clone(), self.id, orphan));
+            tokio::spawn(self.context.resolver.end_orphan(self.context.clone(), self.id, orphan));
         }
         if effects.orphans_unlocked > 0 {
             metrics::counter!("trandb_txn_orphans_total", "held" => "locks")
@@ -153,7 +153,7 @@ impl Partition {
             find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind, tickets });
         }
         for (writes, took) in effects.committed {
-            self.context.gauges.proposed(writes, took);
+            self.context.stats.gauges.proposed(writes, took);
         }
         if effects.confirmations > 0 {
             metrics::counter!("trandb_read_index_rounds_total").increment(effects.confirmations);
@@ -186,7 +186,7 @@ impl Partition {
                     for (to, promise) in promises {
                         context.post(to, id, &promise);
                     }
-                    context.turns.give(&input_queue, Input::Synced(number));
+                    context.replicas.turns.give(&input_queue, Input::Synced(number));
                 }
                 // The failure stops the node, and callers must not wait until then.
                 Err(_) => input_queue.end(),
@@ -232,17 +232,17 @@ impl Partition {
 
     fn ask_for_timestamps(&mut self, Stamps { batch, count }: Stamps) {
         let mut request =
-            TimestampRequest(Some((self.context.turns.clone(), self.input_queue.clone(), batch)));
+            TimestampRequest(Some((self.context.replicas.turns.clone(), self.input_queue.clone(), batch)));
         let sink: GrantSink = Box::new(move |first| request.complete(first));
         // If the oracle is not running, dropping the request reports that.
-        let _ = self.context.oracle(OracleMessage::want(count, sink));
+        let _ = self.context.actors.oracle(OracleMessage::want(count, sink));
     }
 
     fn gather_locks(&self, term: u64) {
         let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
-            if let Some((locks, spans)) = context.others.gather_locks(context.clone(), id, term).await {
-                context.turns.give(&input_queue, Input::LocksGathered { term, locks, spans });
+            if let Some((locks, spans)) = context.resolver.gather_locks(context.clone(), id, term).await {
+                context.replicas.turns.give(&input_queue, Input::LocksGathered { term, locks, spans });
             }
         });
     }
@@ -250,8 +250,8 @@ impl Partition {
     fn check_locks(&self, check: LockCheck) {
         let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
-            let checked = context.others.check_locks(context.clone(), id, check).await;
-            context.turns.give(&input_queue, Input::LocksChecked(checked));
+            let checked = context.resolver.check_locks(context.clone(), id, check).await;
+            context.replicas.turns.give(&input_queue, Input::LocksChecked(checked));
         });
     }
 
@@ -260,13 +260,13 @@ impl Partition {
         metrics::counter!("trandb_txn_pushes_total").increment(1);
         let (context, input_queue) = (self.context.clone(), self.input_queue.clone());
         tokio::spawn(async move {
-            let answer = context.others.push(context.clone(), push).await;
+            let answer = context.resolver.push(context.clone(), push).await;
             if matches!(answer, Ok(TxnApplied::Aborted(_))) {
                 tracing::debug!(txn = %push.by.txn, "a pushed transaction is aborted");
             }
             // If the partition has died, it has dropped its waiting callers, which retry.
             let Push { by, number } = push;
-            context.turns.give(&input_queue, Input::Pushed { txn: by.txn, number, answer });
+            context.replicas.turns.give(&input_queue, Input::Pushed { txn: by.txn, number, answer });
         });
     }
 
@@ -274,8 +274,8 @@ impl Partition {
     fn finish(&self, txn: TxnId, at: Timestamp, participants: Vec<PartitionId>) {
         let (context, input_queue, anchor) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
-            context.others.finish(context.clone(), txn, anchor, participants, at).await;
-            context.turns.give(&input_queue, Input::Finished(txn));
+            context.resolver.finish(context.clone(), txn, anchor, participants, at).await;
+            context.replicas.turns.give(&input_queue, Input::Finished(txn));
         });
     }
 
@@ -297,10 +297,10 @@ impl Partition {
     ) {
         if vote == Some(self.context.node) && term > self.campaign_term {
             self.campaign_term = term;
-            self.context.gauges.election(self.id);
+            self.context.stats.gauges.election(self.id);
         }
         if std::mem::replace(&mut self.is_cut_off, is_cut_off) != is_cut_off {
-            self.context.notify_router(RouterMessage::Publish);
+            self.context.actors.notify_router(RouterMessage::Publish);
         }
         if (term, leader) == (self.seen.term, self.seen.leader)
             && (!self.is_settling || self.core(|core| core.group().is_settling()))
@@ -309,7 +309,7 @@ impl Partition {
         }
         if let Some(leader) = leader.filter(|_| leader != self.seen.leader) {
             tracing::debug!(partition = %self.id, term, %leader, "leader seen");
-            self.context.gauges.leader_changed(self.id);
+            self.context.stats.gauges.leader_changed(self.id);
         }
         let members;
         (members, self.is_settling) =
@@ -325,6 +325,6 @@ impl Partition {
     }
 
     pub(super) fn notify_router(&self) {
-        self.context.notify_router(RouterMessage::Seen(self.id, self.seen.clone()));
+        self.context.actors.notify_router(RouterMessage::Seen(self.id, self.seen.clone()));
     }
 }

@@ -65,7 +65,7 @@ impl Partition {
         tokio::spawn(async move {
             let mut result = Err("there is no other replica to fetch from".to_owned());
             for from in senders.into_iter().filter(|&from| from != context.node) {
-                let turn = context.fetch_turn.acquire().await.ok();
+                let turn = context.replicas.fetch_turn.acquire().await.ok();
                 let mut receiver =
                     Receiver { context: &context, id, from, turn, has_other_offer: &has_other_offer };
                 result = receiver.fetch().await.map_err(|why| format!("{from}: {why}"));
@@ -163,7 +163,7 @@ impl Partition {
             self.take(Input::Tend);
         } else if restarts_log {
             tracing::info!(partition = %self.id, index = at.id.index, %from, "snapshot installed");
-            self.context.gauges.snapshot_installed(self.id);
+            self.context.stats.gauges.snapshot_installed(self.id);
         }
         if was_suspect {
             self.finish_rebuild(from);
@@ -206,9 +206,9 @@ async fn write(
     let generation = match fetched.runs.clone() {
         Some((header, manifest, runs)) => {
             let new = Checkpointed { header, at: fetched.at.clone(), manifest, runs };
-            manifest::commit_generation(context, id, replica, &new).await?
+            manifest::commit_generation(&context.disk, id, replica, &new).await?
         }
-        None => write_whole(context, id, replica, &fetched.at, &mut fetched.state).await?,
+        None => write_whole(&context.disk, id, replica, &fetched.at, &mut fetched.state).await?,
     };
     Ok(Written { fetched, generation, _writing: writing })
 }
@@ -220,7 +220,7 @@ pub(super) async fn pull_runs(
     from: NodeId,
     is_usable: &(dyn Fn(&PartitionHeader) -> bool + Sync),
 ) -> Result<(Manifest, Vec<StoredRun>), String> {
-    let (turn, has_other_offer) = (context.fetch_turn.acquire().await.ok(), AtomicBool::new(true));
+    let (turn, has_other_offer) = (context.replicas.fetch_turn.acquire().await.ok(), AtomicBool::new(true));
     let mut receiver = Receiver { context, id, from, turn, has_other_offer: &has_other_offer };
     let TransferAnswer::Runs(opened, mut manifest) =
         receiver.ask(TransferCall::Open { by: context.node }).await?
@@ -270,7 +270,7 @@ impl Receiver<'_> {
             let state = PartitionState::open(&header, &manifest, &readable).map_err(std::io::Error::other)?;
             Ok(Fetched { from, at, state, runs: Some((header, manifest, runs)) })
         };
-        self.context.runs.background.run(open).await.map_err(|error| error.to_string())
+        self.context.disk.runs.background.run(open).await.map_err(|error| error.to_string())
     }
 
     /// Replaces the manifest's entries with those of the copies.
@@ -289,7 +289,8 @@ impl Receiver<'_> {
 
     /// Writes the visible versions of a shared run as a run of its own.
     async fn fetch_slice(&mut self, loan: u64, run: usize) -> Result<(RunInfo, StoredRun), String> {
-        let (store, failed) = (&self.context.runs, |error| format!("could not write the snapshot: {error}"));
+        let (store, failed) =
+            (&self.context.disk.runs, |error| format!("could not write the snapshot: {error}"));
         let (mut output, mut after) = (store.create(Tier::Warm), None);
         loop {
             if let Some(full) = self.context.log_write_error().or_else(|| self.context.no_disk_space()) {
@@ -327,7 +328,8 @@ impl Receiver<'_> {
         run: usize,
         info: &RunInfo,
     ) -> Result<(RunInfo, StoredRun), String> {
-        let (store, failed) = (&self.context.runs, |error| format!("could not write the snapshot: {error}"));
+        let (store, failed) =
+            (&self.context.disk.runs, |error| format!("could not write the snapshot: {error}"));
         let mut copy = store.copy(info.summary);
         while let Some(from) = copy.next_block() {
             if let Some(full) = self.context.log_write_error().or_else(|| self.context.no_disk_space()) {
@@ -408,7 +410,7 @@ impl Receiver<'_> {
             }
             tokio::time::sleep(RESUME_PAUSE).await;
             if self.turn.is_none() {
-                self.turn = self.context.fetch_turn.acquire().await.ok();
+                self.turn = self.context.replicas.fetch_turn.acquire().await.ok();
             }
         }
     }

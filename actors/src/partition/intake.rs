@@ -41,7 +41,7 @@ pub(crate) fn deliver(
                 return true;
             }
             if !is_write && call.ops.len() <= KEYS_AT_ONCE_MAX {
-                let (now, lease) = (context.now(), context.granted_lease());
+                let (now, lease) = (context.time.now(), context.granted_lease());
                 if let Some(results) =
                     replica.core_now(|core| core.read_at_once(&call.ops, now, lease)).flatten()
                 {
@@ -70,7 +70,7 @@ pub(crate) fn deliver(
             replica.load().read(1, Some(&scan.start));
             let span = span("partition scan", trace.as_ref());
             if scan.limit <= ENTRIES_AT_ONCE_MAX {
-                let (now, lease) = (context.now(), context.granted_lease());
+                let (now, lease) = (context.time.now(), context.granted_lease());
                 let page = replica.core_now(|core| core.state_for_scan(&scan, now, lease)?.scan(&scan));
                 if let Some(page) = page.flatten() {
                     drop(span);
@@ -85,7 +85,7 @@ pub(crate) fn deliver(
             Input::History { scan, caller: WaitingCaller::new(Port::History(reply), Span::none()) }
         }
         PartitionMessage::ReadIndex((), reply) => {
-            let now = context.now();
+            let now = context.time.now();
             reply.send(replica.core(|core| core.read_index(now, context.granted_lease())).flatten());
             // The follower now waits for that index, and would otherwise learn of its commit with the next heartbeat.
             let is_due = replica.core(|core| {
@@ -95,7 +95,7 @@ pub(crate) fn deliver(
                 group.announce_commit(now) || slept
             });
             if is_due == Some(true) {
-                context.turns.want(&input_queue);
+                context.replicas.turns.want(&input_queue);
             }
             return true;
         }
@@ -107,7 +107,7 @@ pub(crate) fn deliver(
             let (_, applied) = ends_at(&call.step);
             // The transaction's own node admitted these values when they were put, so they are not refused here.
             let (count, bytes) = call.step.puts();
-            context.memory.charge(count, bytes);
+            context.budgets.memory.charge(count, bytes);
             replica.load().wrote(call.step.writes(), call.step.keys().last());
             let span = span(trace::of_step(&call.step), call.trace.as_ref());
             let step = Arc::unwrap_or_clone(call.step);
@@ -122,7 +122,7 @@ pub(crate) fn deliver(
         }
         for_actor => return input_queue.actor().cast(for_actor).is_ok(),
     };
-    context.turns.give(&input_queue, input);
+    context.replicas.turns.give(&input_queue, input);
     true
 }
 
@@ -134,7 +134,7 @@ fn misrouted<'a>(
     epoch: Option<Epoch>,
     mut keys: impl Iterator<Item = &'a EncodedKey>,
 ) -> Option<Error> {
-    let table = context.routes.borrow().table.clone();
+    let table = context.routing_table();
     let is_here = |key| table.map().partition_of(key) == Some(id) || was_dropped(replica, key);
     if epoch == Some(table.epoch())
         || is_planted(Planted::OldMapTaken)
@@ -154,7 +154,7 @@ fn misrouted_scan(
     epoch: Epoch,
     scan: &RangeScan,
 ) -> Option<Error> {
-    let table = context.routes.borrow().table.clone();
+    let table = context.routing_table();
     let may_have = || match &scan.end {
         Some(end) => table.map().partitions_in(&scan.start, end).contains(&id),
         None => true,

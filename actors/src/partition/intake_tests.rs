@@ -15,8 +15,8 @@ async fn misrouted_key_is_refused_for_older_and_newer_maps() {
     let node =
         testing::start(testing::options(&disk, |_| {})).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    let context = node.database().context().clone();
-    let table = context.routes.borrow().table.clone();
+    let context = node.kv().context.clone();
+    let table = context.routing_table();
     let op = write("k", 1);
     let home = table.map().partition_of(op.key()).unwrap();
     let ask = async |partition: PartitionId, epoch| {
@@ -24,7 +24,7 @@ async fn misrouted_key_is_refused_for_older_and_newer_maps() {
             let (port, answer) = oneshot::channel();
             let call = Execute { ops: Arc::new(vec![op.clone()]), epoch, trace: None };
             let message = PartitionMessage::Execute(call, Reply::Local(port.into()));
-            assert!(deliver(&context, partition, &context.replica(partition).unwrap(), message));
+            assert!(deliver(&context, partition, &context.replicas.get(partition).unwrap(), message));
             match answer.await.unwrap() {
                 // It has just been elected, and must apply an entry of its own first.
                 Answer::NotLeader { .. } => tokio::task::yield_now().await,

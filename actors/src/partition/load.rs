@@ -19,8 +19,9 @@ pub(super) async fn load(
     replica: &ReplicaState,
 ) -> io::Result<Option<(PartitionState, MembershipAt)>> {
     let _writing = replica.writing().await;
-    let (store, known) = (context.runs.clone(), replica.checkpointed_runs());
+    let (store, known) = (context.disk.runs.clone(), replica.checkpointed_runs());
     let (generation, loaded) = context
+        .disk
         .engine
         .run(move |engine| -> io::Result<_> {
             let (generation, meta) = slot::valid_meta(engine, id)?;
@@ -48,7 +49,7 @@ pub(super) async fn load(
         .inspect_err(|error| {
             // A retry would fail the same way.
             let damaged = error.kind() == io::ErrorKind::InvalidData;
-            context.fail_node(if damaged { Fatal::damaged(error) } else { Fatal::unreadable(error) });
+            context.lifecycle.fail(if damaged { Fatal::damaged(error) } else { Fatal::unreadable(error) });
         })?;
     replica.set_generation(generation);
     let Some((state, at, runs)) = loaded else { return Ok(None) };

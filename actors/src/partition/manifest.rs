@@ -1,7 +1,7 @@
 //! Commits a checkpoint that consists of runs. Callers hold [`ReplicaState::writing`].
 
 use super::slot::{make_valid, next_generation, slot};
-use crate::context::{Checkpointed, NodeContext, ReplicaState};
+use crate::context::{Checkpointed, NodeDisk, ReplicaState};
 use std::io;
 use std::sync::Arc;
 use trandb_cluster::stored::StoredMeta;
@@ -10,7 +10,7 @@ use trandb_runtime::engine::Engine;
 
 /// Commits a checkpoint in place of the last one, which also consists of runs, and publishes it.
 pub(super) async fn commit(
-    context: &NodeContext,
+    disk: &NodeDisk,
     id: PartitionId,
     replica: &ReplicaState,
     new: Checkpointed,
@@ -21,14 +21,14 @@ pub(super) async fn commit(
     let retires_runs = old.is_some_and(|old| old.runs.iter().any(|run| new.run(run.id()).is_none()));
     let commit =
         move |engine: &dyn Engine| (0..=u8::from(retires_runs)).try_for_each(|_| engine.commit(place, &meta));
-    context.engine.run(commit).await?;
+    disk.engine.run(commit).await?;
     replica.set_checkpointed_runs(Some(Arc::new(new)));
     Ok(())
 }
 
 /// Commits a checkpoint as the partition's next generation, which removes the records of the earlier format. Returns the generation.
 pub(super) async fn commit_generation(
-    context: &NodeContext,
+    disk: &NodeDisk,
     id: PartitionId,
     replica: &ReplicaState,
     new: &Checkpointed,
@@ -40,7 +40,7 @@ pub(super) async fn commit_generation(
         engine.commit(slot(id, generation), &meta)?;
         make_valid(engine, id, old, generation)
     };
-    context.engine.run(commit).await?;
+    disk.engine.run(commit).await?;
     Ok(generation)
 }
 

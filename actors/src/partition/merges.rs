@@ -75,19 +75,27 @@ impl Partition {
         let lifecycle = last.header.lifecycle;
         let is_reshaping = (lifecycle.is_pinned() || lifecycle.stage == Stage::Filling)
             && self.merges.runs < RESHAPING_RUNS_MAX
-            && !self.context.storage.is_short();
-        if is_paused || is_reshaping || self.context.log_write_error().is_some() || self.context.is_stopping()
+            && !self.context.disk.load.is_short();
+        if is_paused
+            || is_reshaping
+            || self.context.log_write_error().is_some()
+            || self.context.lifecycle.is_stopping()
         {
             return;
         }
 
         let now_ms = self.context.turn_now(self.id).clock_ms;
-        let cold_after_ms =
-            self.context.config.storage.cold_after_ms().ok().filter(|_| self.context.runs.has_cold_tier());
+        let cold_after_ms = self
+            .context
+            .config
+            .storage
+            .cold_after_ms()
+            .ok()
+            .filter(|_| self.context.disk.runs.has_cold_tier());
         let mut policy = Policy {
             floor: last.header.gc_floor,
             cold_before_ms: cold_after_ms.map(|after_ms| now_ms.saturating_sub(after_ms)),
-            room_bytes: self.context.storage.merge_room(),
+            room_bytes: self.context.disk.load.merge_room(),
         };
         while let Some(plan) = self.plan_merge(&policy, &last, now_ms) {
             let strategy = if self.merges.leveled.is_some() { "leveled" } else { "size-tiered" };
@@ -99,9 +107,10 @@ impl Partition {
             let inputs = || plan.inputs(&last.manifest.runs);
             let live_bytes = last.manifest.runs.last().map_or(0, |run| run.live_bytes);
             let _space = context
-                .storage
+                .disk
+                .load
                 .reserve_merge(inputs().map(|run| run.stored_bytes).sum::<u64>().min(live_bytes));
-            policy.room_bytes = context.storage.merge_room();
+            policy.room_bytes = context.disk.load.merge_room();
             let task = MergeTask { context, id: self.id, replica, me, ids, _space };
             tokio::spawn(task.run(last.clone(), plan));
         }
@@ -164,7 +173,7 @@ impl Partition {
             self.merges.garbage.merge_failed();
             self.merges.not_before = Some(Instant::now() + RETRY_PAUSE);
         }
-        self.context.delete_retired_runs();
+        self.context.disk.delete_retired_runs();
         self.start_merges();
     }
 }
@@ -187,7 +196,7 @@ impl MergeTask {
             Ok(()) => {
                 metrics::histogram!("trandb_compaction_seconds").record(started.elapsed().as_secs_f64())
             }
-            Err(_) if self.context.is_stopping() => {}
+            Err(_) if self.context.lifecycle.is_stopping() => {}
             Err(error) => {
                 tracing::warn!(partition = %self.id, ?tier, %error, "compaction failed; its inputs are kept");
                 metrics::counter!("trandb_compaction_failures_total").increment(1);
@@ -210,12 +219,12 @@ impl MergeTask {
     }
 
     async fn merge(&self, planned: Arc<Checkpointed>, mut plan: Compaction) -> io::Result<()> {
-        let (store, floor) = (&self.context.runs, planned.header.gc_floor);
+        let (store, floor) = (&self.context.disk.runs, planned.header.gc_floor);
         let inputs: Vec<_> = plan.inputs(&planned.runs).map(|run| run.run().clone()).collect();
         let retention = Retention::new(&planned.header, plan.includes_oldest);
         drop(planned);
         let _memory =
-            self.context.headroom.admit_merge(inputs.iter().map(|run| run.block_bytes()).sum()).await;
+            self.context.budgets.headroom.admit_merge(inputs.iter().map(|run| run.block_bytes()).sum()).await;
         let mut work =
             (Merge::new(&inputs, Box::new(retention)).with_cuts(plan.cuts.clone()), store.create(plan.tier));
         drop(inputs);
@@ -248,6 +257,6 @@ impl MergeTask {
         manifest.replace(&plan, infos, floor);
         plan.splice(&mut runs, outputs);
         let new = Checkpointed { header: last.header.clone(), at: last.at.clone(), manifest, runs };
-        manifest::commit(&self.context, self.id, &self.replica, new).await
+        manifest::commit(&self.context.disk, self.id, &self.replica, new).await
     }
 }

@@ -146,7 +146,7 @@ impl Actor for PartitionActor {
         core.is_watched = witness::is_heard();
         let campaign_term = core.group().term();
         replica.set_core(Some(core));
-        audit::loaded(&context, id);
+        audit::loaded(&context.stats, id);
         let input_queue = InputQueue::new(me.clone());
         replica.publish(Some(input_queue.clone()));
         let flush_bytes = context.flush_bytes();
@@ -291,18 +291,18 @@ impl Partition {
 
     /// Queues an input for the next turn.
     fn take(&mut self, input: Input<WaitingCaller>) {
-        self.context.turns.give(&self.input_queue, input);
+        self.context.replicas.turns.give(&self.input_queue, input);
     }
 
     /// Schedules this partition for the node's next round.
     fn request_turn(&self) {
-        self.context.turns.want(&self.input_queue);
+        self.context.replicas.turns.want(&self.input_queue);
     }
 
     /// Runs a garbage collection step, and schedules another while the steps make progress.
     fn collect(&mut self) {
         self.is_collecting = false;
-        let steps = if self.context.memory.is_evicting() { URGENT_COLLECT_MAX } else { COLLECT_MAX };
+        let steps = if self.context.budgets.memory.is_evicting() { URGENT_COLLECT_MAX } else { COLLECT_MAX };
         let (has_freed, has_more) = self.state(|state| {
             // A step may only shorten the queue, if its keys were evicted meanwhile.
             let before = state.bytes();
@@ -311,7 +311,8 @@ impl Partition {
         if has_freed && has_more {
             self.is_collecting = true;
             self.me.send_after(COLLECT_PAUSE, || PartitionMessage::Local(LocalPartition::Collect));
-        } else if has_more && self.context.memory.is_short() && !self.state(|state| state.has_runs()) {
+        } else if has_more && self.context.budgets.memory.is_short() && !self.state(|state| state.has_runs())
+        {
             self.force_checkpoint();
         }
     }
@@ -344,12 +345,12 @@ impl Partition {
     }
 
     fn update_gauges(&mut self) {
-        let (id, gauges, mut shown) = (self.id, &self.context.gauges, self.shown);
+        let (id, gauges, mut shown) = (self.id, &self.context.stats.gauges, self.shown);
         let changed = self.core(|core| {
             let (state, group, applied) = (core.state(), core.group(), core.applied().id.index);
             let sizes = [state.live_keys(), state.versions(), state.bytes()];
             let waiting = [core.queued_bytes(), state.held().len(), state.open_intents(), core.locked_keys()];
-            let leads = group.leads() && !group.is_cut_off(self.context.now());
+            let leads = group.leads() && !group.is_cut_off(self.context.time.now());
             let raft = [group.term(), leads.into(), applied, group.last().index.saturating_sub(applied)];
             // The gauges and the usage of each keyspace would be most of the tick of an idle partition.
             if shown.replace((sizes, waiting, raft)) == Some((sizes, waiting, raft)) {

@@ -108,7 +108,7 @@ impl Partition {
             TransferCall::Close { loan } => {
                 if let Some(transfer) = self.transfers.open.remove(&loan) {
                     self.release(&transfer);
-                    self.context.snapshot_throttle.ended(transfer.sending);
+                    self.context.replicas.snapshot_throttle.ended(transfer.sending);
                     self.transfers.closed.push_back((Instant::now(), transfer.index));
                 }
                 reply.send(Ok(TransferAnswer::Closed));
@@ -152,7 +152,7 @@ impl Partition {
         };
         self.transfers.given += 1;
         let (loan, index, sending) =
-            (self.transfers.given, header.index, self.context.snapshot_throttle.begin(self.id, by));
+            (self.transfers.given, header.index, self.context.replicas.snapshot_throttle.begin(self.id, by));
         let sending = if self.is_move_to(by) { sending.for_move() } else { sending };
         let opened = Box::new(Opened { loan, header, at });
         let answer = match &runs {
@@ -167,7 +167,7 @@ impl Partition {
     fn is_move_to(&self, node: NodeId) -> bool {
         let voters = self.core(|core| core.group().voters());
         let planned = self.context.system().partitions.get(&self.id).map_or(0, |info| info.replicas.len());
-        self.context.observed.load().is_serving()
+        self.context.stats.observed.load().is_serving()
             && !voters.contains(&node)
             && voters.len() >= planned
             && voters.iter().all(|&voter| self.context.is_node_up(voter))
@@ -187,7 +187,7 @@ impl Partition {
         let (versions, resume) = self.state(|state| state.snapshot_chunk(index, after, CHUNK_BYTES));
         let bytes: usize = versions.iter().map(StoredVersion::weight).sum();
         count_sent(self.id, bytes);
-        let rest_ms = self.context.snapshot_throttle.sent(sending, bytes).as_millis() as u64;
+        let rest_ms = self.context.replicas.snapshot_throttle.sent(sending, bytes).as_millis() as u64;
         Ok(TransferAnswer::Chunk { versions, resume, rest_ms })
     }
 
@@ -210,9 +210,10 @@ impl Partition {
             Err(why) => return reply.send(Err(why)),
         };
         let (context, id, me) = (self.context.clone(), self.id, self.me.clone());
-        let part_bytes = context.snapshot_throttle.part_bytes(sending);
+        let part_bytes = context.replicas.snapshot_throttle.part_bytes(sending);
         tokio::spawn(async move {
-            let part = match context.runs.readers.run(move || Ok(read(&stored, &info, part_bytes))).await {
+            let part = match context.disk.runs.readers.run(move || Ok(read(&stored, &info, part_bytes))).await
+            {
                 Ok(Ok(part)) => part,
                 Ok(Err(error)) => {
                     reply.send(Err(error.to_string()));
@@ -227,7 +228,7 @@ impl Partition {
             };
             count_sent(id, bytes);
             let cost = sending.cost_of_blocks(bytes as u64) as usize;
-            let rest_ms = context.snapshot_throttle.sent(sending, cost).as_millis() as u64;
+            let rest_ms = context.replicas.snapshot_throttle.sent(sending, cost).as_millis() as u64;
             reply.send(Ok(match part {
                 Part::Blocks(blocks) => TransferAnswer::Blocks { blocks, rest_ms },
                 Part::Versions(versions) => TransferAnswer::Versions { versions, rest_ms },

@@ -1,15 +1,17 @@
 //! Tests of a replica that sends snapshots, on a single node.
 
-use crate::database::RequestContext;
+use crate::admin::ClusterAdmin;
 use crate::mailboxes::PartitionMessage;
 use crate::mailboxes::{DigestCall, DigestReply, Opened, TransferAnswer, TransferCall};
 use crate::node::RunningNode;
+use crate::status::StatusReader;
 use crate::testing;
 use crate::testing::write;
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::partition::{Manifest, PartitionState};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId};
 use trandb_runtime::disk::SimDisk;
@@ -26,10 +28,10 @@ async fn started() -> (RunningNode, ActorRef<PartitionMessage>) {
     testing::wait_ready(&node).await;
     let context = RequestContext::until(Instant::now() + Duration::from_secs(20));
     let ops = (0..KEYS).map(|key| write(&format!("k{key}"), 16 << 10)).collect();
-    for reply in node.database().execute(ops, &context).await {
+    for reply in node.kv().execute(ops, &context).await {
         reply.result.unwrap();
     }
-    let actor = node.database().context().partition(P1).unwrap();
+    let actor = node.kv().context.replicas.actor(P1).unwrap();
     (node, actor)
 }
 
@@ -69,7 +71,7 @@ async fn snapshot_is_complete_and_transfers_are_limited() {
 
     let mut runs = Vec::new();
     for (run, info) in manifest.runs.iter().enumerate() {
-        let mut copy = node.database().context().runs.copy(info.summary);
+        let mut copy = node.kv().context.disk.runs.copy(info.summary);
         while let Some(from) = copy.next_block() {
             let answer = ask(&actor, TransferCall::Blocks { loan: second.loan, run, from }).await.unwrap();
             let TransferAnswer::Blocks { blocks, .. } = answer else { panic!("{answer:?}") };
@@ -96,7 +98,7 @@ async fn snapshot_is_complete_and_transfers_are_limited() {
 async fn damaged_replica_sends_no_snapshot() {
     let (node, actor) = started().await;
     let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, b"k7");
-    node.database().flip_byte(key, false).await.unwrap();
+    ClusterAdmin::of(node.kv()).flip_byte(key, false).await.unwrap();
     let until = Instant::now() + Duration::from_secs(60);
     while digest(&actor).await.sound {
         assert!(Instant::now() < until, "the damage is not found");
@@ -104,11 +106,11 @@ async fn damaged_replica_sends_no_snapshot() {
     }
     let refused = open(&actor, 2).await.unwrap_err();
     assert!(refused.contains("has itself diverged"), "{refused}");
-    let alarms = node.database().health().details.join(", ");
+    let alarms = StatusReader::of(node.kv()).health().details.join(", ");
     assert!(alarms.contains("its data is not what was written"), "{alarms}");
     // Nor is the corrupt state made durable.
-    let context = node.database().context().clone();
-    let refused = super::checkpoint_now(&context, P1, Duration::from_millis(500)).await.unwrap_err();
+    let context = node.kv().context.clone();
+    let refused = super::checkpoint_now(&context.replicas, P1, Duration::from_millis(500)).await.unwrap_err();
     assert!(refused.contains("was not written"), "{refused}");
     node.shutdown().await;
 }

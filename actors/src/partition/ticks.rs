@@ -56,7 +56,7 @@ impl Partition {
         if !self.ticks.alarm_clock.rings(at) {
             return;
         }
-        self.context.gauges.ticked();
+        self.context.stats.gauges.ticked();
         let history_ms = self.history_ms;
         self.tend_sleep();
         self.tick();
@@ -69,16 +69,16 @@ impl Partition {
         let idleness = Idleness {
             sleep_after: (after_ms > 0).then_some(Duration::from_millis(after_ms)),
             has_requests: std::mem::replace(&mut self.ticks.reads, reads) != reads,
-            election_spread: ELECTION_SPREAD_PER_REPLICA * context.local.load().len() as u32,
+            election_spread: ELECTION_SPREAD_PER_REPLICA * context.replicas.local.load().len() as u32,
         };
         self.core(|core| {
-            core.group_mut().tend_sleep(context.now(), idleness, |node| context.is_node_up(node))
+            core.group_mut().tend_sleep(context.time.now(), idleness, |node| context.is_node_up(node))
         });
     }
 
     /// Sets the timer for the next tick. A partition rests only after a tick that found it asleep, which has updated its gauges.
     pub(super) fn plan_tick(&mut self) {
-        let mean = REST_MAX.min(REST_PER_REPLICA * self.context.local.load().len() as u32);
+        let mean = REST_MAX.min(REST_PER_REPLICA * self.context.replicas.local.load().len() as u32);
         if !self.ticks.sleeps() || mean <= TICK {
             return self.tick_after(TICK);
         }
@@ -97,7 +97,7 @@ impl Partition {
 
     fn tick_after(&mut self, pause: Duration) {
         self.ticks.is_resting = pause > TICK;
-        let at = self.context.now() + pause;
+        let at = self.context.time.now() + pause;
         if self.ticks.alarm_clock.set(at) {
             let timer = self.me.send_after(pause, move || PartitionMessage::Local(LocalPartition::Tick(at)));
             if let Some(replaced) = self.ticks.timer.replace(timer.abort_handle()) {
@@ -125,7 +125,7 @@ impl Partition {
     /// Publishes whether the group sleeps, after a turn.
     pub(super) fn notice_sleep(&mut self, sleeps: bool) {
         if self.ticks.noticed.replace(sleeps) != Some(sleeps) && self.replica.set_sleeps(sleeps) {
-            self.context.gauges.sleeps(sleeps);
+            self.context.stats.gauges.sleeps(sleeps);
         }
     }
 }

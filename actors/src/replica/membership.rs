@@ -1,6 +1,6 @@
 //! Membership changes and leadership transfers of the groups that this node leads.
 
-use crate::context::NodeContext;
+use crate::context::{LocalReplicas, NodeContext};
 use crate::mailboxes::{LocalPartition, PartitionMessage, SystemMessage};
 use crate::partition::is_wrong;
 use ractor::RpcReplyPort;
@@ -32,14 +32,6 @@ struct GroupProgress {
 }
 
 impl NodeContext {
-    /// Reads the Raft state of a group with a replica on this node.
-    pub(crate) fn with_group<T>(&self, id: PartitionId, visit: impl FnOnce(&Group) -> T) -> Option<T> {
-        if id.is_system() {
-            return self.system_group.core(|group| visit(group));
-        }
-        self.replica(id)?.core(|core| visit(core.group()))
-    }
-
     fn progress(&self, id: PartitionId) -> Result<GroupProgress, String> {
         let visit = |group: &Group| {
             group.leads().then(|| GroupProgress {
@@ -48,7 +40,7 @@ impl NodeContext {
                 matched: group.matched(),
             })
         };
-        self.with_group(id, visit).flatten().ok_or_else(|| format!("this node does not lead {id}"))
+        self.replicas.with_group(id, visit).flatten().ok_or_else(|| format!("this node does not lead {id}"))
     }
 
     pub(crate) fn is_node_up(&self, node: NodeId) -> bool {
@@ -57,7 +49,7 @@ impl NodeContext {
 }
 
 async fn ask_group(
-    context: &NodeContext,
+    replicas: &LocalReplicas,
     id: PartitionId,
     within: Duration,
     system: impl FnOnce(RpcReplyPort<Result<(), String>>) -> SystemMessage,
@@ -65,9 +57,9 @@ async fn ask_group(
 ) -> Result<(), String> {
     let missing = || format!("no replica of {id} runs here");
     let called = if id.is_system() {
-        context.system_group.actor().ok_or_else(missing)?.call(system, Some(within)).await
+        replicas.system_group.actor().ok_or_else(missing)?.call(system, Some(within)).await
     } else {
-        let actor = context.partition(id).ok_or_else(missing)?;
+        let actor = replicas.actor(id).ok_or_else(missing)?;
         actor
             .call(|reply| PartitionMessage::Local(partition(reply)), Some(within))
             .await
@@ -82,7 +74,7 @@ async fn ask_group(
 async fn change(context: &NodeContext, id: PartitionId, members: Members) -> Result<(), String> {
     let again = members.clone();
     ask_group(
-        context,
+        &context.replicas,
         id,
         CHANGE_MAX,
         |reply| SystemMessage::ChangeMembers(members, reply),
@@ -107,7 +99,7 @@ pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId
     }
     tracing::debug!(partition = %id, %to, "leadership transfer begins");
     ask_group(
-        context,
+        &context.replicas,
         id,
         HAND_OVER_MAX,
         |reply| SystemMessage::HandOver(to, reply),

@@ -170,11 +170,11 @@ pub(crate) fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: Nod
     };
     // A message to an actor that is starting is dropped, and Raft resends it.
     if group.is_system() {
-        if let Some(actor) = context.system_group.actor() {
+        if let Some(actor) = context.replicas.system_group.actor() {
             let _ = actor.cast(SystemMessage::Peer(from, message));
         }
-    } else if let Some(input_queue) = context.replica(group).and_then(|replica| replica.input_queue()) {
-        context.turns.give(&input_queue, Input::Peer(from, message));
+    } else if let Some(input_queue) = context.replicas.get(group).and_then(|replica| replica.input_queue()) {
+        context.replicas.turns.give(&input_queue, Input::Peer(from, message));
     }
 }
 
@@ -184,12 +184,12 @@ impl Replicas {
         partition: impl Fn() -> Input<crate::mailboxes::WaitingCaller>,
         system: impl Fn() -> SystemMessage,
     ) {
-        if let Some(actor) = self.context.system_group.actor() {
+        if let Some(actor) = self.context.replicas.system_group.actor() {
             let _ = actor.cast(system());
         }
         // A replica that has died is being restarted, and will detect a missing leader itself.
         for input_queue in self.running.values().filter_map(|(replica, _)| replica.input_queue()) {
-            self.context.turns.give(&input_queue, partition());
+            self.context.replicas.turns.give(&input_queue, partition());
         }
     }
 
@@ -209,12 +209,13 @@ impl Replicas {
     /// Makes the running replicas known to the rest of the node.
     fn publish(&self) {
         let local = self.running.iter().map(|(&id, (replica, _))| (id, replica.clone()));
-        self.context.local.store(Arc::new(local.collect()));
+        self.context.replicas.local.store(Arc::new(local.collect()));
     }
 
     fn journal(&mut self, id: PartitionId) -> Result<Journal, ActorProcessingErr> {
         let recovered = self.recovered.remove(&id);
-        let (log, reader) = (Arc::new(self.context.turns.clone()), self.context.log_reader.clone());
+        let (log, reader) =
+            (Arc::new(self.context.replicas.turns.clone()), self.context.disk.log_reader.clone());
         Ok(Journal::new(id, log, reader, self.context.config.storage.wal_lz4_bytes, recovered.as_ref())?)
     }
 
@@ -250,13 +251,13 @@ impl Replicas {
             if !self.running.contains_key(&id) {
                 let replica = Arc::new(ReplicaState::new(self.journal(id)?));
                 self.start_partition(id, replica).await?;
-                let published = self.context.local.load().len();
+                let published = self.context.replicas.local.load().len();
                 if self.running.len() > published + published / PUBLISHED_PARTS {
                     self.publish();
                 }
             }
         }
-        if self.running.len() > self.context.local.load().len() {
+        if self.running.len() > self.context.replicas.local.load().len() {
             self.publish();
         }
         let is_wanted =
@@ -313,7 +314,7 @@ impl Replicas {
         why: &str,
     ) -> Result<(), ActorProcessingErr> {
         tracing::error!(partition = %id, child, why, "an actor failed and is being restarted");
-        self.context.gauges.restarted(child);
+        self.context.stats.gauges.restarted(child);
         Ok(self.restarts.count(&format!("{id}/{child}"), tokio::time::Instant::now())?)
     }
 
@@ -345,20 +346,20 @@ impl Replicas {
         // This fails the requests that wait in the replica, even while other tasks hold a reference to it.
         replica.publish(None);
         if replica.set_sleeps(false) {
-            self.context.gauges.sleeps(false);
+            self.context.stats.gauges.sleeps(false);
         }
         // Freeing a large state would hold up the other tasks of this thread.
         let state = replica.set_core(None).map(|mut core| std::mem::take(core.state_mut()));
-        self.context.runs.background.submit(move || drop(state));
+        self.context.disk.runs.background.submit(move || drop(state));
         replica.journal.drop_group().await?;
-        self.context.storage.report(&replica, 0, 0);
+        self.context.disk.load.report(&replica, 0, 0);
         // A merge must not commit after this.
         let writing = replica.writing().await;
-        self.context.engine.run(move |engine| crate::partition::forget(engine, id)).await?;
+        self.context.disk.engine.run(move |engine| crate::partition::forget(engine, id)).await?;
         replica.set_checkpointed_runs(None);
         drop(writing);
-        self.context.alarms.end_all(id, |_| true);
-        self.context.gauges.retire(id);
+        self.context.stats.alarms.end_all(id, |_| true);
+        self.context.stats.gauges.retire(id);
         let routes = self.context.routes.borrow();
         let (node, leader, voters) = (self.context.node, routes.leader(id), routes.voters(id));
         tracing::info!(partition = %id, %node, ?leader, ?voters, "replica removed from this node");

@@ -247,7 +247,7 @@ pub(crate) async fn checkpoint_loop(context: Arc<NodeContext>, machine: Arc<Syst
             Ok(bytes) => Duration::from_millis(bytes as u64 * 1000 / BYTES_PER_SECOND),
             Err(error) => {
                 tracing::error!(%error, "the system group's checkpoint failed; its log is kept");
-                context.gauges.checkpoint_failed();
+                context.stats.gauges.checkpoint_failed();
                 continue;
             }
         };
@@ -255,7 +255,7 @@ pub(crate) async fn checkpoint_loop(context: Arc<NodeContext>, machine: Arc<Syst
             tick.reset_after(pause);
         }
         written = epoch;
-        if let Some(actor) = context.system_group.actor() {
+        if let Some(actor) = context.replicas.system_group.actor() {
             // An actor that has died is restarted, and is notified by the next checkpoint.
             let _ = actor.cast(SystemMessage::Purge);
         }

@@ -5,7 +5,7 @@
 use super::system::SystemMachine;
 use crate::context::NodeContext;
 use crate::mailboxes::{
-    ControlCall, ControlMessage, Lead, LocalOracle, OracleMessage, Proposer, RouterMessage, SystemMessage,
+    ControlCall, Lead, LocalOracle, OracleMessage, Proposer, RouterMessage, SystemMessage,
 };
 use crate::partition::begin_group;
 use bytes::Bytes;
@@ -66,14 +66,14 @@ impl Actor for SystemActor {
         arguments: SystemArguments,
     ) -> Result<System, ActorProcessingErr> {
         let SystemArguments { context, machine, journal, founders } = arguments;
-        context.system_group.set(None, None);
+        context.replicas.system_group.set(None, None);
         // An actor that died while it handed over has left them paused.
-        context.timestamps.pause(false);
+        context.time.timestamps.pause(false);
         let (group, at) =
             begin_group(&context, PartitionId::SYSTEM, &journal, machine.checkpointed(), founders).await?;
         machine.begin(&at);
         let campaign_term = group.term();
-        context.system_group.set(Some(group), Some(me.clone()));
+        context.replicas.system_group.set(Some(group), Some(me.clone()));
         me.send_interval(TICK, || SystemMessage::Tick);
         Ok(System {
             context,
@@ -115,11 +115,11 @@ impl Actor for SystemActor {
 
 impl System {
     fn group<T>(&self, visit: impl FnOnce(&mut Group) -> T) -> T {
-        self.context.system_group.core(visit).expect("only its actor takes the group away")
+        self.context.replicas.system_group.core(visit).expect("only its actor takes the group away")
     }
 
     fn take(&mut self, message: SystemMessage) {
-        let now = self.context.now();
+        let now = self.context.time.now();
         match message {
             SystemMessage::Propose(command, reply) => {
                 let proposed = match self.hand_over {
@@ -170,7 +170,7 @@ impl System {
 
     fn finish(&mut self) -> Result<(), ActorProcessingErr> {
         loop {
-            let now = self.context.now();
+            let now = self.context.time.now();
             let steps_aside = self.context.steps_aside(self.context.node, PartitionId::SYSTEM);
             let output = self.group(|group| {
                 group.set_steps_aside(steps_aside, now);
@@ -214,7 +214,7 @@ impl System {
             let results = self.machine.apply(output.committed)?;
             // The proposer of a new map waits until all nodes have it.
             if self.context.system().epoch != epoch {
-                self.group(|group| group.announce_commit(self.context.now()));
+                self.group(|group| group.announce_commit(self.context.time.now()));
                 let index = self.group(|group| group.applied().index);
                 self.partly_announced = self.is_replicating(index).then_some(index);
             }
@@ -264,9 +264,8 @@ impl System {
         let context = self.context.clone();
         let call = ControlCall::SystemRaft(context.node, wire::encode(message).into());
         tokio::spawn(async move {
-            let make = |reply| ControlMessage::Control(call, reply);
             // Raft repeats a lost message, and the peer's budget bounds the calls in flight.
-            let _ = context.hub.call(to, "control", LARGE_MAX, weight, make).await;
+            let _ = context.call_control(to, call, LARGE_MAX, weight).await;
         });
     }
 
@@ -303,13 +302,13 @@ impl System {
             return;
         }
         // No timestamp is issued between two leaders.
-        self.context.timestamps.pause(true);
+        self.context.time.timestamps.pause(true);
         self.group(|group| group.hand_over(to));
         self.hand_over = Some((now + HAND_OVER_MAX + self.context.hub.round_trip() * 2, reply));
     }
 
     fn continue_hand_over(&mut self) {
-        let now = self.context.now();
+        let now = self.context.time.now();
         // The successor may still need this node's vote.
         let (leads, is_over) =
             self.group(|group| (group.leads(), !group.leads() && group.leader().is_some()));
@@ -321,13 +320,16 @@ impl System {
             Ok(())
         };
         let _ = reply.send(outcome);
-        self.context.timestamps.pause(false);
-        let _ = self.context.oracle(OracleMessage::Local(LocalOracle::Retry));
+        self.context.time.timestamps.pause(false);
+        let _ = self.context.actors.oracle(OracleMessage::Local(LocalOracle::Retry));
     }
 
     /// A former leader whose log is stuck would never learn the outcome of its proposals.
     fn abandon_proposals(&mut self) {
-        if !self.proposals.is_empty() && !self.context.may_lead() && !self.group(|group| group.leads()) {
+        if !self.proposals.is_empty()
+            && !self.context.lifecycle.may_lead()
+            && !self.group(|group| group.leads())
+        {
             for (_, reply) in self.proposals.drain(..) {
                 let _ = reply.send(Err("the system group's leader has stepped down".to_owned()));
             }
@@ -352,7 +354,7 @@ impl System {
         let due = self.group(|group| group.next_due());
         let due = self.hand_over.as_ref().map_or(due, |(until, _)| due.min(*until));
         if self.alarm_clock.set(due) {
-            self.me.send_after(due.saturating_sub(self.context.now()), move || SystemMessage::Due(due));
+            self.me.send_after(due.saturating_sub(self.context.time.now()), move || SystemMessage::Due(due));
         }
     }
 
@@ -370,14 +372,14 @@ impl System {
         });
         if vote == Some(self.context.node) && lead.term > self.campaign_term {
             self.campaign_term = lead.term;
-            self.context.gauges.election(PartitionId::SYSTEM);
+            self.context.stats.gauges.election(PartitionId::SYSTEM);
         }
         if lead != self.seen {
             if lead.leader.is_some() && lead.leader != self.seen.leader {
-                self.context.gauges.leader_changed(PartitionId::SYSTEM);
+                self.context.stats.gauges.leader_changed(PartitionId::SYSTEM);
             }
             self.seen = lead.clone();
-            self.context.notify_router(RouterMessage::Seen(PartitionId::SYSTEM, lead));
+            self.context.actors.notify_router(RouterMessage::Seen(PartitionId::SYSTEM, lead));
         }
     }
 
@@ -385,6 +387,12 @@ impl System {
         let (term, leads, applied, last) =
             self.group(|group| (group.term(), group.leads(), group.applied().index, group.last().index));
         let leads = leads && !self.context.is_cut_off(PartitionId::SYSTEM);
-        self.context.gauges.raft(PartitionId::SYSTEM, term, leads, applied, last.saturating_sub(applied));
+        self.context.stats.gauges.raft(
+            PartitionId::SYSTEM,
+            term,
+            leads,
+            applied,
+            last.saturating_sub(applied),
+        );
     }
 }

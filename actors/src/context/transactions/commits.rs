@@ -88,7 +88,7 @@ pub(crate) struct RunningCommit {
 
 impl RunningCommit {
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
-        let began_ms = context.uptime_ms();
+        let began_ms = context.time.uptime_ms();
         context.transactions.sql_commits.all().push(began_ms);
         Self { context, began_ms }
     }

@@ -42,8 +42,9 @@ impl Transactions {
 pub(crate) async fn watch_exits(context: Arc<NodeContext>) {
     let mut exits = context.hub.exit_changes();
     while exits.changed().await.is_ok() {
-        for input_queue in context.local.load().values().filter_map(|replica| replica.input_queue()) {
-            context.turns.give(&input_queue, Input::PeerExited);
+        for input_queue in context.replicas.local.load().values().filter_map(|replica| replica.input_queue())
+        {
+            context.replicas.turns.give(&input_queue, Input::PeerExited);
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A connected client may pause for up to its transaction's idle timeout. A disconnected client has probably died, and others may be
 //! waiting for its locks. Its transaction is aborted unless another request arrives within [`DISCONNECT_GRACE`], on any connection and
-//! node. Over HTTP, where each request may use its own connection, only the idle timeout applies.
+//! node. IdleTimeout HTTP, where each request may use its own connection, only the idle timeout applies.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -28,11 +28,11 @@ pub(crate) struct Idle {
 
 /// The timeout that has expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Over {
+pub(crate) enum IdleTimeout {
     /// No request arrived for this long.
     Idle(Duration),
     /// No request arrived for this long after the client disconnected.
-    Left(Duration),
+    Disconnected(Duration),
 }
 
 impl Idle {
@@ -47,13 +47,13 @@ impl Idle {
     }
 
     /// Records a request, which shows that a client is connected.
-    pub(crate) fn asked(&self, now_ms: u64) {
+    pub(crate) fn begin_request(&self, now_ms: u64) {
         self.disconnected_ms.store(0, Ordering::Relaxed);
         self.used_ms.store(now_ms, Ordering::Relaxed);
     }
 
     /// Records the end of a request. The client may have disconnected in the meantime.
-    pub(crate) fn answered(&self, now_ms: u64) {
+    pub(crate) fn touch(&self, now_ms: u64) {
         self.used_ms.store(now_ms, Ordering::Relaxed);
     }
 
@@ -66,18 +66,19 @@ impl Idle {
         self.has_ended.load(Ordering::Acquire)
     }
 
-    pub(crate) fn leave(&self, now_ms: u64) {
+    pub(crate) fn disconnect(&self, now_ms: u64) {
         self.disconnected_ms.store(now_ms + 1, Ordering::Relaxed);
     }
 
-    pub(crate) fn over(&self, now_ms: u64) -> Option<Over> {
+    pub(crate) fn expired(&self, now_ms: u64) -> Option<IdleTimeout> {
         let for_long =
             |since_ms: u64, limit: Duration| u128::from(now_ms.saturating_sub(since_ms)) >= limit.as_millis();
         let disconnected_ms = self.disconnected_ms.load(Ordering::Relaxed);
         if disconnected_ms > 0 && for_long(disconnected_ms - 1, DISCONNECT_GRACE) {
-            return Some(Over::Left(DISCONNECT_GRACE));
+            return Some(IdleTimeout::Disconnected(DISCONNECT_GRACE));
         }
-        for_long(self.used_ms.load(Ordering::Relaxed), self.timeout).then_some(Over::Idle(self.timeout))
+        for_long(self.used_ms.load(Ordering::Relaxed), self.timeout)
+            .then_some(IdleTimeout::Idle(self.timeout))
     }
 }
 
@@ -88,16 +89,20 @@ mod tests {
     #[test]
     fn disconnected_client_times_out_before_idle_client() {
         let idle = Idle::new(Duration::from_secs(30), 0);
-        let left = DISCONNECT_GRACE.as_millis() as u64;
-        assert_eq!(idle.over(29_999), None);
-        assert_eq!(idle.over(30_000), Some(Over::Idle(Duration::from_secs(30))));
-        idle.leave(0);
-        assert_eq!(idle.over(left - 1), None);
-        assert_eq!(idle.over(left), Some(Over::Left(DISCONNECT_GRACE)));
-        idle.asked(left);
-        assert_eq!(idle.over(left + 29_999), None, "it came back");
-        idle.leave(left);
-        idle.answered(2 * left);
-        assert_eq!(idle.over(2 * left), Some(Over::Left(DISCONNECT_GRACE)), "it is still disconnected");
+        let grace = DISCONNECT_GRACE.as_millis() as u64;
+        assert_eq!(idle.expired(29_999), None);
+        assert_eq!(idle.expired(30_000), Some(IdleTimeout::Idle(Duration::from_secs(30))));
+        idle.disconnect(0);
+        assert_eq!(idle.expired(grace - 1), None);
+        assert_eq!(idle.expired(grace), Some(IdleTimeout::Disconnected(DISCONNECT_GRACE)));
+        idle.begin_request(grace);
+        assert_eq!(idle.expired(grace + 29_999), None, "it came back");
+        idle.disconnect(grace);
+        idle.touch(2 * grace);
+        assert_eq!(
+            idle.expired(2 * grace),
+            Some(IdleTimeout::Disconnected(DISCONNECT_GRACE)),
+            "it is still disconnected"
+        );
     }
 }

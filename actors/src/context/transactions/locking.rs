@@ -9,7 +9,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use trandb_cluster::txn::{
-    Claim, HeldLock, HeldLocks, LOCK_LEASE_MS, KeyLockRequest, Probed, Waits, by_precedence,
+    Claim, HeldLock, HeldLocks, KeyLockRequest, LOCK_LEASE_MS, Probed, Waits, by_precedence,
 };
 use trandb_cluster::{Error, NodeId, PartitionId, TxnId};
 
@@ -97,7 +97,7 @@ pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
 
 /// Asks all nodes which locks they hold in a partition that this node has begun to lead. Only below cluster version 12.
 pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<HeldLock> {
-    let others = context.hub.peers().into_keys().filter(|node| *node != context.node);
+    let others = context.other_nodes();
     let answers = join_all(others.map(|node| claims_of(context, node, partition, term))).await;
     let mut claims: Vec<Claim> = answers.into_iter().flatten().collect();
     claims.extend(own_claims(context, partition, term).await);

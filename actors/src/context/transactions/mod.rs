@@ -11,11 +11,11 @@ mod snapshots;
 pub(crate) use commits::RunningCommit;
 pub(crate) use exits::watch_exits;
 pub(crate) use forwarded::{Anchored, PendingCall};
-pub(crate) use idle::{IDLE_TICK, Idle, Over};
+pub(crate) use idle::{IDLE_TICK, Idle, IdleTimeout};
 pub(crate) use locking::{GATHER_MAX, find_deadlocks, follow_map, gather_locks, own_claims};
 pub(crate) use snapshots::OpenSnapshot;
 
-use crate::mailboxes::SessionMessage;
+use crate::mailboxes::TxnMessage;
 use metrics::Gauge;
 use ractor::{ActorRef, ActorStatus};
 use std::any::Any;
@@ -37,18 +37,18 @@ const FROZEN_MS_MIN: u64 = 2_000;
 /// A coordinator actor, and the state that it owns.
 #[derive(Debug)]
 pub(crate) struct CoordinatorRef {
-    pub(crate) actor: ActorRef<SessionMessage>,
+    pub(crate) actor: ActorRef<TxnMessage>,
     pub(crate) state: Weak<dyn Any + Send + Sync>,
 }
 
-fn is_dead(actor: &ActorRef<SessionMessage>) -> bool {
+fn is_dead(actor: &ActorRef<TxnMessage>) -> bool {
     actor.get_status() >= ActorStatus::Stopping
 }
 
 /// A transaction that is open here.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
-    pub(crate) actor: ActorRef<SessionMessage>,
+    pub(crate) actor: ActorRef<TxnMessage>,
     pub(crate) idle: Arc<Idle>,
     /// The user who began it; none if it began while there were no users.
     pub(crate) owner: Option<UserId>,
@@ -77,7 +77,7 @@ pub(crate) struct Transactions {
     pub(crate) forwarding: forwarded::Forwarding,
     committing: exits::Committing,
     pub(crate) revoking: revocations::Revoking,
-    names: Mutex<Names>,
+    id_block: Mutex<Names>,
     snapshots: Mutex<snapshots::Snapshots>,
     pub(crate) from_peers: std::sync::atomic::AtomicUsize,
 }
@@ -111,12 +111,12 @@ impl State {
 }
 
 /// What a node knows of one of its transactions.
-pub(crate) enum Known {
+pub(crate) enum TxnStatus {
     Open(Handle),
     /// A running batch.
     Batch,
     Ended(TxnOutcome),
-    Nothing,
+    Unknown,
 }
 
 impl Transactions {
@@ -125,24 +125,24 @@ impl Transactions {
     }
 
     /// The block of IDs for transactions that read nothing.
-    pub(crate) fn names(&self) -> MutexGuard<'_, Names> {
-        self.names.lock().expect("no holder of the lock panics")
+    pub(crate) fn id_block(&self) -> MutexGuard<'_, Names> {
+        self.id_block.lock().expect("no holder of the lock panics")
     }
 
-    pub(crate) fn find(&self, txn: TxnId) -> Known {
+    pub(crate) fn find(&self, txn: TxnId) -> TxnStatus {
         let state = self.lock();
         if let Some(handle) = state.open.get(&txn) {
-            return Known::Open(handle.clone());
+            return TxnStatus::Open(handle.clone());
         }
         if state.batches.contains(&txn) {
-            return Known::Batch;
+            return TxnStatus::Batch;
         }
-        state.ended.get(&txn).map_or(Known::Nothing, |outcome| Known::Ended(outcome.clone()))
+        state.ended.get(&txn).map_or(TxnStatus::Unknown, |outcome| TxnStatus::Ended(outcome.clone()))
     }
 
     /// Whether a transaction is open here or has ended recently.
     pub(crate) fn is_known(&self, txn: TxnId) -> bool {
-        !matches!(self.find(txn), Known::Nothing)
+        !matches!(self.find(txn), TxnStatus::Unknown)
     }
 
     /// The live coordinator that became idle most recently, if any.
@@ -241,11 +241,11 @@ impl Transactions {
         let was_frozen = now_ms >= std::mem::replace(&mut state.searched_ms, now_ms) + FROZEN_MS_MIN;
         for (&txn, handle) in &state.open {
             if was_frozen || locking.waits.has_requester(txn) || locking.held.is_pinned(txn) {
-                handle.idle.answered(now_ms);
+                handle.idle.touch(now_ms);
             }
         }
 
-        let idle = state.open.iter().filter(|(_, handle)| handle.idle.over(now_ms).is_some());
+        let idle = state.open.iter().filter(|(_, handle)| handle.idle.expired(now_ms).is_some());
         idle.map(|(txn, handle)| (*txn, handle.clone())).collect()
     }
 
@@ -253,7 +253,7 @@ impl Transactions {
     pub(crate) fn mark_disconnected(&self, txns: &[TxnId], user: Option<UserId>, now_ms: u64) {
         let state = self.lock();
         for handle in txns.iter().filter_map(|txn| state.open.get(txn)).filter(|handle| handle.is_of(user)) {
-            handle.idle.leave(now_ms);
+            handle.idle.disconnect(now_ms);
         }
     }
 }

@@ -43,6 +43,6 @@ impl NodeContext {
 
     /// The time of a transaction's first lock request. A later revocation covers it, and none that this node knows does.
     pub(crate) fn lock_time(&self, txn: TxnId) -> Timestamp {
-        txn.begin.max(self.granted.newest()).max(self.revocations().before(self.node))
+        txn.begin.max(self.time.granted.newest()).max(self.revocations().before(self.node))
     }
 }

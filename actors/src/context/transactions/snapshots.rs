@@ -92,7 +92,7 @@ impl Transactions {
 impl NodeContext {
     /// Renews the leases of the nodes that are up, and ends those that have expired. To be called about every second.
     pub(crate) fn review_snapshot_leases(&self) {
-        let (now, exits, state) = (self.now(), self.hub.exits(), self.system());
+        let (now, exits, state) = (self.time.now(), self.hub.exits(), self.system());
         let others = state.members().map(|(node, _)| node).filter(|node| *node != self.node);
         let others = Vec::from_iter(others.map(|node| (node, self.is_node_up(node))));
         let mut snapshots = self.transactions.snapshots();

@@ -31,10 +31,9 @@ impl Standby<'_> {
     pub(super) async fn next_catalog_offset(&self) -> Result<i64, Error> {
         let mut highest = 0;
         for key in [(SQL_CATALOG, CATALOG_VERSION), (self.keyspace.as_str(), CATALOG_OFFSET)] {
-            let stored = persist(|context| {
-                Box::pin(async move { self.run.database.value_at(key, None, &context).await })
-            })
-            .await?;
+            let stored =
+                persist(|context| Box::pin(async move { self.run.kv.value_at(key, None, &context).await }))
+                    .await?;
             highest = highest.max(parse(stored.as_ref().map(|stored| &stored.value))?);
         }
         // A recovery can lose the version's partition. A time in milliseconds is above any count of schema changes.

@@ -3,9 +3,10 @@
 use super::catalog_version::{CATALOG_OFFSET, shift};
 use super::stop::resync_stop_message;
 use super::{Standby, unexpected};
-use crate::database::{STANDBY_POSITION, StandbyPosition};
+use crate::admin::JobAdmin;
 use crate::jobs::loader::Loader;
-use crate::jobs::run::{persist, request};
+use crate::jobs::run::persist;
+use crate::replication::{STANDBY_POSITION, StandbyPosition};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeMap;
@@ -34,8 +35,9 @@ impl Standby<'_> {
     /// The initial copy, into an empty cluster.
     pub(super) async fn copy(&self) -> Result<(), Error> {
         let run = self.run;
-        let check_new = || persist(|context| Box::pin(async move { run.database.check_new(&context).await }));
-        run.database.wait_for_propagation(run.context.system().epoch, &request()).await;
+        let check_new =
+            || persist(|context| Box::pin(async move { JobAdmin::of(&run.kv).check_new(&context).await }));
+        run.wait_for_propagation(run.context.system().epoch).await;
         check_new().await?;
         if run.attempt.number == 1 {
             self.reach().await?;
@@ -44,7 +46,7 @@ impl Standby<'_> {
         let (loader, baseline, following) = self.load(0).await?;
         check_new().await?;
         loader.publish(Some(baseline.metadata.access), Some(following)).await?;
-        run.database.expire_catalogs(false).await;
+        run.expire_catalogs(false).await;
         Ok(())
     }
 
@@ -76,9 +78,9 @@ impl Standby<'_> {
         let (loader, baseline, following) = self.load(self.next_catalog_offset().await?).await?;
         loader.settle().await?;
 
-        self.run.database.expire_catalogs(true).await;
+        self.run.expire_catalogs(true).await;
         let published = loader.publish(Some(baseline.metadata.access), Some(following)).await;
-        self.run.database.expire_catalogs(false).await;
+        self.run.expire_catalogs(false).await;
         published
     }
 

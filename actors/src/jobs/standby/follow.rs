@@ -3,9 +3,8 @@
 use super::catalog_version::{CATALOG_OFFSET, parse, shift};
 use super::stop::{needs_new_client, stop_message};
 use super::{RETRY, Standby, unexpected};
-use crate::database::StandbyPosition;
-use crate::jobs::run::request;
 use crate::jobs::transaction::{Transaction, put};
+use crate::replication::StandbyPosition;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::CATALOG_VERSION;
@@ -115,7 +114,7 @@ impl Standby<'_> {
                 ErrorCode::ConditionFailed => Error::decoded(ErrorCode::Invalid, error.message),
                 _ => error,
             })?;
-        self.run.database.wait_for_propagation(state.epoch, &request()).await;
+        self.run.wait_for_propagation(state.epoch).await;
         Ok(())
     }
 
@@ -130,7 +129,7 @@ impl Standby<'_> {
                 "the standby was recovered from a minority, so it may lack parts of the transactions that it has applied",
             ));
         }
-        let (following, mut transaction) = (self.following()?, Transaction::begin(&self.run.database).await?);
+        let (following, mut transaction) = (self.following()?, Transaction::begin(&self.run.kv).await?);
         let start = self.position(&transaction).await?;
         if start.is_promoted {
             return Err(Error::with_remedy(
@@ -167,7 +166,7 @@ impl Standby<'_> {
             if is_planted(Planted::StandbySplitsTransactions) {
                 transaction.write(writes.drain(..writes.len() / 2).collect()).await?;
                 transaction.commit().await?;
-                transaction = Transaction::begin(&self.run.database).await?;
+                transaction = Transaction::begin(&self.run.kv).await?;
             }
             if from.key.is_some() {
                 transaction.write(writes).await?;
@@ -185,9 +184,9 @@ impl Standby<'_> {
         if !changes_schema {
             return transaction.commit().await;
         }
-        self.run.database.expire_catalogs(true).await;
+        self.run.expire_catalogs(true).await;
         let committed = transaction.commit().await;
-        self.run.database.expire_catalogs(false).await;
+        self.run.expire_catalogs(false).await;
         committed
     }
 }

@@ -12,7 +12,8 @@ mod switchover;
 
 use super::run::{Run, request};
 use super::transaction::{Transaction, put};
-use crate::database::{STANDBY_POSITION, StandbyPosition};
+use crate::replication::{STANDBY_POSITION, StandbyPosition};
+use crate::system::SystemClient;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use trandb_client::Client;
@@ -90,7 +91,7 @@ impl Standby<'_> {
             response => response,
         };
         if let ReplicationResponse::Changes { now, .. } = response {
-            self.run.database.avoid_tags_of(now, &request()).await?;
+            SystemClient::of(&self.run.kv).avoid_tags_of(now, &request()).await?;
         }
         Ok(response)
     }

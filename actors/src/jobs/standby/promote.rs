@@ -1,9 +1,9 @@
 //! Ends replication, after which the cluster accepts writes. A promotion that fails leaves it a standby.
 
 use super::{REACH_MAX, RETRY, Standby};
-use crate::database::StandbyPosition;
 use crate::jobs::run::{PATIENCE, PAUSE, is_transient};
 use crate::jobs::transaction::Transaction;
+use crate::replication::StandbyPosition;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use trandb_cluster::feed::FeedPosition;
@@ -208,7 +208,7 @@ impl Standby<'_> {
     }
 
     pub(super) async fn read_position(&self) -> Result<StandbyPosition, Error> {
-        self.position(&Transaction::begin(&self.run.database).await?).await
+        self.position(&Transaction::begin(&self.run.kv).await?).await
     }
 
     /// Marks the position as final, which makes the transactions of earlier attempts fail, or removes that mark.
@@ -223,7 +223,7 @@ impl Standby<'_> {
     }
 
     async fn try_set_final(&self, is_promoted: bool) -> Result<Timestamp, Error> {
-        let transaction = Transaction::begin(&self.run.database).await?;
+        let transaction = Transaction::begin(&self.run.kv).await?;
         let position = self.position(&transaction).await?;
         if position.is_promoted != is_promoted {
             transaction.write(vec![self.put_position(StandbyPosition { is_promoted, ..position })]).await?;

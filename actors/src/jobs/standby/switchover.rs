@@ -2,9 +2,9 @@
 
 use super::catalog_version::{CATALOG_OFFSET, parse};
 use super::{Standby, unexpected};
-use crate::database::{STANDBY_POSITION, StandbyPosition};
 use crate::jobs::run::{PAUSE, is_transient, request};
 use crate::jobs::transaction::{Transaction, put};
+use crate::replication::{Replication, STANDBY_POSITION, StandbyPosition};
 use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -125,7 +125,7 @@ impl Standby<'_> {
                 SwitchoverCall::Demote(Box::new(Demotion {
                     applied,
                     catalog_version: self.catalog_version().await?,
-                    baseline: self.run.database.baseline(hold, JOB_HOLD_MS, &request()).await?,
+                    baseline: Replication::of(&self.run.kv).baseline(hold, JOB_HOLD_MS, &request()).await?,
                     reverse: reverse.clone(),
                     return_path: Primary { credentials: None, ..forward.clone() },
                 }))
@@ -187,7 +187,7 @@ impl Standby<'_> {
             return Ok(());
         }
 
-        let transaction = Transaction::begin(&self.run.database).await?;
+        let transaction = Transaction::begin(&self.run.kv).await?;
         if transaction.get(&self.keyspace, STANDBY_POSITION).await?.is_some() {
             return Ok(());
         }
@@ -201,7 +201,7 @@ impl Standby<'_> {
     }
 
     async fn catalog_version(&self) -> Result<i64, Error> {
-        let stored = self.run.database.value_at((SQL_CATALOG, CATALOG_VERSION), None, &request()).await?;
+        let stored = self.run.kv.value_at((SQL_CATALOG, CATALOG_VERSION), None, &request()).await?;
         parse(stored.as_ref().map(|stored| &stored.value))
     }
 }

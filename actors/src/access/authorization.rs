@@ -1,0 +1,255 @@
+//! Checks requests against the privileges of their users.
+
+use super::{AuditInfo, Auditor, Authorizer};
+use std::sync::Arc;
+use trandb_backend::RequestContext;
+use trandb_cluster::access::{
+    AccessRequest, Login, Need, Proof, Right, Rules, SignedIn, UserId, is_sql_keyspace,
+};
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG};
+use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
+use trandb_cluster::wire::{KeyOp, ScanRequest};
+use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId};
+
+impl Authorizer<'_> {
+    /// The rules that requests are checked against.
+    ///
+    /// # Errors
+    /// `unavailable` until the node has caught up with the system group.
+    pub(crate) fn current_rules(self) -> Result<Arc<Rules>, Error> {
+        self.context.check_caught_up().map(|()| self.kv.rules())
+    }
+
+    /// The user of a request. None if the password, token or certificate is no longer valid.
+    ///
+    /// As in PostgreSQL, `NOLOGIN` and `VALID UNTIL` do not end a SQL session. Every other request counts as a sign-in.
+    pub(crate) fn user(self, rules: &Rules, context: &RequestContext) -> Option<UserId> {
+        let (signed, now_ms) = (context.user?, self.context.time.clock.now_ms());
+        let may_sign_in = |login: Login| login.check_enabled().and(login.check_valid(now_ms)).is_ok();
+        rules
+            .user(signed, now_ms)
+            .filter(|user| self.kv.principal.is_sql() || may_sign_in(rules.login(*user)))
+    }
+
+    /// Authorizes a keyspace request. Any signed-in user may list keyspaces.
+    pub(crate) fn allow_keyspaces(
+        self,
+        context: &RequestContext,
+        request: &KeyspaceRequest,
+    ) -> Result<(), Error> {
+        let is_for_sql = match request {
+            KeyspaceRequest::List => false,
+            KeyspaceRequest::Make(new) => is_sql_keyspace(&new.name),
+            KeyspaceRequest::Alter { name, .. } | KeyspaceRequest::Drop { name } => is_sql_keyspace(name),
+        };
+        // The first SQL session creates the catalog's keyspace, also on a standby.
+        if request.is_write() && !matches!(request, KeyspaceRequest::Make(new) if new.name == SQL_CATALOG) {
+            self.allow(context, &Need::SignedIn)?;
+            self.kv.rules().check_writable()?;
+        }
+        let need = match request {
+            _ if is_for_sql && self.kv.principal.is_sql() => return self.allow(context, &Need::SignedIn),
+            KeyspaceRequest::List => Need::SignedIn,
+            KeyspaceRequest::Make(_) => Need::Cluster,
+            // Only cluster operators may learn that a keyspace does not exist.
+            KeyspaceRequest::Alter { name, .. } | KeyspaceRequest::Drop { name } => {
+                self.kv.keyspace(Some(name)).map_or(Need::Cluster, Need::Keyspace)
+            }
+        };
+        self.allow(context, &need)?;
+        if is_for_sql { self.allow_for_sql_keyspace(request) } else { Ok(()) }
+    }
+
+    /// An operator may audit and limit a keyspace of SQL. Anything else could lose its data.
+    fn allow_for_sql_keyspace(self, request: &KeyspaceRequest) -> Result<(), Error> {
+        let KeyspaceRequest::Alter { name, settings } = request else {
+            return Err(Error::denied(
+                "the keyspace name belongs to SQL: only SQL statements create and drop it",
+            ));
+        };
+        let old = self.context.system().settings_of(self.kv.keyspace(Some(name))?);
+        let harmless = KeyspaceSettings {
+            ttl_ms: old.ttl_ms.filter(|_| settings.ttl_ms.is_some()),
+            keys_max: settings.keys_max,
+            bytes_max: settings.bytes_max,
+            requests_per_second: settings.requests_per_second,
+            bytes_per_second: settings.bytes_per_second,
+            audit: settings.audit,
+            ..old
+        };
+        match *settings == harmless {
+            true => Ok(()),
+            false => {
+                Err(Error::denied("the keyspace belongs to SQL: only its limits and auditing can be changed"))
+            }
+        }
+    }
+
+    /// Whether the user may change users, roles or tokens. SQL authorizes its own statements, but does not know how a user signed in: a token
+    /// is not enough to replace the password.
+    pub(crate) fn allow_access(self, context: &RequestContext, request: &AccessRequest) -> Result<(), Error> {
+        let rules = self.current_rules()?;
+        let user = self.user(&rules, context);
+        let is_own_password = matches!(
+            request,
+            AccessRequest::PutUser { name, password: Some(_), .. }
+                if user.and_then(|user| rules.about(user)).is_some_and(|(own, _)| own == name)
+        );
+        let knows_password = matches!(context.user, Some(SignedIn { proof: Proof::Password(_), .. }));
+        let is_authorized = self.kv.principal.is_sql() && (knows_password || !is_own_password);
+        rules.check(user, if is_authorized { &Need::SignedIn } else { &Need::Users })
+    }
+
+    /// Checks that the caller has a privilege.
+    ///
+    /// # Errors
+    /// `unauthenticated` without a valid user, `denied` if the user lacks the privilege.
+    pub(crate) fn allow(self, context: &RequestContext, need: &Need<'_>) -> Result<(), Error> {
+        let rules = self.current_rules()?;
+        rules.check(self.user(&rules, context), need)
+    }
+
+    /// Runs an administrative request if the caller has a privilege. See [`Auditor::audited`].
+    pub(crate) async fn run_audited<T>(
+        self,
+        context: &RequestContext,
+        need: &Need<'_>,
+        entry: AuditInfo,
+        run: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        Auditor::of(self.kv).audited(context, self.allow(context, need), entry, run).await
+    }
+
+    /// Authorizes an operation on a key.
+    pub(super) fn allow_op(self, rules: &Rules, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
+        if self.kv.principal.is_sql() {
+            rules.check(user, &Need::SignedIn)
+        } else {
+            rules.check_op(user, op)
+        }?;
+        self.protect_rows(rules, user, op.key().keyspace())?;
+        if op.is_write() { rules.check_writable() } else { Ok(()) }
+    }
+
+    /// Authorizes a scan.
+    pub(super) fn allow_scan(
+        self,
+        rules: &Rules,
+        user: Option<UserId>,
+        scan: &ScanRequest,
+    ) -> Result<(), Error> {
+        rules.check(user, &Need::SignedIn)?;
+        if self.kv.principal.is_sql() {
+            return Ok(());
+        }
+        let keyspace = self.kv.keyspace(scan.keyspace.as_deref())?;
+        self.allow_range(rules, user, keyspace, &scan.prefix)
+    }
+
+    pub(crate) fn allow_range(
+        self,
+        rules: &Rules,
+        user: Option<UserId>,
+        keyspace: KeyspaceId,
+        prefix: &[u8],
+    ) -> Result<(), Error> {
+        rules.check(user, &Need::Range(keyspace, prefix))?;
+        self.protect_rows(rules, user, keyspace)
+    }
+
+    /// Key-value requests bypass policies, so only a superuser may use them to read a table with row-level security or dropped columns.
+    fn protect_rows(self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId) -> Result<(), Error> {
+        let is_raw_sql = !self.kv.principal.is_sql() && rules.protect_sql(keyspace).is_err();
+        if is_raw_sql
+            && rules.check(user, &Need::Administrator).is_err()
+            && self.context.sql.has_hidden_values(&self.kv.keyspace_name(keyspace), rules)
+        {
+            return Err(Error::denied(
+                "permission denied: the keyspace holds data with row-level security, dropped columns or passwords",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Authorizes a transaction request.
+    pub(super) fn allow_txn(
+        self,
+        rules: &Rules,
+        user: Option<UserId>,
+        request: &TxnRequest,
+    ) -> Result<(), Error> {
+        rules.check(user, &Need::SignedIn)?;
+        // The commit checks again, for transactions that wrote before the cluster became read-only.
+        if let TxnRequest::Op { op, .. } = request
+            && writes_or_locks(op)
+        {
+            rules.check_writable()?;
+        }
+        match request {
+            _ if self.kv.principal.is_sql() => Ok(()),
+            TxnRequest::Op { op, .. } => self.allow_txn_op(rules, user, op),
+            TxnRequest::Batch(batch) => {
+                batch.ops.iter().try_for_each(|op| self.allow_txn_op(rules, user, op))
+            }
+            // An open transaction accepts requests only from its own user (`txn/requests.rs`).
+            TxnRequest::Begin { .. }
+            | TxnRequest::Commit { .. }
+            | TxnRequest::Abort { .. }
+            | TxnRequest::Outcome { .. }
+            | TxnRequest::Names { .. } => Ok(()),
+        }
+    }
+
+    pub(super) fn allow_txn_op(self, rules: &Rules, user: Option<UserId>, op: &TxnOp) -> Result<(), Error> {
+        use Right::{Delete, Read, Write};
+        let check = |key: &TxnKey, rights: &[Right]| {
+            let keyspace = self.kv.keyspace(key.keyspace.as_deref())?;
+            let key = EncodedKey::new(keyspace, &Key::of(keyspace, key.key.clone())?);
+            rules.check(user, &Need::Key(rights, &key))?;
+            self.protect_rows(rules, user, keyspace)
+        };
+        let write =
+            |write: &TxnWrite| check(&write.key, if write.value.is_none() { &[Delete] } else { &[Write] });
+        match op {
+            TxnOp::Get(key) => check(key, &[Read]),
+            TxnOp::GetForUpdate(key) => check(key, &[Read, Write]),
+            TxnOp::GetAll(keys) => keys.iter().try_for_each(|key| check(key, &[Read])),
+            TxnOp::Lock(key) => check(key, &[Write]),
+            TxnOp::Write(one) => write(one),
+            TxnOp::Writes(writes) => writes.iter().try_for_each(write),
+            TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
+                self.allow_scan(rules, user, scan)
+            }
+            TxnOp::Sql(SqlOp::DoubleBounds) => {
+                Err(Error::denied("only SQL raises the limits of a transaction"))
+            }
+            TxnOp::Sql(op) if op.needs_session() => Err(Error::denied("only SQL requests this operation")),
+            TxnOp::Sql(SqlOp::Discard(keyspace)) => rules.protect_sql(*keyspace),
+            TxnOp::Sql(op) => {
+                let rights: &[Right] = if op.blocks_updates() { &[Read, Write] } else { &[Read] };
+                op.keys().iter().try_for_each(|key| {
+                    check(key, rights)?;
+                    rules.protect_sql(self.kv.keyspace(key.keyspace.as_deref())?)
+                })
+            }
+            TxnOp::Checked(op) => self.allow_txn_op(rules, user, op),
+            TxnOp::Close(name) => {
+                let keyspace = self.kv.keyspace(Some(name))?;
+                rules.check(user, &Need::Keyspace(keyspace))?;
+                rules.protect_sql(keyspace)
+            }
+            TxnOp::Statement => Ok(()),
+        }
+    }
+}
+
+fn writes_or_locks(op: &TxnOp) -> bool {
+    matches!(
+        op,
+        TxnOp::Write(_)
+            | TxnOp::Writes(_)
+            | TxnOp::Lock(_)
+            | TxnOp::GetForUpdate(_)
+            | TxnOp::Sql(SqlOp::Lock { .. })
+    )
+}

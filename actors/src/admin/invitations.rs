@@ -1,0 +1,151 @@
+//! Operator requests to manage the invitations of new nodes.
+
+use super::ClusterAdmin;
+use crate::system::SystemClient;
+use std::net::IpAddr;
+use trandb_backend::RequestContext;
+use trandb_cluster::invitations::{InvitationRequest, InvitationResponse, InvitationView, MadeInvitation};
+use trandb_cluster::limits::INVITATIONS_MAX;
+use trandb_cluster::system::{Guest, Invitation, SystemApplied, SystemCommand, SystemState};
+use trandb_cluster::{Error, InstanceId, NodeId};
+use trandb_runtime::config::Config;
+use trandb_runtime::peer::Token;
+
+/// The first port of the first node on a machine.
+const FIRST_PORT: u16 = 7400;
+
+/// The distance between the first ports of two nodes on one machine.
+const PORTS_APART: u16 = 10;
+
+impl ClusterAdmin<'_> {
+    /// Creates, lists and revokes invitations.
+    ///
+    /// # Errors
+    /// `not_found` if the invitation does not exist, `overloaded` if too many are open, `unavailable` while the system group has no leader,
+    /// `unknown` if it did not respond.
+    pub(crate) async fn invitations(
+        self,
+        request: InvitationRequest,
+        context: &RequestContext,
+    ) -> Result<InvitationResponse, Error> {
+        match request {
+            InvitationRequest::List => {
+                let (system, now_ms) = (self.context.system(), self.context.time.clock.now_ms());
+                let view = |(&id, invitation)| view(id, invitation, now_ms);
+                Ok(InvitationResponse::List(system.invitations.iter().map(view).collect()))
+            }
+            InvitationRequest::Revoke { id } => {
+                let command = SystemCommand::Revoke { invitation: id };
+                if SystemClient::of(self.kv).change(command, context).await? == SystemApplied::Revoked(false)
+                {
+                    return Err(Error::not_found(format!("there is no invitation {id}")));
+                }
+                SystemClient::of(self.kv)
+                    .until(context, |system| !system.invitations.contains_key(&id))
+                    .await;
+                Ok(InvitationResponse::Revoked)
+            }
+            InvitationRequest::Make { directory, uses, lasts_ms } => {
+                self.invite(directory, uses, lasts_ms, context).await.map(InvitationResponse::Made)
+            }
+        }
+    }
+
+    async fn invite(
+        self,
+        directory: Option<InstanceId>,
+        uses: u32,
+        lasts_ms: u64,
+        context: &RequestContext,
+    ) -> Result<MadeInvitation, Error> {
+        let token = Token::random(&self.context.random);
+        let now_ms = self.context.time.clock.now_ms();
+        let invitation = Invitation {
+            guest: directory.map_or_else(|| Guest::Token(token.digest()), Guest::Directory),
+            uses_left: (uses > 0).then_some(uses),
+            ends_ms: (lasts_ms > 0).then(|| now_ms.saturating_add(lasts_ms)),
+        };
+        let id = match SystemClient::of(self.kv)
+            .change(SystemCommand::Invite { invitation, now_ms }, context)
+            .await?
+        {
+            SystemApplied::Invited(Some(id)) => id,
+            _ => {
+                let why = format!("{INVITATIONS_MAX} invitations are open, which is the limit: revoke one");
+                return Err(Error::overloaded(why));
+            }
+        };
+        SystemClient::of(self.kv).until(context, |system| system.invitations.contains_key(&id)).await;
+        if directory.is_some() {
+            return Ok(MadeInvitation { id, token: None, command: None });
+        }
+        let command = join_command(&self.context.system(), self.context.node, &self.context.config, &token);
+        Ok(MadeInvitation { id, token: Some(token.expose().to_owned()), command: Some(command) })
+    }
+}
+
+fn view(id: u64, invitation: &Invitation, now_ms: u64) -> InvitationView {
+    InvitationView {
+        id,
+        state: invitation.spent(now_ms).unwrap_or("open").to_owned(),
+        directory: match invitation.guest {
+            Guest::Directory(directory) => Some(directory.to_string()),
+            Guest::Token(_) => None,
+        },
+        uses_left: invitation.uses_left,
+        ends_ms: invitation.ends_ms,
+    }
+}
+
+/// The command that starts a node which joins with this token, with the node `at` as its seed. If the seed has a loopback address, the new
+/// node needs ports that the other nodes on that machine do not use.
+fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token) -> String {
+    let peer = &config.peer;
+    let seed = system.nodes.get(&at).map_or("", |info| &info.addresses.peer);
+    let mut command = format!("trandb-node --seeds {seed} --join {}", token.expose());
+    let mut is_unprotected = false;
+    if is_loopback(seed) {
+        let taken: Vec<u16> = system
+            .members()
+            .flat_map(|(_, info)| [&info.addresses.native, &info.addresses.peer, &info.addresses.http])
+            .filter_map(|addr| addr.rsplit_once(':')?.1.parse().ok())
+            .collect();
+        let is_free = |first: &u16| !taken.iter().any(|port| (*first..first + PORTS_APART).contains(port));
+        let mut first_ports = (1..).map(|nth| FIRST_PORT + nth * PORTS_APART);
+        let first = first_ports.find(is_free).expect("a cluster has fewer nodes than there are ports");
+        let nth = (first - FIRST_PORT) / PORTS_APART + 1;
+        command += &format!(" --port-base {first} --data-dir trandb-data-{nth}");
+    } else {
+        command += " --peer 0.0.0.0:7401";
+        is_unprotected = peer.secret.is_empty() && peer.secret_file.as_os_str().is_empty();
+        let listeners =
+            [(&config.native.addr, " --native 0.0.0.0:7400"), (&config.http.addr, " --http 0.0.0.0:7402")];
+        for (_, flag) in listeners.into_iter().filter(|(addr, _)| !is_loopback(addr)) {
+            command += flag;
+            is_unprotected = true;
+        }
+        command += " --advertise \"$(hostname)\"";
+    }
+    if config.tls.is_on() {
+        command += &format!(" --tls-dir {}", config.tls.dir.display());
+    }
+    if !peer.secret_file.as_os_str().is_empty() {
+        command += &format!(" --peer-secret-file {}", peer.secret_file.display());
+    } else if !peer.secret.is_empty() {
+        command += " --peer-secret-file FILE";
+    }
+    if is_unprotected && !config.tls.is_on() {
+        command += " --insecure";
+    }
+    command
+}
+
+fn is_loopback(addr: &str) -> bool {
+    let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+#[cfg(test)]
+#[path = "invitations_tests.rs"]
+mod tests;

@@ -1,0 +1,169 @@
+//! Manages users, roles, tokens and privileges.
+
+use super::UserAdmin;
+use crate::system::{SystemClient, unexpected_response};
+use std::collections::BTreeMap;
+use trandb_backend::RequestContext;
+use trandb_cluster::Error;
+use trandb_cluster::access::{
+    AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Hidden, Login, TokenView, UserId,
+    UserView,
+};
+use trandb_cluster::keyspace::SQL_PREFIX;
+use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
+use trandb_runtime::password;
+use trandb_runtime::peer::Token;
+
+/// Whether a role exists only to hold a user's SQL privileges of cluster version 1. It is dropped with the user.
+fn has_own_role(system: &SystemState, user: &str) -> bool {
+    let mut members = system.access.users.iter().filter(|(_, known)| known.roles.contains(user));
+    let is_only_member = members.next().is_some_and(|(name, _)| name == user) && members.next().is_none();
+    let is_on_sql = |keyspace: Option<&str>| keyspace.is_some_and(|name| name.starts_with(SQL_PREFIX));
+    let grants = system.access.roles.get(user);
+    is_only_member
+        && grants.is_some_and(|grants| grants.iter().all(|grant| is_on_sql(grant.keyspace.as_deref())))
+}
+
+fn view(system: &SystemState) -> AccessView {
+    let access = &system.access;
+    let user = |(name, user): (&String, &trandb_cluster::access::User)| UserView {
+        name: name.clone(),
+        roles: user.roles.iter().cloned().collect(),
+        has_password: user.password.is_some(),
+        external: user.external,
+        limits: user.limits,
+    };
+    let names: BTreeMap<UserId, &String> = access.users.iter().map(|(name, user)| (user.id, name)).collect();
+    let ready = trandb_cluster::access::READY.map(|(name, _)| name.to_owned());
+    AccessView {
+        users: access.users.iter().map(user).collect(),
+        roles: ready
+            .into_iter()
+            .chain(access.roles.keys().cloned())
+            .map(|role| (role.clone(), access.grants(&role)))
+            .collect(),
+        tokens: access
+            .tokens
+            .iter()
+            .map(|(&id, token)| TokenView {
+                id,
+                user: names.get(&token.user).map_or_else(String::new, |&name| name.clone()),
+                ends_ms: token.ends_ms,
+            })
+            .collect(),
+    }
+}
+
+impl UserAdmin<'_> {
+    /// Executes a request to manage users, roles or tokens.
+    ///
+    /// # Errors
+    /// `invalid` for an invalid request, `unavailable` while the system group has no leader, `unknown` if it did not respond.
+    pub(crate) async fn access(
+        self,
+        request: AccessRequest,
+        context: &RequestContext,
+    ) -> Result<AccessResponse, Error> {
+        let command = match request {
+            AccessRequest::List => return Ok(AccessResponse::All(view(&self.context.system()))),
+            AccessRequest::PutUser { name, password, roles, external, limits } => {
+                let password = match password {
+                    Some(Hidden(text)) if text.is_empty() => {
+                        return Err(Error::invalid("the password is empty"));
+                    }
+                    Some(Hidden(text)) => Some(password::keep(&text, &self.context.random).await?),
+                    None => None,
+                };
+                let roles = roles.map(|roles| roles.into_iter().collect());
+                AccessCommand::PutUser { name, password, roles, external, limits, any_name: true }
+            }
+            AccessRequest::DropUser { name } => {
+                let has_own_role = has_own_role(&self.context.system(), &name);
+                self.change_access(AccessCommand::DropUser { name: name.clone() }, context).await?;
+                if !has_own_role {
+                    return Ok(AccessResponse::Done);
+                }
+                AccessCommand::DropRole { name }
+            }
+            AccessRequest::PutRole { name, grants, was } => AccessCommand::PutRole { name, grants, was },
+            AccessRequest::DropRole { name } => AccessCommand::DropRole { name },
+            AccessRequest::DropToken { id } => AccessCommand::DropToken { id },
+            AccessRequest::MakeToken { user, lasts_ms } => {
+                let (token, now_ms) = (Token::random(&self.context.random), self.context.time.clock.now_ms());
+                let ends_ms = (lasts_ms > 0).then(|| now_ms.saturating_add(lasts_ms));
+                let command = AccessCommand::MakeToken { user, digest: token.digest(), ends_ms, now_ms };
+                let index = self.change_access(command, context).await?;
+                let (state, digest) = (self.context.system(), token.digest());
+                let created = state.access.tokens.range(index..).find(|(_, known)| known.digest == digest);
+                let id = created.map_or(index, |(id, _)| *id);
+                return Ok(AccessResponse::Token { id, token: Hidden(token.expose().to_owned()) });
+            }
+        };
+        self.change_access(command, context).await?;
+        Ok(AccessResponse::Done)
+    }
+
+    /// Creates an administrator in a cluster without users, even if the cluster is read-only.
+    pub(crate) async fn create_first_admin(
+        self,
+        name: &str,
+        text: &str,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        let password = password::keep(text, &self.context.random).await?;
+        let command = AccessCommand::CreateFirstAdmin { name: name.to_owned(), password };
+        match SystemClient::of(self.kv).change(SystemCommand::Access(command), context).await? {
+            SystemApplied::AccessChanged(_) => Ok(()),
+            other => Err(Error::condition_failed(format!("the system group answered {other:?}"))),
+        }
+    }
+
+    /// Sets whether a user may sign in.
+    pub(crate) async fn set_login(
+        self,
+        name: String,
+        login: Login,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if !self.kv.principal.is_sql() {
+            return Err(Error::invalid("only ALTER ROLE sets NOLOGIN and VALID UNTIL"));
+        }
+        self.change_access(AccessCommand::SetLogin { name, login }, context).await.map(drop)
+    }
+
+    /// Renames the user and the role of a name.
+    pub(crate) async fn rename_role(
+        self,
+        name: String,
+        to: String,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if !self.kv.principal.is_sql() {
+            return Err(Error::invalid("only ALTER ROLE renames a role"));
+        }
+        self.change_access(AccessCommand::Rename { name, to }, context).await.map(drop)
+    }
+
+    /// Grants or revokes privileges on SQL objects.
+    pub(crate) async fn change_acls(
+        self,
+        changes: Vec<AclChange>,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        self.change_access(AccessCommand::ChangeAcls(changes), context).await.map(drop)
+    }
+
+    /// Applies an access command, and returns the index of its log entry.
+    async fn change_access(self, command: AccessCommand, context: &RequestContext) -> Result<u64, Error> {
+        self.kv.rules().check_writable()?;
+        match SystemClient::of(self.kv).change(SystemCommand::Access(command), context).await? {
+            SystemApplied::AccessChanged(epoch) => {
+                SystemClient::of(self.kv).until(context, |system| system.epoch >= epoch).await;
+                SystemClient::of(self.kv).wait_for_propagation(epoch, context).await;
+                Ok(epoch.0)
+            }
+            SystemApplied::Refused(why) => Err(Error::invalid(why)),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Authorizes and audits the administrative requests that arrive as an [`Extension`].
+
+use super::Database;
+use crate::access::{AuditInfo, Authorizer};
+use crate::admin::{JobAdmin, PlacementAdmin};
+use crate::replication::{Replication, hold_name};
+use trandb_backend::{Administration, RequestContext};
+use trandb_cluster::Error;
+use trandb_cluster::access::Need;
+use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
+use trandb_cluster::extension::{Extension, Part, PartRequest};
+use trandb_cluster::jobs::{JobRequest, JobResponse};
+use trandb_cluster::layout::{Departure, LayoutReport, LayoutRequest};
+use trandb_cluster::regions::{PolicyReport, PolicyRequest};
+use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
+use trandb_cluster::switchover::PromotionRequest;
+
+fn describe_layout(request: &LayoutRequest) -> String {
+    match request {
+        LayoutRequest::Report => "report".to_owned(),
+        LayoutRequest::Split(partition, _) => format!("split {partition}"),
+        LayoutRequest::Merge(partition) => format!("merge {partition}"),
+        LayoutRequest::Move(partition, from, to) => format!("move {partition} from {from} to {to}"),
+        LayoutRequest::Depart(node, Some(Departure::Drain)) => format!("drain {node}"),
+        LayoutRequest::Depart(node, Some(Departure::Decommission)) => format!("decommission {node}"),
+        LayoutRequest::Depart(node, None) => format!("undrain {node}"),
+        LayoutRequest::Rebalance => "rebalance".to_owned(),
+        LayoutRequest::Set(name, Some(value)) => format!("set {name:.64} to {value:.64}"),
+        LayoutRequest::Set(name, None) => format!("reset {name:.64}"),
+    }
+}
+
+impl Database {
+    pub(super) async fn layout_allowed(
+        &self,
+        request: LayoutRequest,
+        context: &RequestContext,
+    ) -> Result<LayoutReport, Error> {
+        let action = if matches!(request, LayoutRequest::Set(..)) { "settings" } else { "placement" };
+        let entry =
+            AuditInfo { action, on: describe_layout(&request), is_write: request != LayoutRequest::Report };
+        let run = PlacementAdmin::of(&self.kv).layout(request, context);
+        Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
+    }
+
+    pub(super) async fn databases_allowed(
+        &self,
+        request: DatabaseRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<DatabasePlacement>, Error> {
+        let entry = match &request {
+            DatabaseRequest::List => {
+                AuditInfo { action: "placement", on: "databases".to_owned(), is_write: false }
+            }
+            DatabaseRequest::Gather(name) => {
+                AuditInfo { action: "placement", on: format!("gather {name:.64}"), is_write: true }
+            }
+        };
+        let run = PlacementAdmin::of(&self.kv).databases(request, context);
+        Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
+    }
+
+    pub(super) async fn policies_allowed(
+        &self,
+        request: PolicyRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<PolicyReport>, Error> {
+        let on = match &request {
+            PolicyRequest::List => "policies".to_owned(),
+            PolicyRequest::Set(None, _) => "policy of the cluster".to_owned(),
+            PolicyRequest::Set(Some(keyspace), _) => format!("policy of {keyspace:.64}"),
+        };
+        let entry = AuditInfo { action: "placement", on, is_write: request != PolicyRequest::List };
+        let run = PlacementAdmin::of(&self.kv).policies(request, context);
+        Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
+    }
+
+    pub(super) async fn job_allowed(
+        &self,
+        request: JobRequest,
+        context: &RequestContext,
+    ) -> Result<JobResponse, Error> {
+        let (on, is_write) = match &request {
+            JobRequest::Status(token) => return JobAdmin::of(&self.kv).job_status(*token, context).await,
+            JobRequest::Submit { spec, .. } | JobRequest::SubmitWith { spec, .. } => {
+                (format!("{} {:.256}", spec.kind(), spec.target()), true)
+            }
+            JobRequest::Cancel(id) => (format!("cancel {id}"), true),
+            JobRequest::ChangeStandby(change) => {
+                let action = if change.is_resync { "resync" } else { "update" };
+                (format!("{action} standby {:.256}", change.addresses.as_deref().unwrap_or_default()), true)
+            }
+            JobRequest::Promote
+            | JobRequest::Promotion(PromotionRequest::Promote { accepts_loss: false, .. }) => {
+                ("promote".to_owned(), true)
+            }
+            JobRequest::Promotion(PromotionRequest::Promote { .. }) => {
+                ("promote, accepting loss".to_owned(), true)
+            }
+            JobRequest::Promotion(PromotionRequest::Switchover(..)) => ("switchover".to_owned(), true),
+            JobRequest::Promotion(PromotionRequest::Abandon) => ("abandon switchover".to_owned(), true),
+            JobRequest::Promotion(PromotionRequest::Status(_)) => ("list".to_owned(), false),
+            JobRequest::List | JobRequest::Backups(_) | JobRequest::Standby => ("list".to_owned(), false),
+        };
+        let entry = AuditInfo { action: "jobs", on, is_write };
+        let run = JobAdmin::of(&self.kv).job(request, context);
+        Authorizer::of(&self.kv).run_audited(context, &Need::Administrator, entry, run).await
+    }
+
+    pub(super) async fn replication_allowed(
+        &self,
+        request: ReplicationRequest,
+        context: &RequestContext,
+    ) -> Result<ReplicationResponse, Error> {
+        let standby = match &request {
+            ReplicationRequest::Begin(standby) => Some(hold_name(*standby)),
+            ReplicationRequest::Switchover(request) => request.call.change().map(str::to_owned),
+            _ => None,
+        };
+        let entry =
+            AuditInfo { action: "replicate", is_write: standby.is_some(), on: standby.unwrap_or_default() };
+        let run = Replication::of(&self.kv).replication(request, context);
+        Authorizer::of(&self.kv).run_audited(context, &Need::Administrator, entry, run).await
+    }
+
+    /// The rights are those of the request that produced the response, and only its user gets the later parts.
+    pub(super) async fn part(&self, request: PartRequest, context: RequestContext) -> Result<Part, Error> {
+        let (responses, user) =
+            (&self.kv.context.budgets.large_responses, context.user.map(|signed| signed.user));
+        let part = |id, offset: u64| {
+            let (bytes, total) = responses.part(id, user, usize::try_from(offset).unwrap_or(usize::MAX))?;
+            Ok(Part { node: self.kv.context.node, id, total: total as u64, bytes })
+        };
+        let request = match request {
+            PartRequest::Next(id, offset) => return part(id, offset),
+            PartRequest::Watch(request) => Extension::Watch(request),
+            PartRequest::Job(request) => Extension::Job(request),
+            PartRequest::Replication(request) => Extension::Replication(request),
+        };
+
+        let response = Administration::extension(self, request, context).await?;
+        let id = self.kv.context.random.next_u64();
+        responses.keep(id, user, response)?;
+        part(id, 0)
+    }
+}

@@ -1,0 +1,138 @@
+//! Calls between the SQL services of different nodes: notifications (`NOTIFY`), plan fragments, and requests about sessions.
+
+use crate::context::{NodeContext, Principal};
+use crate::mailboxes::{ControlAnswer, ControlCall, FragmentCall};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::{Activity, RequestContext, SessionRequest};
+use trandb_cluster::wire::Announcement;
+use trandb_cluster::{Error, NodeId};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_actors::database::announce";
+
+/// The number of notifications that a node buffers for slow clients. A client that falls further behind loses some, and learns how many.
+pub(crate) const ANNOUNCEMENTS_MAX: usize = 4096;
+
+/// A node that has not answered after this time may have missed the notifications.
+const PEER_MAX: Duration = Duration::from_secs(1);
+
+/// Notifications in one message to another node.
+const AT_ONCE: usize = 256;
+
+/// The weight of a request in a link's budget, in bytes.
+const REQUEST_WEIGHT: usize = 64;
+
+/// Delivers notifications to the clients of this node.
+pub(crate) fn notify_clients(context: &NodeContext, announcements: &[Announcement]) {
+    for announcement in announcements {
+        // Sending fails if no client is listening, which is not an error.
+        let _ = context.announcements.send(Arc::new(announcement.clone()));
+    }
+}
+
+/// Delivers notifications to the clients of all nodes, starting with this one.
+pub(crate) async fn announce(
+    context: &NodeContext,
+    announcements: &[Announcement],
+    request: &RequestContext,
+) {
+    notify_clients(context, announcements);
+    let others = context.other_nodes();
+    join_all(others.map(|node| announce_to(context, node, announcements, request))).await;
+}
+
+async fn announce_to(
+    context: &NodeContext,
+    node: NodeId,
+    announcements: &[Announcement],
+    request: &RequestContext,
+) {
+    for announcements in announcements.chunks(AT_ONCE) {
+        let within = PEER_MAX.min(request.deadline.saturating_duration_since(Instant::now()));
+        let weight = |one: &Announcement| 64 + one.channel.len() + one.payload.len();
+        let weight = announcements.iter().map(weight).sum();
+        let call = ControlCall::Announce(announcements.to_vec());
+        if let Err(error) = context.call_control(node, call, within, weight).await {
+            tracing::warn!(target: LOG_TARGET, %node, %error, "clients of a node were not told what was announced");
+            return;
+        }
+    }
+}
+
+/// Runs another node's fragment.
+pub(crate) async fn serve_fragment(context: &Arc<NodeContext>, call: FragmentCall) -> Result<Bytes, Error> {
+    let FragmentCall { fragment, within_ms, user, from } = call;
+    let until = Instant::now() + Duration::from_millis(within_ms);
+    let request = RequestContext { user, from, ..RequestContext::until(until) };
+    let backend = (context.backend)(Principal::Sql, context.clone());
+    context.sql.run_fragment(backend, fragment, request).await
+}
+
+/// Runs a fragment on another node.
+///
+/// # Errors
+/// Those of that node, and `unavailable` if it cannot be asked.
+pub(crate) async fn send_fragment(
+    context: &NodeContext,
+    node: NodeId,
+    fragment: Bytes,
+    request: &RequestContext,
+) -> Result<Bytes, Error> {
+    let within = request.deadline.saturating_duration_since(Instant::now());
+    let weight = fragment.len();
+    let call = FragmentCall {
+        fragment,
+        within_ms: within.as_millis() as u64,
+        user: request.user,
+        from: request.from,
+    };
+    match context.call_control(node, ControlCall::Fragment(call), within, weight).await {
+        Ok(Ok(ControlAnswer::Fragment(done))) => done,
+        Ok(Ok(other)) => Err(Error::internal(format!("unexpected response to a plan fragment: {other:?}"))),
+        Ok(Err(error)) => Err(Error::internal(error)),
+        Err(error) => Err(Error::unavailable(format!("{node} did not execute a plan fragment: {error}"))),
+    }
+}
+
+/// Answers a request about this node's sessions, and adds the transactions that they wait for.
+pub(crate) async fn serve_sessions(context: &NodeContext, request: SessionRequest) -> Vec<Activity> {
+    let mut sessions = context.sql.serve_sessions(request).await;
+    let locking = context.transactions.locking();
+    sessions.iter_mut().for_each(|session| session.add_blockers(|txn| locking.waits.blockers(txn)));
+    sessions
+}
+
+/// Asks another node for the statements that its sessions have run.
+pub(crate) async fn fetch_workload(context: &NodeContext, node: NodeId, within: Duration) -> Option<Bytes> {
+    match context.call_control(node, ControlCall::Workload, within, REQUEST_WEIGHT).await {
+        Ok(Ok(ControlAnswer::Workload(workload))) => Some(workload),
+        _ => None,
+    }
+}
+
+/// Asks this node or another one about its sessions.
+pub(crate) async fn request_sessions(
+    context: &NodeContext,
+    node: NodeId,
+    call: SessionRequest,
+    request: &RequestContext,
+) -> Result<Vec<Activity>, Error> {
+    if node == context.node {
+        return Ok(serve_sessions(context, call).await);
+    }
+
+    let within = request.deadline.saturating_duration_since(Instant::now());
+    match context.call_control(node, ControlCall::Sessions(call), within, REQUEST_WEIGHT).await {
+        Ok(Ok(ControlAnswer::Sessions(sessions))) => Ok(sessions),
+        Ok(other) => {
+            Err(Error::internal(format!("unexpected response to a request about sessions: {other:?}")))
+        }
+        Err(error) => Err(Error::unavailable(format!(
+            "{node} did not respond to a request about its sessions: {error}"
+        ))),
+    }
+}

@@ -1,0 +1,353 @@
+//! Executes a [`KeyLockRequest`]: evaluates its condition, takes its locks and reads their keys.
+//!
+//! It runs on the node that leads the keys, where each of these steps is local. On any other node it is still correct, and takes a round
+//! trip for each step. It records nothing about the transaction: that is for the coordinator's node (`mod.rs`).
+
+use super::Locks;
+use crate::context::find_deadlocks;
+use crate::kv::{no_map, restore_value};
+use crate::mailboxes::{DeadlockCall, LockAnswer, LockAsk};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::RequestContext;
+use trandb_cluster::reshape::is_moved;
+use trandb_cluster::txn::{
+    Grant, KeyLock, KeyLockRequest, KeyOutcome, LockReply, LockedValue, RowCondition, SeenRows, Tickets,
+    WhenBusy,
+};
+use trandb_cluster::wire::Versioned;
+use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_actors::database::coordinators::grants";
+
+/// How much earlier than its caller a waiter gives up, so that the response still arrives in time.
+pub(super) const MARGIN: Duration = Duration::from_millis(50);
+
+/// How long a transaction keeps its place in a lock's queue after a limited wait, besides the round trip that it needs to ask again.
+const PLACE_KEPT: Duration = Duration::from_millis(100);
+
+/// The same after a client's request has timed out. It covers the pause that `Retry-After` asks for.
+pub(super) const REQUEUE_MAX: Duration = Duration::from_secs(3);
+
+fn unexpected() -> Error {
+    Error::internal("unexpected response to a lock request")
+}
+
+impl Locks<'_> {
+    /// See the [module](self).
+    ///
+    /// # Errors
+    /// Those of reads, and `unavailable` if [`WhenBusy::Queue`] reaches the deadline.
+    pub(crate) async fn grant_locks(
+        self,
+        request: &KeyLockRequest,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        match &request.condition {
+            None => self.lock_and_read(request, &request.keys, request.when_busy, context).await,
+            Some(condition) => Box::pin(self.lock_rows(request, condition, context)).await,
+        }
+    }
+
+    async fn lock_rows(
+        self,
+        request: &KeyLockRequest,
+        RowCondition { snapshot, tries_latest, filter }: &RowCondition,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        let locks = &request.keys;
+        let read = |at| self.kv.read_values(locks.iter().map(move |lock| (lock.key.clone(), at)), context);
+        if *tries_latest {
+            if filter.is_some() {
+                let values = read(None).await?;
+                if !self.passing(locks, &values, filter.as_ref()).await.contains(&true) {
+                    let seen = Some(SeenRows { at: None, values });
+                    return Ok(LockReply { seen, ..LockReply::nothing(locks.len()) });
+                }
+            }
+            let reply = self.lock_and_read(request, locks, WhenBusy::Stop, context).await?;
+            if reply.is_complete() {
+                return Ok(reply);
+            }
+        }
+
+        // Only a snapshot shows whether the statement has to wait, and afterwards how its row has changed.
+        tracing::debug!(target: LOG_TARGET, txn = %request.txn, "a lock request filters its rows on a snapshot");
+        let at = match snapshot {
+            Some(at) => *at,
+            None => self.kv.timestamp(context).await?,
+        };
+        let values = read(Some(at)).await?;
+        let passing = self.passing(locks, &values, filter.as_ref()).await;
+
+        // Other requests wait in the order of their partitions too, so two statements on the same rows do not deadlock.
+        let mut order: Vec<usize> = (0..locks.len()).filter(|&position| passing[position]).collect();
+        order.sort_by_key(|&position| self.kv.partition_of(&locks[position].key));
+        let wanted: Vec<KeyLock> = order.iter().map(|&position| locks[position].clone()).collect();
+        let reply = self.lock_and_read(request, &wanted, request.when_busy, context).await?;
+
+        let mut keys = vec![KeyOutcome::default(); locks.len()];
+        order.into_iter().zip(reply.keys).for_each(|(position, outcome)| keys[position] = outcome);
+        Ok(LockReply { keys, seen: Some(SeenRows { at: Some(at), values }), ..reply })
+    }
+
+    /// Which keys have a row that passes the filter. If the filter fails, none do: the session evaluates it again and reports the error.
+    async fn passing(
+        self,
+        locks: &[KeyLock],
+        values: &[Option<Versioned>],
+        filter: Option<&Bytes>,
+    ) -> Vec<bool> {
+        let Some(filter) = filter else { return values.iter().map(Option::is_some).collect() };
+        let rows = locks.iter().zip(values);
+        let rows =
+            rows.filter_map(|(lock, found)| Some((lock.key.user_key(), found.as_ref()?.value.clone())));
+        let results =
+            self.context.sql.filter_rows(self.kv.backend(self.kv.principal), filter.clone(), rows.collect());
+        let mut results = results.await.unwrap_or_default().into_iter();
+        values.iter().map(|value| value.is_some() && results.next() == Some(true)).collect()
+    }
+
+    /// Takes locks in order, and then reads the keys that did not come with a value.
+    async fn lock_and_read(
+        self,
+        request: &KeyLockRequest,
+        locks: &[KeyLock],
+        when_busy: WhenBusy,
+        context: &RequestContext,
+    ) -> Result<LockReply, Error> {
+        let (until, mut missing) = match when_busy {
+            WhenBusy::Wait { ms, .. } => (Some(Instant::now() + Duration::from_millis(ms)), usize::MAX),
+            WhenBusy::Skip(count) => (None, count),
+            WhenBusy::Stop | WhenBusy::Queue => (None, usize::MAX),
+        };
+        let (txn, floor, mut reply) = (request.txn, request.floor, LockReply::default());
+        let (may_wait, mut probed) =
+            (matches!(request.when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue), Vec::new());
+        while missing > 0
+            && let rest @ [first, ..] = &locks[reply.keys.len()..]
+        {
+            let partition = self.kv.partition_of(&first.key).ok_or_else(no_map)?;
+            let is_there = |lock: &&KeyLock| self.kv.partition_of(&lock.key) == Some(partition);
+            let run = &rest[..1 + rest[1..].iter().take(missing - 1).take_while(is_there).count()];
+            let mut committing = Vec::new();
+            let mut taken = self.take_free(txn, partition, run, floor, &mut committing, context).await;
+            if !committing.is_empty() && !may_wait && !probed.contains(&partition) {
+                // A transaction whose commit has returned must not make a key look busy.
+                probed.push(partition);
+                if Box::pin(self.release_ended(partition, committing, context)).await {
+                    continue;
+                }
+            }
+            let waits = matches!(when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue);
+            if waits && taken.as_ref().is_ok_and(Vec::is_empty) {
+                // A transaction waits for one lock at a time, so that deadlocks can be found.
+                if !reply.waits.is_empty() {
+                    // The report of this wait may be delayed. The edges of the previous one must not close a cycle meanwhile.
+                    let ended = DeadlockCall::Waits { txn, behind: Vec::new(), tickets: Tickets::default() };
+                    find_deadlocks(self.context, ended);
+                }
+                let began = Instant::now();
+                let grant = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
+                reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
+                taken = grant.map(|grant| grant.map(|grant| unread(partition, grant)).into_iter().collect());
+            }
+            match taken {
+                Err(error) if is_moved(&error) => drop(self.kv.map_without(partition, context).await?),
+                Err(error) => return Err(error),
+                Ok(taken) if !taken.is_empty() => {
+                    missing -= taken.iter().filter(|outcome| outcome.grant.is_some()).count();
+                    reply.keys.extend(taken);
+                }
+                Ok(_) if matches!(when_busy, WhenBusy::Skip(_)) => reply.keys.push(KeyOutcome::default()),
+                Ok(_) => {
+                    reply.keys.resize(locks.len(), KeyOutcome::default());
+                    return Ok(LockReply { has_timed_out: waits, ..reply });
+                }
+            }
+        }
+
+        if reply.keys.iter().any(|outcome| outcome.grant.is_some() && outcome.found.is_none()) {
+            Box::pin(self.read_granted(txn, locks, &mut reply.keys, floor, context)).await?;
+        }
+        Ok(reply)
+    }
+
+    /// Locks and reads the first keys of a partition that this node leads, as far as that needs no waiting.
+    pub(super) fn grant_at_once(
+        self,
+        txn: TxnId,
+        partition: PartitionId,
+        locks: &[KeyLock],
+        floor: Timestamp,
+    ) -> Result<Vec<KeyOutcome>, Error> {
+        let context = self.context;
+        let Some(replica) = context.replicas.get(partition) else { return Ok(Vec::new()) };
+        let (now, lease) = (context.time.now(), context.granted_lease());
+        let outcomes = replica.change_now(|core| core.lock_and_read_at_once(txn, locks, floor, now, lease));
+        let mut outcomes = outcomes.unwrap_or_default();
+        if !outcomes.is_empty() {
+            replica.load().read(outcomes.len(), locks.first().map(|lock| &lock.key));
+        }
+        for (lock, outcome) in locks.iter().zip(&mut outcomes) {
+            let value = outcome.found.as_mut().and_then(|found| found.value.as_mut());
+            value.map_or(Ok(()), |value| restore_value(lock.key.keyspace(), value))?;
+        }
+        Ok(outcomes)
+    }
+
+    /// Locks the first keys of a partition without waiting for other transactions. None of them if the very first is busy.
+    /// `committing` gets the holders of a [`LockAnswer::Committing`].
+    async fn take_free(
+        self,
+        txn: TxnId,
+        partition: PartitionId,
+        locks: &[KeyLock],
+        floor: Timestamp,
+        committing: &mut Vec<TxnId>,
+        context: &RequestContext,
+    ) -> Result<Vec<KeyOutcome>, Error> {
+        let outcomes = self.grant_at_once(txn, partition, locks, floor)?;
+        if !outcomes.is_empty() {
+            return Ok(outcomes);
+        }
+        let mode = locks[0].mode;
+        let keys: Vec<EncodedKey> =
+            locks.iter().take_while(|lock| lock.mode == mode).map(|lock| lock.key.clone()).collect();
+        let (wanted, now, lease) = (keys.len(), self.context.time.now(), self.context.granted_lease());
+        let local = self.context.replicas.get(partition);
+        let response = match local
+            .and_then(|local| local.change_now(|core| core.lock_at_once(txn, &keys, mode, now, lease))?)
+        {
+            Some(response) => response,
+            None => {
+                Box::pin(self.kv.lock_call(partition, txn, &LockAsk::Free { keys, mode }, context)).await?
+            }
+        };
+        match response {
+            LockAnswer::Granted { count, term, serial } if count <= wanted => {
+                Ok(vec![unread(partition, Grant { term, serial }); count])
+            }
+            LockAnswer::Committing(holders) => {
+                *committing = holders;
+                Ok(Vec::new())
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Waits for a lock. None if `until` comes first, or the transaction gives up the wait. Without `until`, it keeps its place for
+    /// [`REQUEUE_MAX`] after the deadline.
+    async fn wait_for_lock(
+        self,
+        txn: TxnId,
+        partition: PartitionId,
+        KeyLock { key, mode, .. }: &KeyLock,
+        until: Option<Instant>,
+        context: &RequestContext,
+    ) -> Result<Option<Grant>, Error> {
+        let began = Instant::now();
+        let within = context.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
+        let kept = PLACE_KEPT + self.context.hub.round_trip();
+        let within = until.map_or(within, |until| within.min(until.saturating_duration_since(began) + kept));
+        let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
+        let message =
+            LockAsk::Lock { key: key.clone(), mode: *mode, within_ms: within.as_millis() as u64, keep_ms };
+        let leader_wait = Duration::from_millis(self.context.live.get().limits.leader_wait_ms);
+        let waiting = async {
+            loop {
+                let requested_at = Instant::now();
+                match self.kv.lock_call(partition, txn, &message, context).await {
+                    // The leader has changed, and the call has used up its time for finding the next one in the queue.
+                    Err(error)
+                        if until.is_some()
+                            && error.code == ErrorCode::Unavailable
+                            && requested_at.elapsed() > leader_wait + MARGIN => {}
+                    response => return response,
+                }
+            }
+        };
+        let response = tokio::select! {
+            biased;
+            response = waiting => response?,
+            () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => return Ok(None),
+        };
+        match response {
+            LockAnswer::Granted { term, serial, .. } => Ok(Some(Grant { term, serial })),
+            LockAnswer::TimedOut { holder } if until.is_none() => {
+                tracing::debug!(target: LOG_TARGET, %txn, %holder, "a key's lock was not had in time");
+                let key = key.user_key();
+                let key = key.escape_ascii();
+                Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
+            }
+            LockAnswer::TimedOut { .. } | LockAnswer::Done => Ok(None),
+            LockAnswer::Committing(_) => Err(unexpected()),
+        }
+    }
+
+    /// Reads the keys that were locked without a value, and releases the locks that turn out to be unwanted.
+    async fn read_granted(
+        self,
+        txn: TxnId,
+        locks: &[KeyLock],
+        outcomes: &mut [KeyOutcome],
+        floor: Timestamp,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        let mut unread = Vec::new();
+        for (lock, outcome) in locks.iter().zip(outcomes.iter_mut()) {
+            if let KeyOutcome { grant: Some((partition, _)), found: found @ None } = outcome {
+                *found = self.read_locked_local(*partition, &lock.key, floor)?;
+                if found.is_none() {
+                    unread.push((&lock.key, found));
+                }
+            }
+        }
+        if !unread.is_empty() {
+            tracing::debug!(target: LOG_TARGET, %txn, "locked keys are read at a new timestamp");
+            let since = self.kv.timestamp(context).await?;
+            let keys: Vec<_> = unread.iter().map(|(key, _)| (EncodedKey::clone(key), Some(since))).collect();
+            for ((_, found), value) in unread.into_iter().zip(self.kv.read_values(keys, context).await?) {
+                *found = Some(LockedValue { value, since });
+            }
+        }
+
+        let mut unwanted: BTreeMap<PartitionId, Vec<_>> = BTreeMap::new();
+        for (lock, KeyOutcome { grant, found }) in locks.iter().zip(outcomes) {
+            if let Some((partition, _)) =
+                grant.take_if(|_| found.as_ref().is_some_and(|found| !lock.is_kept(found)))
+            {
+                unwanted.entry(partition).or_default().push((lock.key.clone(), lock.held));
+            }
+        }
+        for (partition, keys) in unwanted {
+            // If the request does not reach the leader, the locks stay until the transaction ends.
+            let _ = self.kv.lock_call(partition, txn, &LockAsk::Lower(keys), context).await;
+        }
+        Ok(())
+    }
+
+    fn read_locked_local(
+        self,
+        partition: PartitionId,
+        key: &EncodedKey,
+        floor: Timestamp,
+    ) -> Result<Option<LockedValue>, Error> {
+        let (now, lease) = (self.context.time.now(), self.context.granted_lease());
+        let Some(replica) = self.context.replicas.get(partition) else { return Ok(None) };
+        let Some(mut found) = replica.core_now(|core| core.read_locked(key, floor, now, lease)).flatten()
+        else {
+            return Ok(None);
+        };
+        replica.load().read(1, Some(key));
+        found.value.as_mut().map_or(Ok(()), |value| restore_value(key.keyspace(), value))?;
+        Ok(Some(found))
+    }
+}
+
+fn unread(partition: PartitionId, grant: Grant) -> KeyOutcome {
+    KeyOutcome { grant: Some((partition, grant)), found: None }
+}

@@ -1,0 +1,369 @@
+//! The [`Transaction`] of an SQL session. It runs each operation on the state of the transaction's coordinator, in the session's task.
+
+use super::Txns;
+use super::actor::{Begun, Slot, begin};
+use super::locks::{Locks, Siblings};
+use super::open::OpenTransaction;
+use crate::access::{Admission, SqlAccess};
+use crate::context::{Handle, TxnStatus};
+use crate::kv::KvClient;
+use crate::mailboxes::{TxnAction, TxnMessage};
+use bytes::Bytes;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::MutexGuard;
+use tokio::time::{Instant, sleep};
+use trandb_api::txn::{
+    BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
+    Pending, Range, ReadMode, ScanKind, Transaction, Values,
+};
+use trandb_backend::{REQUEST_MAX, RETRY_PAUSE, RequestContext};
+use trandb_cluster::txn::{TxnOutcome, TxnRequest};
+use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
+use trandb_coordinator::sql;
+use trandb_runtime::telemetry::current_trace_context;
+
+/// How much longer a commit may take for each row or entry of an index that was written.
+const COMMIT_MAX_EACH: Duration = Duration::from_micros(100);
+
+/// The weight of a write besides its key and value, as in [`TxnWrite::weight`](trandb_cluster::txn::TxnWrite::weight).
+const WRITE_OVERHEAD_BYTES: usize = 128;
+
+struct SqlHandle {
+    kv: KvClient,
+    txn: TxnId,
+    handle: Handle,
+    slot: Arc<Slot>,
+    /// The request that began it. Later ones have its user.
+    first_request: RequestContext,
+    is_cancelled: fn() -> bool,
+    /// The number of writes, counting repeated writes of a key.
+    written: u32,
+    /// A statement has begun since the last operation.
+    is_new_statement: AtomicBool,
+    has_reused_values: AtomicBool,
+}
+
+impl Txns<'_> {
+    /// See [`KeyValue::begin_session`](trandb_backend::KeyValue::begin_session).
+    pub(crate) async fn begin_for_session(
+        self,
+        options: BeginOptions,
+        context: &RequestContext,
+    ) -> Result<Box<dyn Transaction>, Error> {
+        Admission::of(self.kv).allow_session(context)?;
+        let is_cancelled = options.is_cancelled;
+        // It needs no idle timeout, because it ends when its handle is dropped.
+        let Begun { txn, handle, slot, .. } = begin(self.kv, options, true, Duration::MAX, context).await?;
+        Ok(Box::new(SqlHandle {
+            kv: self.kv.clone(),
+            txn,
+            handle,
+            slot,
+            first_request: *context,
+            is_cancelled,
+            written: 0,
+            is_new_statement: AtomicBool::new(false),
+            has_reused_values: AtomicBool::new(false),
+        }))
+    }
+}
+
+/// The size of a result, for the rate limits.
+trait ResultSize {
+    fn size(&self) -> usize {
+        0
+    }
+}
+
+impl ResultSize for () {}
+impl ResultSize for usize {}
+impl ResultSize for Timestamp {}
+
+impl ResultSize for Values {
+    fn size(&self) -> usize {
+        self.iter().flatten().map(Bytes::len).sum()
+    }
+}
+
+impl ResultSize for (Page, Timestamp) {
+    fn size(&self) -> usize {
+        self.0.entries.iter().map(|(key, value)| key.len() + value.len()).sum()
+    }
+}
+
+impl ResultSize for LockResult {
+    fn size(&self) -> usize {
+        match self {
+            Self::Values(values) => values.size(),
+            Self::Latest { value: Some(value), is_locked: true } => value.len(),
+            _ => 0,
+        }
+    }
+}
+
+/// Admits an operation, runs it on the coordinator's state, and repeats it while a partition has no leader.
+///
+/// It is a macro because the future of an async closure cannot be required to be `Send`.
+macro_rules! run {
+    ($this:ident, $access:expr, may_spill: $may_spill:expr, |$storage:ident, $core:ident| $operation:expr) => {
+        Box::pin(async move {
+            let (access, mut context) = ($access, $this.context(REQUEST_MAX));
+            loop {
+                let attempt = async {
+                    let admitted = Admission::of(&$this.kv).admit_session_op(access, &context)?;
+                    let result = async {
+                        let mut slot = $this.lock_slot().await?;
+                        let result = async {
+                            let open = slot.as_mut().ok_or_else(|| $this.ended())?;
+                            let was_cancelled =
+                                open.prepare_sql($may_spill, added_bytes(access), &context).await?;
+                            let (mut storage, $core) = open.parts(&context);
+                            let $storage = &mut storage;
+                            let result = $operation.await;
+                            open.finish_sql(result, was_cancelled, &context).await
+                        }
+                        .await;
+                        $this.unlock_slot(slot).await;
+                        result
+                    }
+                    .await;
+                    if let Some(admitted) = admitted {
+                        Admission::of(&$this.kv).finish_session_op(
+                            &admitted,
+                            result.as_ref().map(ResultSize::size),
+                            &context,
+                        );
+                    }
+                    result
+                };
+                let result = attempt.await;
+                match result {
+                    Err(error) if context.may_retry(&error, $this.is_cancelled) => {
+                        Box::pin(sleep(RETRY_PAUSE)).await
+                    }
+                    result => return result,
+                }
+            }
+        })
+    };
+}
+
+/// The memory that an operation adds to its transaction, if it is a write.
+fn added_bytes(access: SqlAccess<'_>) -> Option<usize> {
+    let SqlAccess::Write(mutations) = access else { return None };
+    Some(mutations.iter().map(|mutation| mutation.bytes() + WRITE_OVERHEAD_BYTES).sum())
+}
+
+impl SqlHandle {
+    fn context(&self, within: Duration) -> RequestContext {
+        RequestContext {
+            deadline: Instant::now() + within,
+            trace: current_trace_context(),
+            ..self.first_request
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        !self.handle.idle.has_ended() && !self.handle.is_dead()
+    }
+
+    /// The error for an operation on an ended transaction. A session that sends further operations has not requested its commit.
+    fn ended(&self) -> Error {
+        let why = match self.kv.context.transactions.find(self.txn) {
+            TxnStatus::Ended(TxnOutcome::Aborted(why)) => why,
+            _ => "its coordinator is gone".to_owned(),
+        };
+        Error::aborted(self.txn, &why)
+    }
+
+    /// Takes the coordinator's state for one operation.
+    async fn lock_slot(&self) -> Result<MutexGuard<'_, Option<OpenTransaction>>, Error> {
+        if !self.is_open() {
+            return Err(self.ended());
+        }
+        let mut slot = self.slot.lock().await;
+        let open = slot.as_mut().filter(|open| open.txn() == self.txn).ok_or_else(|| self.ended())?;
+        if self.is_new_statement.load(Ordering::Relaxed) {
+            self.is_new_statement.store(false, Ordering::Relaxed);
+            open.begin_statement();
+        }
+        Ok(slot)
+    }
+
+    /// Ends the transaction if the operation has lost a conflict.
+    async fn unlock_slot(&self, mut slot: MutexGuard<'_, Option<OpenTransaction>>) {
+        let has_reused_values = slot.as_ref().is_some_and(|open| open.core.has_reused_values());
+        self.has_reused_values.store(has_reused_values, Ordering::Relaxed);
+        let releases = OpenTransaction::end_if_lost(&mut slot).await;
+        if self.handle.is_dead() {
+            // Its supervisor may have released its locks before this operation took one.
+            Box::pin(OpenTransaction::end(&mut slot, None)).await;
+        }
+        drop(slot);
+        releases.wait().await;
+    }
+
+    /// Ends the transaction's lock wait once its statement is cancelled.
+    async fn interrupt(&self, wait: Duration) -> std::convert::Infallible {
+        match wait.is_zero() {
+            true => std::future::pending().await,
+            false => Locks::of(&self.kv).interrupt_wait(self.txn, self.is_cancelled).await,
+        }
+    }
+
+    async fn try_verify_locks(&self, asks_oracle: bool, context: &RequestContext) -> Result<(), Error> {
+        let since = self.kv.context.transactions.locking().held.locked_since(self.txn);
+        if !self.is_open() {
+            return Err(self.ended());
+        }
+        Locks::of(&self.kv).verify_locks(self.txn, since, asks_oracle, context).await
+    }
+
+    async fn try_commit(&self, context: &RequestContext) -> Result<(), Error> {
+        Admission::of(&self.kv).allow_session(context)?;
+        Txns::of(&self.kv).txn_local(&TxnRequest::Commit { txn: self.txn }, context).await.map(drop)
+    }
+}
+
+impl Transaction for SqlHandle {
+    fn id(&self) -> TxnId {
+        self.txn
+    }
+
+    fn begin_statement(&mut self) {
+        *self.is_new_statement.get_mut() = true;
+    }
+
+    fn snapshot(&mut self) -> Pending<'_, Result<Timestamp, Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: true, |storage, core| sql::snapshot(storage, core))
+    }
+
+    fn read<'a>(
+        &'a mut self,
+        keyspace: &'a str,
+        keys: &'a [Bytes],
+        mode: ReadMode,
+    ) -> Pending<'a, Result<Values, Error>> {
+        let access = SqlAccess::Read(keyspace, keys);
+        run!(self, access, may_spill: true, |storage, core| sql::read(storage, core, (keyspace, keys), mode))
+    }
+
+    fn scan<'a>(
+        &'a mut self,
+        range: &'a Range,
+        kind: ScanKind,
+    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
+        run!(self, SqlAccess::Scan(range), may_spill: true, |storage, core| sql::scan(storage, core, range, kind))
+    }
+
+    fn lock<'a>(
+        &'a mut self,
+        request: LockRequest<'a>,
+        siblings: &'a [TxnId],
+    ) -> Pending<'a, Result<LockResult, Error>> {
+        run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
+            let _siblings = Siblings::of(&self.kv.context, self.txn, siblings);
+            tokio::select! {
+                biased;
+                result = sql::lock(storage, core, request) => result,
+                never = self.interrupt(request.wait()) => match never {},
+            }
+        })
+    }
+
+    fn unlock<'a>(
+        &'a mut self,
+        keyspace: &'a str,
+        locks: &'a [(Bytes, Option<LockMode>)],
+    ) -> Pending<'a, Result<(), Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: true, |storage, core| sql::unlock(storage, core, keyspace, locks))
+    }
+
+    fn verify_locks(&self, asks_oracle: bool) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let mut context = self.context(REQUEST_MAX);
+            loop {
+                let result = self.try_verify_locks(asks_oracle, &context).await;
+                match result {
+                    Err(error) if context.may_retry(&error, self.is_cancelled) => sleep(RETRY_PAUSE).await,
+                    result => return result,
+                }
+            }
+        })
+    }
+
+    fn has_reused_values(&self) -> bool {
+        self.has_reused_values.load(Ordering::Relaxed)
+    }
+
+    fn write<'a>(&'a mut self, mutations: &'a [Mutation]) -> Pending<'a, Result<usize, Error>> {
+        self.written = self.written.saturating_add(mutations.len() as u32);
+        run!(self, SqlAccess::Write(mutations), may_spill: true, |storage, core| sql::write(storage, core, mutations))
+    }
+
+    fn require<'a>(&'a mut self, condition: CommitCondition<'a>) -> Pending<'a, Result<(), Error>> {
+        let access = SqlAccess::Condition(condition);
+        run!(self, access, may_spill: true, |storage, core| sql::require(storage, core, condition))
+    }
+
+    fn control(&mut self, control: Control) -> Pending<'_, Result<(), Error>> {
+        // A rollback must work on a full disk.
+        let may_spill = !matches!(control, Control::RollBack | Control::Savepoints(_));
+        run!(self, SqlAccess::Nothing, may_spill: may_spill, |storage, core| sql::control(storage, core, control))
+    }
+
+    fn commit(
+        &mut self,
+        CommitOptions { result, siblings, lease }: CommitOptions,
+    ) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            if let Some(lease) = lease {
+                self.kv.context.transactions.set_catalog_lease(self.txn, lease);
+            }
+            if (result.is_some() || !siblings.is_empty())
+                && let Some(open) = self.slot.lock().await.as_mut().filter(|open| open.txn() == self.txn)
+            {
+                (open.logged_result, open.siblings) = (result, siblings);
+            }
+            // A commit is idempotent: a retry returns the outcome of the first attempt.
+            let context = self.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
+            loop {
+                match self.try_commit(&context).await {
+                    Err(error)
+                        if error.code == ErrorCode::Unavailable
+                            && Instant::now() + RETRY_PAUSE < context.deadline =>
+                    {
+                        Box::pin(sleep(RETRY_PAUSE)).await;
+                    }
+                    result => return result,
+                }
+            }
+        })
+    }
+
+    fn abort(&mut self) -> Pending<'_, ()> {
+        Box::pin(async move {
+            if self.handle.idle.has_ended() {
+                return;
+            }
+            let mut slot = self.slot.lock().await;
+            if slot.as_ref().is_some_and(|open| open.txn() == self.txn) {
+                self.kv.context.stats.gauges.aborted_by_client();
+                let releases = OpenTransaction::end(&mut slot, None).await;
+                drop(slot);
+                releases.wait().await;
+            }
+        })
+    }
+}
+
+impl Drop for SqlHandle {
+    fn drop(&mut self) {
+        if self.is_open() {
+            // It follows a commit that was requested, and then finds nothing to abort.
+            let _ = self.handle.actor.cast(TxnMessage { txn: self.txn, request: TxnAction::Abort(None) });
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The cluster's implementation of [`Storage`].
+
+use super::locks::Locks;
+use super::spill::read_spilled;
+use crate::kv::KvClient;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use trandb_backend::RequestContext;
+use trandb_cluster::table::RoutingTable;
+use trandb_cluster::times::Lifetime;
+use trandb_cluster::txn::{Coordinator, KeyLockRequest, LockMode, LockReply, SpillPage, SpillRead};
+use trandb_cluster::wire::{Page, Versioned};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
+use trandb_coordinator::{KeyRange, Storage};
+
+/// The keyspaces of a transaction's snapshot. A keyspace that was dropped and created again has the same name but other contents, so
+/// the transaction must not read it.
+pub(super) struct SnapshotKeyspaces {
+    /// The routing table when the snapshot was taken. None if each operation takes its own.
+    at_begin: Option<Arc<RoutingTable>>,
+    /// Keyspaces that were created since, as they were first resolved.
+    later: BTreeMap<String, KeyspaceId>,
+    /// The snapshot, if the client chose one in the past.
+    past: Option<Timestamp>,
+}
+
+impl SnapshotKeyspaces {
+    pub(super) fn new(kv: &KvClient, core: &Coordinator) -> Self {
+        let at_begin = (!core.wants_own_snapshots()).then(|| kv.context.routing_table());
+        Self { at_begin, later: BTreeMap::new(), past: core.reads_chosen_past().then(|| core.read_at()) }
+    }
+
+    fn check(&mut self, name: &str, current: KeyspaceId) -> Result<(), Error> {
+        let Some(at_begin) = &self.at_begin else { return Ok(()) };
+        let first = match self.later.get(name) {
+            Some(&first) => first,
+            None => at_begin.keyspace(Some(name)).unwrap_or_else(|_| {
+                self.later.insert(name.to_owned(), current);
+                current
+            }),
+        };
+        if first != current {
+            return Err(Error::conflict(format!(
+                "the keyspace {name} was dropped after the transaction began"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// The cluster's storage, for the duration of one request.
+pub(super) struct ClusterStorage<'a> {
+    pub(super) kv: &'a KvClient,
+    pub(super) request: &'a RequestContext,
+    pub(super) keyspaces: &'a mut SnapshotKeyspaces,
+}
+
+/// Counts an error that ends the transaction before its commit.
+fn count_conflict(cause: &'static str, error: &Error) {
+    if error.code == ErrorCode::Conflict {
+        metrics::counter!("trandb_txn_aborts_total", "cause" => cause).increment(1);
+    }
+}
+
+impl Storage for ClusterStorage<'_> {
+    fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
+        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.kv.context.routes.borrow().table);
+        let current = self.kv.keyspace(name)?;
+        if let Some(name) = name.filter(|_| !self.keyspaces.at_begin.as_ref().is_some_and(is_unchanged)) {
+            self.keyspaces.check(name, current).inspect_err(|error| count_conflict("dropped", error))?;
+        }
+        if let Some(at) = self.keyspaces.past {
+            self.kv.check_readable(current, at)?;
+        }
+        Ok(current)
+    }
+
+    async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error> {
+        self.kv.check_put_quota(key, (Some(value), None), self.request).await?;
+        if is_spilled {
+            return self.kv.context.no_disk_space().map_or(Ok(()), Err);
+        }
+        self.kv.admit(key, value.len(), false, self.request).await
+    }
+
+    fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {
+        self.kv.lifetime(key)
+    }
+
+    async fn timestamp(&mut self) -> Result<Timestamp, Error> {
+        self.kv.timestamp(self.request).await
+    }
+
+    async fn read(&mut self, keys: Vec<(EncodedKey, Timestamp)>) -> Result<Vec<Option<Versioned>>, Error> {
+        let values = self.kv.read_values(keys.into_iter().map(|(key, at)| (key, Some(at))), self.request);
+        values.await.inspect_err(|error| count_conflict("too_old", error))
+    }
+
+    async fn read_latest(&mut self, keys: Vec<EncodedKey>) -> Result<Vec<Option<Versioned>>, Error> {
+        self.kv.read_values(keys.into_iter().map(|key| (key, None)), self.request).await
+    }
+
+    async fn read_now(
+        &mut self,
+        keys: Vec<EncodedKey>,
+    ) -> Result<(Timestamp, Vec<Option<Versioned>>), Error> {
+        self.kv.read_at_new_snapshot(keys, self.request).await
+    }
+
+    async fn scan(
+        &mut self,
+        range: &KeyRange,
+        limit: usize,
+        at: Option<Timestamp>,
+        keys_only: bool,
+    ) -> Result<Page, Error> {
+        let page = match at {
+            Some(at) => self.kv.scan_range(range, limit, at, keys_only, self.request).await,
+            None => self.kv.scan_at_new_snapshot(range, limit, keys_only, self.request).await,
+        };
+        page.inspect_err(|error| count_conflict("too_old", error))
+    }
+
+    async fn read_spilled(&mut self, read: SpillRead) -> Result<SpillPage, Error> {
+        read_spilled(&self.kv.context.disk, read).await
+    }
+
+    async fn lock(&mut self, mut request: KeyLockRequest) -> Result<LockReply, Error> {
+        // In an idle partition, a long transaction would otherwise be validated from its start.
+        let context = &self.kv.context;
+        request.floor = request.floor.max(context.time.recent_timestamp().unwrap_or_default());
+        let reply = Locks::of(self.kv).lock_keys(request, self.request).await;
+        reply.inspect_err(|error| {
+            count_conflict(if error.is_deadlock() { "deadlock" } else { "too_old" }, error)
+        })
+    }
+
+    async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>) {
+        if !keys.is_empty() {
+            Locks::of(self.kv).forget_blockers(txn);
+        }
+        Locks::of(self.kv).lower_locks(txn, keys, self.request).await;
+    }
+}
