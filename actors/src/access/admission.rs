@@ -261,13 +261,13 @@ impl Admission<'_> {
         })?;
         self.charge(&rules, user, &requested)?;
         let result = execute(request).await;
-        let answers = match &result {
+        let responses = match &result {
             Ok(TxnResponse::Batch { results, .. }) => &results[..],
-            Ok(answer) => from_ref(answer),
+            Ok(response) => from_ref(response),
             Err(_) => &[],
         };
-        for (requested, answer) in requested.iter().zip(answers) {
-            self.charge_response(&rules, user, requested.keyspace, response_bytes(answer));
+        for (requested, response) in requested.iter().zip(responses) {
+            self.charge_response(&rules, user, requested.keyspace, response_bytes(response));
         }
         for requested in &requested {
             self.audit_op(&rules, context, requested, result.as_ref().err());

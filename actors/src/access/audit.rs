@@ -11,10 +11,16 @@ use trandb_runtime::audit::Event;
 
 /// An administrative request as the audit log records it, without its secrets.
 pub(crate) struct AuditInfo {
-    pub(crate) action: &'static str,
-    pub(crate) on: String,
+    action: &'static str,
+    on: String,
     /// Whether it changes anything.
-    pub(crate) is_write: bool,
+    is_write: bool,
+}
+
+impl AuditInfo {
+    pub(crate) fn new(action: &'static str, on: String, is_write: bool) -> Self {
+        Self { action, on, is_write }
+    }
 }
 
 impl Auditor<'_> {

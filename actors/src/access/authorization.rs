@@ -110,14 +110,14 @@ impl Authorizer<'_> {
     }
 
     /// Runs an administrative request if the caller has a privilege. See [`Auditor::audited`].
-    pub(crate) async fn run_audited<T>(
+    pub(crate) fn run_audited<T>(
         self,
         context: &RequestContext,
         need: &Need<'_>,
         entry: AuditInfo,
         run: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, Error> {
-        Auditor::of(self.kv).audited(context, self.allow(context, need), entry, run).await
+    ) -> impl Future<Output = Result<T, Error>> {
+        Auditor::of(self.kv).audited(context, self.allow(context, need), entry, run)
     }
 
     /// Authorizes an operation on a key.

@@ -20,7 +20,7 @@ pub(crate) struct Sharing {
     /// At least one other node sees the directory.
     pub(crate) is_confirmed: bool,
     /// A node that does not see the directory.
-    pub(crate) blind: Option<NodeId>,
+    pub(crate) unshared_on: Option<NodeId>,
 }
 
 impl JobAdmin<'_> {
@@ -79,7 +79,7 @@ impl JobAdmin<'_> {
         if let JobSpec::Schedule(schedule) = spec {
             repository.check_writable(schedule.keep_ms.is_some()).await?;
         }
-        match self.sharing(repository).await?.blind {
+        match self.sharing(repository).await?.unshared_on {
             Some(node) => Err(self.not_shared(repository, node)),
             None => Ok(()),
         }
@@ -103,7 +103,7 @@ impl JobAdmin<'_> {
         repository.delete_probe(&probe).await?;
         Ok(Sharing {
             is_confirmed: responses.iter().any(|(_, is_found)| *is_found),
-            blind: responses.iter().find(|(_, is_found)| !is_found).map(|(node, _)| *node),
+            unshared_on: responses.iter().find(|(_, is_found)| !is_found).map(|(node, _)| *node),
         })
     }
 

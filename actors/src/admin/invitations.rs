@@ -36,12 +36,12 @@ impl ClusterAdmin<'_> {
             }
             InvitationRequest::Revoke { id } => {
                 let command = SystemCommand::Revoke { invitation: id };
-                if SystemClient::of(self.kv).change(command, context).await? == SystemApplied::Revoked(false)
+                if SystemClient::of(self.kv).propose(command, context).await? == SystemApplied::Revoked(false)
                 {
                     return Err(Error::not_found(format!("there is no invitation {id}")));
                 }
                 SystemClient::of(self.kv)
-                    .until(context, |system| !system.invitations.contains_key(&id))
+                    .wait_until(context, |system| !system.invitations.contains_key(&id))
                     .await;
                 Ok(InvitationResponse::Revoked)
             }
@@ -66,7 +66,7 @@ impl ClusterAdmin<'_> {
             ends_ms: (lasts_ms > 0).then(|| now_ms.saturating_add(lasts_ms)),
         };
         let id = match SystemClient::of(self.kv)
-            .change(SystemCommand::Invite { invitation, now_ms }, context)
+            .propose(SystemCommand::Invite { invitation, now_ms }, context)
             .await?
         {
             SystemApplied::Invited(Some(id)) => id,
@@ -75,7 +75,7 @@ impl ClusterAdmin<'_> {
                 return Err(Error::overloaded(why));
             }
         };
-        SystemClient::of(self.kv).until(context, |system| system.invitations.contains_key(&id)).await;
+        SystemClient::of(self.kv).wait_until(context, |system| system.invitations.contains_key(&id)).await;
         if directory.is_some() {
             return Ok(MadeInvitation { id, token: None, command: None });
         }

@@ -99,8 +99,8 @@ impl KeyspaceAdmin<'_> {
             }
             None => SystemCommand::MakeKeyspace(new),
         };
-        let is_there = |system: &SystemState, id| system.keyspaces.contains_value(id);
-        let id = self.change_keyspace(command, is_there, context).await?;
+        let exists = |system: &SystemState, id| system.keyspaces.contains_value(id);
+        let id = self.change_keyspace(command, exists, context).await?;
         self.wait_for_leaders(id, context).await?;
         self.until_readable(id, context).await?;
         Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
@@ -141,12 +141,12 @@ impl KeyspaceAdmin<'_> {
         predicate: impl Fn(&SystemState, KeyspaceId) -> bool,
         context: &RequestContext,
     ) -> Result<KeyspaceId, Error> {
-        let id = match SystemClient::of(self.kv).change(command, context).await? {
+        let id = match SystemClient::of(self.kv).propose(command, context).await? {
             SystemApplied::KeyspaceIs(id) | SystemApplied::KeyspaceDropped(id) => id,
             SystemApplied::Refused(why) => return Err(Error::invalid(why)),
             other => return Err(unexpected_response(&other)),
         };
-        SystemClient::of(self.kv).until(context, |system| predicate(system, id)).await;
+        SystemClient::of(self.kv).wait_until(context, |system| predicate(system, id)).await;
         SystemClient::of(self.kv).wait_for_propagation(self.context.system().epoch, context).await;
         Ok(id)
     }
@@ -221,8 +221,8 @@ impl KeyspaceAdmin<'_> {
             let (step, system) = (&step, &*system);
             async move {
                 if is_removed() && lost_for(self.context, system, partition).is_some() {
-                    let is_over = is_given_up(self.context, system, partition, removing);
-                    return Ok(if is_over { Remaining::Nothing } else { Remaining::LostPartition });
+                    let is_abandoned = is_given_up(self.context, system, partition, removing);
+                    return Ok(if is_abandoned { Remaining::Nothing } else { Remaining::LostPartition });
                 }
                 if keeps_history {
                     // A closed keyspace ignores the resolution of earlier commits, which its history must include.
@@ -270,7 +270,7 @@ impl KeyspaceAdmin<'_> {
             tokio::time::sleep(STEP_PAUSE).await;
         }
         SystemClient::of(self.kv)
-            .change(SystemCommand::ForgetKeyspace { keyspace: id }, &context())
+            .propose(SystemCommand::ForgetKeyspace { keyspace: id }, &context())
             .await
             .map(drop)
     }

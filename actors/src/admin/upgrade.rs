@@ -80,7 +80,7 @@ impl ClusterAdmin<'_> {
         let version = ClusterVersion::CURRENT;
         try_join_all(status.nodes.iter().map(|node| self.raise_fence(node.id, version, context))).await?;
         let epoch =
-            match SystemClient::of(self.kv).change(SystemCommand::Finalize { version }, context).await? {
+            match SystemClient::of(self.kv).propose(SystemCommand::Finalize { version }, context).await? {
                 SystemApplied::Finalized(epoch) => epoch,
                 other => return Err(unexpected_response(&other)),
             };
@@ -93,7 +93,9 @@ impl ClusterAdmin<'_> {
                 || self.context.routes.borrow().epochs.get(&node).is_some_and(|&seen| seen >= epoch)
         };
         SystemClient::of(self.kv)
-            .until(context, |state| state.epoch >= epoch && state.members().all(|(node, _)| has_seen(node)))
+            .wait_until(context, |state| {
+                state.epoch >= epoch && state.members().all(|(node, _)| has_seen(node))
+            })
             .await;
         Ok(UpgradeStatus {
             version: version.number(),

@@ -112,7 +112,7 @@ impl UserAdmin<'_> {
     ) -> Result<(), Error> {
         let password = password::keep(text, &self.context.random).await?;
         let command = AccessCommand::CreateFirstAdmin { name: name.to_owned(), password };
-        match SystemClient::of(self.kv).change(SystemCommand::Access(command), context).await? {
+        match SystemClient::of(self.kv).propose(SystemCommand::Access(command), context).await? {
             SystemApplied::AccessChanged(_) => Ok(()),
             other => Err(Error::condition_failed(format!("the system group answered {other:?}"))),
         }
@@ -156,9 +156,9 @@ impl UserAdmin<'_> {
     /// Applies an access command, and returns the index of its log entry.
     async fn change_access(self, command: AccessCommand, context: &RequestContext) -> Result<u64, Error> {
         self.kv.rules().check_writable()?;
-        match SystemClient::of(self.kv).change(SystemCommand::Access(command), context).await? {
+        match SystemClient::of(self.kv).propose(SystemCommand::Access(command), context).await? {
             SystemApplied::AccessChanged(epoch) => {
-                SystemClient::of(self.kv).until(context, |system| system.epoch >= epoch).await;
+                SystemClient::of(self.kv).wait_until(context, |system| system.epoch >= epoch).await;
                 SystemClient::of(self.kv).wait_for_propagation(epoch, context).await;
                 Ok(epoch.0)
             }

@@ -108,7 +108,7 @@ use trandb_runtime::peer::PeerHub;
 use trandb_runtime::published::Published;
 use trandb_runtime::random::Random;
 
-/// A node's components and settings.
+/// A node's components and settings. Code that needs only one group of components, such as [`NodeDisk`], takes that group.
 pub(crate) struct NodeContext {
     /// This node.
     pub node: NodeId,

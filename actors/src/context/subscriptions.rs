@@ -1,4 +1,4 @@
-//! The recent versions under the prefixes that this node's feeds follow. One reader fills them (`database/feed_reader.rs`).
+//! The recent versions under the prefixes that this node's feeds follow. One reader fills them (`feeds/reader.rs`).
 //!
 //! The reader works in rounds. Each reads all subscribed prefixes from the frontier up to a new timestamp, which becomes the frontier.
 //! A subscription is only a cache: a feed that it does not cover scans the partitions itself.

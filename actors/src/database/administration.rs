@@ -22,7 +22,7 @@ impl Administration for Database {
     fn verify(&self, context: RequestContext) -> BoxFuture<'static, Result<VerifyReport, Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo { action: "verify", on: String::new(), is_write: false };
+            let entry = AuditInfo::new("verify", String::new(), false);
             let run = ClusterAdmin::of(&kv).verify(&context);
             Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
         })
@@ -31,7 +31,7 @@ impl Administration for Database {
     fn checkpoint(&self, context: RequestContext) -> BoxFuture<'static, Result<CheckpointReport, Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo { action: "checkpoint", on: String::new(), is_write: true };
+            let entry = AuditInfo::new("checkpoint", String::new(), true);
             let run = ClusterAdmin::of(&kv).checkpoint(&context);
             Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
         })
@@ -44,11 +44,7 @@ impl Administration for Database {
     ) -> BoxFuture<'static, Result<InvitationResponse, Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo {
-                action: "invitations",
-                on: describe_invitations(&request),
-                is_write: request.is_write(),
-            };
+            let entry = AuditInfo::new("invitations", describe_invitations(&request), request.is_write());
             let run = ClusterAdmin::of(&kv).invitations(request, &context);
             Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
         })
@@ -62,11 +58,7 @@ impl Administration for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             let allowed = Authorizer::of(&kv).allow_keyspaces(&context, &request);
-            let entry = AuditInfo {
-                action: "keyspaces",
-                on: describe_keyspaces(&request),
-                is_write: request.is_write(),
-            };
+            let entry = AuditInfo::new("keyspaces", describe_keyspaces(&request), request.is_write());
             let run = KeyspaceAdmin::of(&kv).keyspaces(request, &context);
             Auditor::of(&kv).audited(&context, allowed, entry, run).await
         })
@@ -82,7 +74,7 @@ impl Administration for Database {
         Box::pin(async move {
             let request = KeyspaceRequest::Make(new.clone());
             let allowed = Authorizer::of(&kv).allow_keyspaces(&context, &request);
-            let entry = AuditInfo { action: "keyspaces", on: describe_keyspaces(&request), is_write: true };
+            let entry = AuditInfo::new("keyspaces", describe_keyspaces(&request), true);
             let run = KeyspaceAdmin::of(&kv).make_keyspace(new, Some(home), &context);
             Auditor::of(&kv).audited(&context, allowed, entry, run).await
         })
@@ -91,7 +83,7 @@ impl Administration for Database {
     fn remove_node(&self, node: NodeId, context: RequestContext) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo { action: "remove node", on: node.to_string(), is_write: true };
+            let entry = AuditInfo::new("remove node", node.to_string(), true);
             let run = ClusterAdmin::of(&kv).remove_node(node, &context);
             Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
         })
@@ -106,7 +98,7 @@ impl Administration for Database {
         Box::pin(async move {
             let is_write = request == UpgradeRequest::Finalize;
             let need = if is_write { Need::Cluster } else { Need::SignedIn };
-            let entry = AuditInfo { action: "upgrade", on: format!("{request:?}"), is_write };
+            let entry = AuditInfo::new("upgrade", format!("{request:?}"), is_write);
             let run = ClusterAdmin::of(&kv).upgrade(request, &context);
             Authorizer::of(&kv).run_audited(&context, &need, entry, run).await
         })

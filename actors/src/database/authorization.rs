@@ -27,8 +27,7 @@ impl Authorization for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             let allowed = Authorizer::of(&kv).allow_access(&context, &request);
-            let entry =
-                AuditInfo { action: "users", on: describe_access(&request), is_write: request.is_write() };
+            let entry = AuditInfo::new("users", describe_access(&request), request.is_write());
             let run = UserAdmin::of(&kv).access(request, &context);
             Auditor::of(&kv).audited(&context, allowed, entry, run).await
         })
@@ -42,7 +41,7 @@ impl Authorization for Database {
     ) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo { action: "users", on: describe_login(&name, login), is_write: true };
+            let entry = AuditInfo::new("users", describe_login(&name, login), true);
             let run = UserAdmin::of(&kv).set_login(name, login, &context);
             Authorizer::of(&kv).run_audited(&context, &Need::SignedIn, entry, run).await
         })
@@ -56,7 +55,7 @@ impl Authorization for Database {
     ) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo { action: "users", on: format!("rename {name} to {to}"), is_write: true };
+            let entry = AuditInfo::new("users", format!("rename {name} to {to}"), true);
             let run = UserAdmin::of(&kv).rename_role(name, to, &context);
             Authorizer::of(&kv).run_audited(&context, &Need::SignedIn, entry, run).await
         })
@@ -87,7 +86,7 @@ impl Authorization for Database {
     ) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo { action: "users", on: describe_acls(&changes), is_write: true };
+            let entry = AuditInfo::new("users", describe_acls(&changes), true);
             let need = if kv.principal.is_sql() { Need::SignedIn } else { Need::Users };
             let run = UserAdmin::of(&kv).change_acls(changes, &context);
             Authorizer::of(&kv).run_audited(&context, &need, entry, run).await

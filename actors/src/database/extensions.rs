@@ -37,8 +37,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<LayoutReport, Error> {
         let action = if matches!(request, LayoutRequest::Set(..)) { "settings" } else { "placement" };
-        let entry =
-            AuditInfo { action, on: describe_layout(&request), is_write: request != LayoutRequest::Report };
+        let entry = AuditInfo::new(action, describe_layout(&request), request != LayoutRequest::Report);
         let run = PlacementAdmin::of(&self.kv).layout(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
     }
@@ -49,12 +48,8 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Vec<DatabasePlacement>, Error> {
         let entry = match &request {
-            DatabaseRequest::List => {
-                AuditInfo { action: "placement", on: "databases".to_owned(), is_write: false }
-            }
-            DatabaseRequest::Gather(name) => {
-                AuditInfo { action: "placement", on: format!("gather {name:.64}"), is_write: true }
-            }
+            DatabaseRequest::List => AuditInfo::new("placement", "databases".to_owned(), false),
+            DatabaseRequest::Gather(name) => AuditInfo::new("placement", format!("gather {name:.64}"), true),
         };
         let run = PlacementAdmin::of(&self.kv).databases(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
@@ -70,7 +65,7 @@ impl Database {
             PolicyRequest::Set(None, _) => "policy of the cluster".to_owned(),
             PolicyRequest::Set(Some(keyspace), _) => format!("policy of {keyspace:.64}"),
         };
-        let entry = AuditInfo { action: "placement", on, is_write: request != PolicyRequest::List };
+        let entry = AuditInfo::new("placement", on, request != PolicyRequest::List);
         let run = PlacementAdmin::of(&self.kv).policies(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
     }
@@ -102,7 +97,7 @@ impl Database {
             JobRequest::Promotion(PromotionRequest::Status(_)) => ("list".to_owned(), false),
             JobRequest::List | JobRequest::Backups(_) | JobRequest::Standby => ("list".to_owned(), false),
         };
-        let entry = AuditInfo { action: "jobs", on, is_write };
+        let entry = AuditInfo::new("jobs", on, is_write);
         let run = JobAdmin::of(&self.kv).job(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Need::Administrator, entry, run).await
     }
@@ -117,8 +112,8 @@ impl Database {
             ReplicationRequest::Switchover(request) => request.call.change().map(str::to_owned),
             _ => None,
         };
-        let entry =
-            AuditInfo { action: "replicate", is_write: standby.is_some(), on: standby.unwrap_or_default() };
+        let is_write = standby.is_some();
+        let entry = AuditInfo::new("replicate", standby.unwrap_or_default(), is_write);
         let run = Replication::of(&self.kv).replication(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Need::Administrator, entry, run).await
     }

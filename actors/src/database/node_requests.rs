@@ -76,7 +76,7 @@ impl Database {
             }
             NodeRequest::Monitoring(_) => ("read measurements", Need::SignedIn, false),
         };
-        let entry = AuditInfo { action, on: node.to_string(), is_write: is_audited };
+        let entry = AuditInfo::new(action, node.to_string(), is_audited);
         let run = self.send_to_node(node, request, context);
         let response = Authorizer::of(&self.kv).run_audited(context, &need, entry, run).await?;
         if names_keys { self.hide_unreadable_keys(&response, context) } else { Ok(response) }

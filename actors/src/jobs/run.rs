@@ -204,7 +204,7 @@ impl Run {
     /// Checks that this node's directory is the shared one. Another node that has lost it does not stop the backups.
     async fn check_mounted(&self, destination: &Destination, repository: &Repository) -> Result<(), Error> {
         let sharing = JobAdmin::of(&self.kv).sharing(repository).await?;
-        let unshared = sharing.blind.map(|node| JobAdmin::of(&self.kv).not_shared(repository, node));
+        let unshared = sharing.unshared_on.map(|node| JobAdmin::of(&self.kv).not_shared(repository, node));
         match unshared {
             Some(error) if !sharing.is_confirmed => return Err(error),
             Some(error) => *self.warning() = Some(error.message),

@@ -41,16 +41,16 @@ impl KvClient {
             ends.iter().for_each(|(position, _)| found[*position] = Err(error.clone()));
         } else if !positions.is_empty() {
             let at = now.ok();
-            let again = |position: &usize| KeyOp::Get { key: group.ops[*position].key().clone(), at };
-            let ops = Arc::new(positions.iter().map(again).collect());
-            let again = Group {
+            let repeated = |position: &usize| KeyOp::Get { key: group.ops[*position].key().clone(), at };
+            let ops = Arc::new(positions.iter().map(repeated).collect());
+            let repeated = Group {
                 partition: group.partition,
                 epoch: group.epoch,
                 ops,
                 positions: Vec::new(),
                 writes: false,
             };
-            match self.send_group(&again, context).await {
+            match self.send_group(&repeated, context).await {
                 Ok((values, _)) => {
                     positions.iter().zip(values).for_each(|(position, value)| found[*position] = value)
                 }

@@ -53,9 +53,9 @@ impl KvClient {
                 }
                 Err(error) => error,
             };
-            let again =
+            let is_retryable =
                 matches!(error.code, ErrorCode::Unavailable | ErrorCode::Unknown | ErrorCode::Overloaded);
-            if !again || Instant::now() + RETRY >= request.deadline {
+            if !is_retryable || Instant::now() + RETRY >= request.deadline {
                 return Err(error);
             }
             tokio::time::sleep(RETRY).await;

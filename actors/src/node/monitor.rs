@@ -69,6 +69,7 @@ fn export(context: &NodeContext, kv: &KvClient) {
 #[cfg(test)]
 mod tests {
     use crate::node::{DiskWork, StorageSource};
+    use crate::status::StatusReader;
     use crate::testing;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};

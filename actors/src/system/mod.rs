@@ -35,7 +35,7 @@ impl SystemClient<'_> {
     ///
     /// # Errors
     /// `unavailable` while the system group has no leader, `unknown` if it did not respond.
-    pub(crate) async fn change(
+    pub(crate) async fn propose(
         self,
         command: SystemCommand,
         context: &RequestContext,
@@ -63,13 +63,13 @@ impl SystemClient<'_> {
     /// Has the system group apply a job command, and returns a state that includes it.
     ///
     /// # Errors
-    /// `condition_failed` if it is refused; otherwise as [`Self::change`]. It can be repeated.
+    /// `condition_failed` if it is refused; otherwise as [`Self::propose`]. It can be repeated.
     pub(crate) async fn change_jobs(
         self,
         command: JobCommand,
         context: &RequestContext,
     ) -> Result<Arc<SystemState>, Error> {
-        match self.change(SystemCommand::Job(command), context).await? {
+        match self.propose(SystemCommand::Job(command), context).await? {
             SystemApplied::JobChanged(index) => {
                 self.state_with(context, |state| state.jobs.revision >= index).await
             }
@@ -84,7 +84,7 @@ impl SystemClient<'_> {
         command: LayoutCommand,
         context: &RequestContext,
     ) -> Result<Arc<SystemState>, Error> {
-        match self.change(SystemCommand::Layout(command), context).await? {
+        match self.propose(SystemCommand::Layout(command), context).await? {
             SystemApplied::LayoutChanged(epoch) => {
                 self.state_with(context, |state| state.epoch >= epoch).await
             }
@@ -126,7 +126,7 @@ impl SystemClient<'_> {
     }
 
     /// Waits until this node's system state satisfies a condition, so that the next request observes the change.
-    pub(crate) async fn until(self, context: &RequestContext, predicate: impl Fn(&SystemState) -> bool) {
+    pub(crate) async fn wait_until(self, context: &RequestContext, predicate: impl Fn(&SystemState) -> bool) {
         /// The polling interval. A change of the map ends the wait early.
         const POLL: Duration = Duration::from_millis(5);
         let mut states = self.context.system.subscribe();

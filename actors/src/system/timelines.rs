@@ -44,9 +44,9 @@ impl SystemClient<'_> {
         let state = self.context.system();
         let Some(side) = state.timelines.side_apart_from(now) else { return Ok(()) };
         if let SystemApplied::LayoutChanged(epoch) =
-            self.change(SystemCommand::SetTimelineSide(side), context).await?
+            self.propose(SystemCommand::SetTimelineSide(side), context).await?
         {
-            self.until(context, |state| state.epoch >= epoch).await;
+            self.wait_until(context, |state| state.epoch >= epoch).await;
         }
         Ok(())
     }

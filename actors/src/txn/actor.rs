@@ -5,7 +5,7 @@
 
 use super::TxnIds;
 use super::open::{ABORTED_BY_CLIENT, OpenTransaction};
-use super::spill::{Spiller, lifted, spill_bytes, transaction_bounds};
+use super::spill::{Spiller, spill_bytes, spillable_bounds, transaction_bounds};
 use super::trace::phase;
 use crate::context::{CoordinatorRef, Handle, Idle, NodeContext, OpenSnapshot};
 use crate::kv::KvClient;
@@ -143,7 +143,7 @@ pub(super) async fn begin(
     }
     span.record("txn", tracing::field::display(txn));
     let (spiller, bounds) = (spill_bytes(context).map(Spiller::new), transaction_bounds(kv));
-    let bounds = if spiller.is_some() { lifted(bounds, &context.live.get().txn) } else { bounds };
+    let bounds = if spiller.is_some() { spillable_bounds(bounds, &context.live.get().txn) } else { bounds };
     let mut core = Coordinator::new(txn, isolation, read_only, read_at).with_bounds(bounds);
     if early.is_some() && !is_planted(Planted::CachedSnapshot) {
         core.defer_snapshot();

@@ -66,9 +66,9 @@ impl Txns<'_> {
     ) -> Result<TxnResponse, Error> {
         let (span, inner) = phase("txn begin", self.context.node, batch.id, request);
         // A batch without reads needs no snapshot: it is serialized at its commit.
-        let blind = batch.reads_nothing();
+        let is_write_only = batch.reads_nothing();
         let forwarded = origin.and_then(Origin::txn);
-        let now = match (blind, batch.id) {
+        let now = match (is_write_only, batch.id) {
             (true, None) if let Some(txn) = forwarded => txn.begin,
             (true, None) => TxnIds::of(self.kv).next_id(&inner).await?,
             (true, Some(txn)) => TxnIds::of(self.kv).estimate_now(txn.begin, &inner).await?,
@@ -91,10 +91,11 @@ impl Txns<'_> {
             ));
             return self.earlier_run(txn, error, request).await;
         }
-        let read_at = if blind { Timestamp::MAX } else { now };
-        let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context.clone(), now.min(txn.begin)));
+        let read_at = if is_write_only { Timestamp::MAX } else { now };
+        let _snapshot = (!is_write_only).then(|| OpenSnapshot::new(self.context.clone(), now.min(txn.begin)));
         let mut core = Coordinator::new(txn, batch.isolation, false, read_at);
-        let done = self.do_batch(&mut core, batch, running.as_ref(), origin, may_have_run, request).await;
+        let done =
+            self.execute_batch(&mut core, batch, running.as_ref(), origin, may_have_run, request).await;
         Locks::of(self.kv).release_locks(txn).wait().await;
         match done {
             // The batch's own earlier run may have caused the failure, including a lack of memory.
@@ -134,13 +135,13 @@ impl Txns<'_> {
         }
     }
 
-    async fn do_batch(
+    async fn execute_batch(
         self,
         core: &mut Coordinator,
         batch: TxnBatch,
         running: Option<&Running>,
         origin: Option<&dyn Origin>,
-        again: bool,
+        may_have_run: bool,
         request: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let (txn, began) = (core.txn(), core.read_at());
@@ -154,7 +155,7 @@ impl Txns<'_> {
         };
         let wrote = core.has_written();
         let result =
-            commit::commit(self.kv, core, commit::Origin::Batch { again }, logged, &[], request).await;
+            commit::commit(self.kv, core, commit::Origin::Batch { may_have_run }, logged, &[], request).await;
         if let Some(running) = running {
             let outcome = match &result {
                 Ok(at) => Some(TxnOutcome::Committed(*at)),

@@ -99,7 +99,8 @@ impl SchemaLeases<'_> {
         }
     }
 
-    /// As [`KvClient::txn_step`](crate::kv::KvClient::txn_step). The decision of an SQL commit carries the end of its catalog lease, and is sent again after a renewal.
+    /// As [`KvClient::txn_step`](crate::kv::KvClient::txn_step). The decision of an SQL commit carries the end of its catalog lease, and is
+    /// sent again after a renewal.
     pub(super) async fn leased_step(
         self,
         partition: PartitionId,

@@ -87,8 +87,8 @@ impl Failed {
 /// The kind of transaction that commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// A batch. With `again`, another run of it may have been committed before.
-    Batch { again: bool },
+    /// A batch. With `may_have_run`, another run of it may have been committed before.
+    Batch { may_have_run: bool },
     /// An open transaction that is in memory.
     Open,
     /// A transaction whose keys have spilled to files.
@@ -128,9 +128,9 @@ async fn commit_with(
     options: Options,
     request: &RequestContext,
 ) -> Result<Timestamp, Failed> {
-    let (began, again) = (Instant::now(), origin == Origin::Batch { again: true });
+    let (began, may_have_run) = (Instant::now(), origin == Origin::Batch { may_have_run: true });
     // An earlier run may have committed, and then the caller has to find out.
-    let refused = |error: Error| Failed { aborted: (!again).then(|| error.message.clone()), error };
+    let refused = |error: Error| Failed { aborted: (!may_have_run).then(|| error.message.clone()), error };
     if core.has_written() && !kv.principal.is_job() {
         kv.rules().check_writable().map_err(refused)?;
         kv.check_commit_quota(core, request).await.map_err(refused)?;
@@ -152,7 +152,7 @@ async fn commit_with(
         Forwarder::of(kv).confirm_anchor(core.txn(), *anchor).await.map_err(refused)?;
     }
     let partitions = plan.partitions();
-    let (kind, result) = match Commit::new(core.txn(), plan, again) {
+    let (kind, result) = match Commit::new(core.txn(), plan, may_have_run) {
         None => {
             let verified = Locks::of(kv).verify_locks(core.txn(), options.locked_since, true, request).await;
             (CommitKind::Read, verified.map(|()| core.read_at()).map_err(refused))
@@ -169,7 +169,7 @@ async fn commit_with(
     };
     if result.is_ok() {
         // A repeated batch may find its outcome recorded, and then reaches no other partition.
-        if !again {
+        if !may_have_run {
             kv.context.transactions.locking().held.committed(core.txn(), &partitions);
         }
         kv.context.stats.gauges.committed(kind, began.elapsed());
@@ -237,7 +237,7 @@ struct Run {
     calls: FuturesUnordered<BoxFuture<'static, StepResult>>,
     /// The partitions that have prepared a part, and whether one has refused a part because of a split or merge.
     prepared: Vec<PartitionId>,
-    has_met_reshape: bool,
+    has_seen_reshape: bool,
     /// The phase that is being traced and timed, and its start time.
     phase: Option<(Phase, Instant)>,
     span: Span,
@@ -256,7 +256,7 @@ impl Run {
             trace,
             calls: FuturesUnordered::new(),
             prepared: Vec::new(),
-            has_met_reshape: false,
+            has_seen_reshape: false,
             phase: None,
             span: Span::none(),
             request: RequestContext { trace, ..RequestContext::until(began) },
@@ -352,7 +352,7 @@ impl Run {
                     reach("one-prepared");
                 }
                 if response == Ok(TxnApplied::Refused(Conflict::Moved)) {
-                    self.has_met_reshape = true;
+                    self.has_seen_reshape = true;
                     let table = self.kv.context.routing_table();
                     return self.commit.moved(self.began.elapsed(), id, table.map());
                 }
@@ -382,7 +382,7 @@ impl Run {
             TxnStep::Resolve { txn, committed: Some(at) } if is_planted(Planted::ResolveWrongTimestamp) => {
                 Arc::new(TxnStep::Resolve { txn: *txn, committed: Some(at.plus_millis(WRONG_MS)) })
             }
-            TxnStep::Prepare(prepare) if self.has_met_reshape && self.blocks_merge_of(call.partition) => {
+            TxnStep::Prepare(prepare) if self.has_seen_reshape && self.blocks_merge_of(call.partition) => {
                 Arc::new(TxnStep::Prepare(Prepare { is_draining: true, ..prepare.clone() }))
             }
             _ => call.step,

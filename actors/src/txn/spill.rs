@@ -50,7 +50,7 @@ pub(crate) fn transaction_bounds(kv: &KvClient) -> Bounds {
 }
 
 /// The bounds of a transaction that can spill: only those that are configured.
-pub(super) fn lifted(bounds: Bounds, config: &TxnConfig) -> Bounds {
+pub(super) fn spillable_bounds(bounds: Bounds, config: &TxnConfig) -> Bounds {
     Bounds {
         ops: if config.ops_max == 0 { UNLIMITED } else { bounds.ops },
         bytes: if config.bytes_max == 0 { UNLIMITED } else { bounds.bytes },

@@ -66,11 +66,11 @@ impl Actor for CoordinatorsActor {
             }
             CoordinatorsMessage::ClaimPage(call, reply) => {
                 let kv = KvClient::new(context.clone());
-                tokio::spawn(async move { reply.send(Locks::of(&kv).own_claim_page(&call).await) });
+                tokio::spawn(async move { reply.send(Locks::of(&kv).local_claim_page(&call).await) });
             }
             CoordinatorsMessage::EndedHolders(call, reply) => {
                 let kv = KvClient::new(context.clone());
-                tokio::spawn(async move { reply.send(Locks::of(&kv).own_ended_holders(&call.0).await) });
+                tokio::spawn(async move { reply.send(Locks::of(&kv).local_ended_holders(&call.0).await) });
             }
             CoordinatorsMessage::IsCommitting(txn, reply) => {
                 reply.send(context.transactions.is_committing(txn))

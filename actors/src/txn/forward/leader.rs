@@ -54,9 +54,9 @@ impl RemoteOrigin {
         let make = |reply| {
             CoordinatorsMessage::Progress(ProgressCall { call: self.call, result, anchor: None }, reply)
         };
-        let answer = self.context.hub.call(self.node, COORDINATORS, RESPONSE_MAX, weight, make).await;
-        self.is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
-        let continues = answer.unwrap_or(false);
+        let response = self.context.hub.call(self.node, COORDINATORS, RESPONSE_MAX, weight, make).await;
+        self.is_unreachable.fetch_or(response.is_err(), Ordering::SeqCst);
+        let continues = response.unwrap_or(false);
         self.is_cancelled.fetch_or(!continues, Ordering::SeqCst);
         if !continues {
             self.statement.wake();
@@ -99,10 +99,10 @@ impl Forwarder<'_> {
         let make = |reply| {
             CoordinatorsMessage::Progress(ProgressCall { call, result: None, anchor: Some(anchor) }, reply)
         };
-        let answer =
+        let response =
             Box::pin(self.context.hub.call(origin, COORDINATORS, RESPONSE_MAX, REPORT_BYTES, make)).await;
-        is_unreachable.fetch_or(answer.is_err(), Ordering::SeqCst);
-        answer
+        is_unreachable.fetch_or(response.is_err(), Ordering::SeqCst);
+        response
             .unwrap_or(false)
             .then_some(())
             .ok_or_else(|| Error::unavailable(format!("{origin} no longer waits for the result")))
@@ -165,7 +165,7 @@ pub(crate) fn serve(context: &Arc<NodeContext>, call: ForwardCall, reply: Reply<
                 Anchored { origin: node, call, anchor, is_unreachable: origin.is_unreachable.clone() };
             origin.context.transactions.forwarding.anchor(txn, anchored)
         });
-        let answer = match work {
+        let response = match work {
             Work::Statement(request) => {
                 let work = origin.context.sql.run_forwarded(request, origin.clone());
                 let mut work: BoxFuture<'_, _> = match trace.filter(|trace| trace.sampled) {
@@ -185,13 +185,13 @@ pub(crate) fn serve(context: &Arc<NodeContext>, call: ForwardCall, reply: Reply<
                 let kv = KvClient::new(origin.context.clone());
                 match Box::pin(Txns::of(&kv).run_batch(batch, None, Some(&*origin), &request)).await {
                     Err(error) if error.code == ErrorCode::Unknown => Err(error),
-                    response => Ok(Forwarded::Batch(response)),
+                    batch_result => Ok(Forwarded::Batch(batch_result)),
                 }
             }
         };
         reply.send(match origin.is_unreachable.load(Ordering::SeqCst) {
             true => Err(Error::unknown(format!("{node} did not respond while its work was running"))),
-            false => answer,
+            false => response,
         });
     });
 }

@@ -47,7 +47,7 @@ impl Locks<'_> {
     }
 
     /// Returns a page of this node's lock claims to a new leader.
-    pub(crate) async fn own_claim_page(self, call: &ClaimsCall) -> ClaimsAnswer {
+    pub(crate) async fn local_claim_page(self, call: &ClaimsCall) -> ClaimsAnswer {
         let started = self.started().await?;
         follow_map(self.context, call.partition).await.then(|| {
             let revoked_before = self.context.revocations().before(self.context.node);
@@ -57,7 +57,7 @@ impl Locks<'_> {
     }
 
     /// Responds to a leader's check with the transactions that no longer hold locks.
-    pub(crate) async fn own_ended_holders(self, txns: &[TxnId]) -> HoldersAnswer {
+    pub(crate) async fn local_ended_holders(self, txns: &[TxnId]) -> HoldersAnswer {
         let started = self.started().await?;
         let locking = self.context.transactions.locking();
         Some((started, txns.iter().copied().filter(|&txn| !locking.held.has(txn)).collect()))
@@ -120,7 +120,7 @@ impl Locks<'_> {
         loop {
             let call = ClaimsCall { partition, term, from };
             let (started, mut page) = if node == self.context.node {
-                self.own_claim_page(&call).await?
+                self.local_claim_page(&call).await?
             } else {
                 let make = |reply| CoordinatorsMessage::ClaimPage(call, reply);
                 self.context
@@ -140,7 +140,7 @@ impl Locks<'_> {
     /// Asks a node which transactions have ended. None if it does not answer.
     async fn ended_holders(self, node: NodeId, txns: &[TxnId], within: Duration) -> Option<Vec<TxnId>> {
         let (started, ended) = if node == self.context.node {
-            self.own_ended_holders(txns).await?
+            self.local_ended_holders(txns).await?
         } else {
             let make = |reply| CoordinatorsMessage::EndedHolders(HoldersCall(txns.to_vec()), reply);
             self.context

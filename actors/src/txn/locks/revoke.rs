@@ -26,7 +26,7 @@ async fn delay() {
 
 impl Locks<'_> {
     async fn propose_revocation(self, revocation: Revocation) -> Result<(), Error> {
-        match SystemClient::of(self.kv).change(SystemCommand::RevokeLocks(revocation), &attempt()).await? {
+        match SystemClient::of(self.kv).propose(SystemCommand::RevokeLocks(revocation), &attempt()).await? {
             SystemApplied::LocksRevoked(all) => {
                 self.context.receive_revocations(&all);
                 Ok(())
