@@ -17,7 +17,7 @@ const KINDS: &str =
 const RESTARTED_TASKS: &str = "address_announcement address_report attribute_report bootstrap clocks closed_timestamps cpu disk_space engine_health \
     gossip loads log_failure log_space map_changes member_discovery memory metric_history readiness replica_monitor rollback_detection version_fence";
 const FATAL_TASKS: &str =
-    "catching_up exits fitness log_truncation peers start_time system_checkpoints turns";
+    "catching_up exits fitness log_truncation peer_tasks peers start_time system_checkpoints turns";
 
 /// Well below `txn.idle_timeout_ms`, after which any lock is released.
 const RELEASE_MAX: Duration = Duration::from_secs(20);
