@@ -31,7 +31,7 @@ impl std::fmt::Debug for SqlEngine {
 impl SqlEngine {
     /// Creates it, once per node.
     pub fn new(backend: Arc<dyn Backend>, sessions: Arc<Sessions>, options: SqlOptions) -> Self {
-        sessions.of_node.start_time.get_or_init(|| options.clock.now_ms() as i64 * 1000 - TO_2000);
+        sessions.node.start_time.get_or_init(|| options.clock.now_ms() as i64 * 1000 - TO_2000);
         Self(Arc::new(State {
             sessions,
             backend: backend.for_sql().unwrap_or(backend),
@@ -86,6 +86,6 @@ impl SqlEngine {
     fn new_shared(&self, user: User) -> Arc<Shared> {
         let State { options, sessions, .. } = &*self.0;
         let source = Source::new(self.session_backend(), user, options.clone());
-        Arc::new(Shared::new(Arc::new(source), sessions.of_node.clone(), options.statement_bytes_max()))
+        Arc::new(Shared::new(Arc::new(source), sessions.node.clone(), options.statement_bytes_max()))
     }
 }

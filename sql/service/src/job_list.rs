@@ -9,7 +9,7 @@ use trandb_backend::{Backend, FIRST_SQL_JOB_ID, RequestContext};
 use trandb_cluster::Timestamp;
 use trandb_cluster::jobs::{JobState, JobView, Progress};
 use trandb_runtime::calendar::format_time;
-use trandb_sql::session::{JobPhase, JobStatus, OfNode, Shared, list_jobs};
+use trandb_sql::session::{JobPhase, JobStatus, NodeState, Shared, list_jobs};
 use trandb_sql::store::{CATALOG, ReadAt};
 
 /// Backups and restores must be listed even while the catalog's partition is unavailable, so the list waits no longer for it.
@@ -18,7 +18,7 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// See [`trandb_backend::SqlService::list_jobs`].
 pub(crate) async fn views(
     backend: Arc<dyn Backend>,
-    of_node: Arc<OfNode>,
+    node: Arc<NodeState>,
     options: SqlOptions,
     context: RequestContext,
 ) -> Vec<JobView> {
@@ -27,7 +27,7 @@ pub(crate) async fn views(
     }
     let user = User { signed: context.user, from: context.from.unwrap_or(Ipv4Addr::UNSPECIFIED.into()) };
     let (bytes_max, now) = (options.statement_bytes_max(), Timestamp::from_millis(options.clock.now_ms()));
-    let shared = Shared::new(Arc::new(Source::new(backend, user, options)), of_node, bytes_max);
+    let shared = Shared::new(Arc::new(Source::new(backend, user, options)), node, bytes_max);
 
     let reason = match tokio::time::timeout(WAIT_MAX, list_jobs(Arc::new(shared))).await {
         Ok(Ok(jobs)) => return jobs.into_iter().map(view).collect(),

@@ -44,7 +44,7 @@ impl Service {
         self.sessions.note_use();
         let user = User { signed: context.user, from: context.from.unwrap_or(Ipv4Addr::UNSPECIFIED.into()) };
         let source = Source::new(backend, user, self.options.clone());
-        let shared = Shared::new(Arc::new(source), self.sessions.of_node.clone(), 0);
+        let shared = Shared::new(Arc::new(source), self.sessions.node.clone(), 0);
         Box::pin(async move {
             let response = shared.sequences.serve(&request, &*shared.database).await;
             response.map_err(|error| Error::unavailable(error.to_string()))
@@ -94,7 +94,7 @@ impl SqlService for Service {
         backend: Arc<dyn Backend>,
         context: RequestContext,
     ) -> BoxFuture<'static, Vec<JobView>> {
-        Box::pin(job_list::views(backend, self.sessions.of_node.clone(), self.options.clone(), context))
+        Box::pin(job_list::views(backend, self.sessions.node.clone(), self.options.clone(), context))
     }
 
     fn rewrite_rows(
@@ -107,11 +107,11 @@ impl SqlService for Service {
     }
 
     fn catalog_version(&self) -> i64 {
-        self.sessions.of_node.cached_catalog().version
+        self.sessions.node.cached_catalog().version
     }
 
     fn has_placement_policies(&self) -> bool {
-        self.sessions.of_node.cached_catalog().has_placement_policies()
+        self.sessions.node.cached_catalog().has_placement_policies()
     }
 
     fn placement_policies(

@@ -1,13 +1,13 @@
 //! The results of statements.
 
-use super::CopyIn;
+use crate::CopyIn;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::name_of;
 use trandb_sql_planner::bind::Field;
-use trandb_sql_types::error::Result;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{OutputStyle, Row, Value};
 
 /// Receives the rows of a query while it is still running, so that a result may exceed memory.
@@ -50,7 +50,7 @@ pub enum Answer {
     Done(String),
     /// There was no statement.
     Empty,
-    /// The client now sends rows, through [`super::Session::copy_data`].
+    /// The client now sends rows, through [`crate::Session::copy_data`].
     CopyIn(Box<CopyIn>),
     /// The rows of `COPY TO`.
     CopyOut {
@@ -75,5 +75,34 @@ pub fn shown(value: &Value, ty: Type, names: Option<&Environment>) -> String {
             OutputStyle::current().text(&trandb_sql_expr::functions::with_object_names(value, ty, names), ty)
         }
         value => OutputStyle::current().text(value, ty),
+    }
+}
+
+/// Describes the only column of a text result.
+pub(crate) fn text_field(name: &str) -> Vec<Field> {
+    vec![Field::new(name, Type::Text, Modifier::NONE)]
+}
+
+pub(crate) fn done(tag: &str) -> Result<Answer> {
+    Ok(Answer::Done(tag.to_owned()))
+}
+
+pub(crate) type Typed = (Value, Type);
+
+/// The result of a statement.
+#[derive(Default)]
+pub(crate) struct Outcome {
+    /// None if it is not one that returns rows.
+    pub(crate) rows: Option<(Arc<[Field]>, Vec<Row>)>,
+    /// The rows that it has processed. None for a utility command.
+    pub(crate) count: Option<u64>,
+    pub(crate) is_change: bool,
+}
+
+impl Outcome {
+    pub(crate) fn into_rows(self) -> Result<(Arc<[Field]>, Vec<Row>)> {
+        self.rows.ok_or_else(|| {
+            SqlError::new(state::INVALID_CURSOR_DEFINITION, "the statement does not return rows")
+        })
     }
 }

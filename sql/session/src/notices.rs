@@ -6,45 +6,45 @@ use trandb_sql_types::error::SqlError;
 const BYTES_MAX: usize = 16 << 20;
 
 #[derive(Default)]
-pub(super) struct Notices {
+pub(crate) struct Notices {
     all: Vec<(&'static str, SqlError)>,
     bytes: usize,
     omitted: u64,
 }
 
 impl Notices {
-    pub(super) fn add(&mut self, severity: &'static str, notice: SqlError) {
+    pub(crate) fn add(&mut self, severity: &'static str, notice: SqlError) {
         self.bytes += notice.weight();
         if self.bytes <= BYTES_MAX { self.all.push((severity, notice)) } else { self.omitted += 1 }
     }
 
-    pub(super) fn push(&mut self, (severity, message): (&'static str, String)) {
+    pub(crate) fn push(&mut self, (severity, message): (&'static str, String)) {
         self.add(severity, SqlError::notice(severity, &message));
     }
 
-    pub(super) fn extend(&mut self, notices: impl IntoIterator<Item = (&'static str, String)>) {
+    pub(crate) fn extend(&mut self, notices: impl IntoIterator<Item = (&'static str, String)>) {
         notices.into_iter().for_each(|notice| self.push(notice));
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    pub(super) fn all(&self) -> &[(&'static str, SqlError)] {
+    pub(crate) fn all(&self) -> &[(&'static str, SqlError)] {
         &self.all
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.all.len()
     }
 
     /// Discards those of an attempt that is retried.
-    pub(super) fn truncate(&mut self, count: usize) {
+    pub(crate) fn truncate(&mut self, count: usize) {
         self.all.truncate(count);
         (self.bytes, self.omitted) = (0, 0);
     }
 
-    pub(super) fn take(&mut self) -> Vec<(&'static str, SqlError)> {
+    pub(crate) fn take(&mut self) -> Vec<(&'static str, SqlError)> {
         let Self { mut all, omitted, .. } = std::mem::take(self);
         if omitted > 0 {
             all.push((

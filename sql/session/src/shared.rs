@@ -1,43 +1,48 @@
 //! The SQL state of a node, and a session's handles to it.
 
-use super::catalog_copy::CatalogCopy;
+use crate::catalog_cache::CatalogCache;
+use crate::jobs::advisor::Backfills;
+use crate::jobs::modified_rows::ModifiedRows;
+use crate::jobs::orphans::Orphans;
+use crate::replication::decoding::CountedLog;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_exec::kv::Database;
+use trandb_sql_exec::kv::replication::Replication;
 use trandb_sql_exec::sequences::Sequences;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 
 /// The state that all sessions of a node share.
 #[derive(Default)]
-pub struct OfNode {
+pub struct NodeState {
     /// The node's copy of the catalog.
-    catalog: Mutex<CatalogCopy>,
+    catalog: Mutex<CatalogCache>,
     /// Its cached views for the databases other than the built-in one.
-    pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
+    pub(crate) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
     /// A version of the catalog, and a snapshot that had it.
-    pub(super) catalog_since: Mutex<Option<(i64, u64)>>,
+    pub(crate) catalog_since: Mutex<Option<(i64, u64)>>,
     /// When the node started, in microseconds since 2000.
     pub start_time: OnceLock<i64>,
     sequences: Arc<Sequences>,
-    pub(super) counted_log: super::decoding::CountedLog,
-    pub(super) orphans: super::orphans::Orphans,
+    pub(crate) counted_log: CountedLog,
+    pub(crate) orphans: Orphans,
     /// The sessions that have taken table locks.
-    pub table_users: super::TableUsers,
+    pub table_users: crate::TableUsers,
     /// The statistics of statements.
     pub statements: Arc<Statements>,
     /// The progress of the automatic indexes that this node fills.
-    pub(super) backfills: super::advisor::Backfills,
+    pub(crate) backfills: Backfills,
     /// Indexes that are being built.
-    pub(super) builds: Arc<Builds>,
-    pub(super) modified_rows: super::modified_rows::ModifiedRows,
+    pub(crate) builds: Arc<Builds>,
+    pub(crate) modified_rows: ModifiedRows,
     /// Each open transaction above `READ COMMITTED` that has run a schema change holds a reference.
-    pub(super) snapshot_schema_changes: Arc<()>,
+    pub(crate) snapshot_schema_changes: Arc<()>,
 }
 
-impl OfNode {
+impl NodeState {
     /// The node's copy of the catalog, without a check that it is current.
     pub fn cached_catalog(&self) -> Arc<Catalog> {
         self.catalog.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone()
@@ -53,17 +58,23 @@ pub struct Shared {
     /// The memory limit of one statement, in bytes.
     pub statement_bytes_max: usize,
     /// The state of the whole node.
-    pub of_node: Arc<OfNode>,
+    pub node: Arc<NodeState>,
 }
 
 impl Shared {
     /// Creates the handles from the node's shared state.
-    pub fn new(database: Arc<dyn Database>, of_node: Arc<OfNode>, statement_bytes_max: usize) -> Self {
-        Self { database, sequences: of_node.sequences.clone(), statement_bytes_max, of_node }
+    pub fn new(database: Arc<dyn Database>, node: Arc<NodeState>, statement_bytes_max: usize) -> Self {
+        Self { database, sequences: node.sequences.clone(), statement_bytes_max, node }
     }
 
-    pub(super) fn copy(&self) -> MutexGuard<'_, CatalogCopy> {
-        self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn replication(&self) -> Result<&dyn Replication> {
+        self.database
+            .replication()
+            .ok_or_else(|| SqlError::unsupported("logical replication in this database"))
+    }
+
+    pub(crate) fn copy(&self) -> MutexGuard<'_, CatalogCache> {
+        self.node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

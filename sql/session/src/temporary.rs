@@ -11,7 +11,7 @@ use trandb_sql_types::types::{PinnedTypes, TypeOwner};
 const DEFINITION_COPIES: usize = 2;
 
 /// See the [module](self).
-pub(super) struct Temporary {
+pub(crate) struct Temporary {
     objects: Vec<Object>,
     /// The row type of each object, and the types of its columns, which another session may drop.
     types: BTreeMap<ObjectId, (Option<TypeOwner>, PinnedTypes)>,
@@ -22,11 +22,11 @@ pub(super) struct Temporary {
     changes: u64,
     /// The cached result of [`Self::with`].
     known: Mutex<Option<Arc<Catalog>>>,
-    pub(super) rows: TemporaryRows,
+    pub(crate) rows: TemporaryRows,
 }
 
 impl Temporary {
-    pub(super) fn new(account: &Account) -> Self {
+    pub(crate) fn new(account: &Account) -> Self {
         let (objects, types, sizes, changes, known) = Default::default();
         Self {
             objects,
@@ -39,17 +39,17 @@ impl Temporary {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
     /// Checks that the session has memory for a further definition.
-    pub(super) fn check_room(&self) -> Result<(), Exhausted> {
+    pub(crate) fn check_memory(&self) -> Result<(), Exhausted> {
         if self.is_empty() { Ok(()) } else { self.charge.check(self.sizes.values().sum::<usize>() + 1) }
     }
 
     /// Returns a catalog extended by these tables.
-    pub(super) fn with(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
+    pub(crate) fn with(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         if self.objects.is_empty() {
             return catalog;
         }
@@ -71,7 +71,7 @@ impl Temporary {
     }
 
     /// Takes over the temporary objects of a committed catalog. Returns the catalog without them.
-    pub(super) fn keep(&mut self, catalog: Arc<Catalog>) -> Arc<Catalog> {
+    pub(crate) fn keep(&mut self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         let found: Vec<Object> = catalog.in_schema(TEMPORARY).cloned().collect();
         if found.is_empty() && self.objects.is_empty() {
             return catalog;
@@ -100,7 +100,7 @@ impl Temporary {
     }
 
     /// Applies the `ON COMMIT` actions of the tables.
-    pub(super) fn committed(&mut self) {
+    pub(crate) fn committed(&mut self) {
         let mut gone: Vec<ObjectId> = Vec::new();
         for object in &self.objects {
             if let Object::Table(table) = object
@@ -144,7 +144,7 @@ impl Temporary {
     }
 
     /// Discards the rows of a table that was dropped or truncated.
-    pub(super) fn clear(&self, keyspace: &str) {
+    pub(crate) fn clear(&self, keyspace: &str) {
         self.rows.clear(keyspace);
     }
 }

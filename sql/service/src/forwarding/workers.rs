@@ -89,7 +89,7 @@ impl Workers {
         let source =
             Source::new(self.backend.clone(), User { signed, from }, self.options.clone()).for_worker();
         let bytes_max = statement_bytes_max.min(self.options.statement_bytes_max());
-        let shared = Shared::new(Arc::new(source.clone()), self.sessions.of_node.clone(), bytes_max);
+        let shared = Shared::new(Arc::new(source.clone()), self.sessions.node.clone(), bytes_max);
         Ok(Box::new(Worker {
             identity,
             source,

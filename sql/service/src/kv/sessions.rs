@@ -23,7 +23,7 @@ use trandb_backend::{Origin, SessionRequest};
 use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId};
 use trandb_sql::kv::translated;
-use trandb_sql::session::{OfNode, Prepared, Session};
+use trandb_sql::session::{NodeState, Prepared, Session};
 use trandb_sql::store::{Activity, Signal, WeakLock};
 use trandb_sql::{Result, SqlError, state};
 
@@ -69,7 +69,7 @@ pub struct Sessions {
     /// The origin of [`Registered::until_tick`].
     first_tick: OnceLock<Instant>,
     /// The state that they share.
-    pub(crate) of_node: Arc<OfNode>,
+    pub(crate) node: Arc<NodeState>,
     /// Wakes the renewal of the catalog copy.
     pub(crate) opened: Notify,
     was_opened: AtomicBool,
@@ -90,8 +90,7 @@ impl Sessions {
     /// Passes a request from this node or another one to the sessions concerned. A session that ends meanwhile is left out.
     pub(crate) async fn serve(&self, request: SessionRequest) -> Vec<Activity> {
         if let SessionRequest::ListAfterRelease(pid, lock) = request {
-            let _ =
-                tokio::time::timeout(RELEASE_WAIT, self.of_node.table_users.release_of((pid, lock))).await;
+            let _ = tokio::time::timeout(RELEASE_WAIT, self.node.table_users.release_of((pid, lock))).await;
         }
         let (actors, signal): (Vec<_>, _) = match request {
             SessionRequest::List | SessionRequest::ListAfterRelease(..) => {
@@ -108,7 +107,7 @@ impl Sessions {
             replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect();
         if matches!(request, SessionRequest::List | SessionRequest::ListAfterRelease(..)) {
             sessions.extend(lock(&self.forwarded).values().cloned());
-            self.of_node.table_users.complete(&mut sessions);
+            self.node.table_users.complete(&mut sessions);
         }
         sessions
     }
@@ -122,7 +121,7 @@ impl Sessions {
 
     /// Their statements, encoded for another node's index advisor and `trandb_cluster_statements`.
     pub(crate) fn workload(&self, is_under_pressure: bool) -> Bytes {
-        let statements = &self.of_node.statements;
+        let statements = &self.node.statements;
         statements.workload.encoded(is_under_pressure, statements.costliest())
     }
 

@@ -49,7 +49,7 @@ impl Notifications {
             match self.pending.take().unwrap_or_else(|| receiver.try_recv()) {
                 Ok(announcement) => {
                     let Announcement { database, channel, payload, connection } = &*announcement;
-                    if session.hears(database.as_deref(), channel) {
+                    if session.listens_to(database.as_deref(), channel) {
                         client.notification(*connection, channel, payload);
                     }
                 }

@@ -1,10 +1,10 @@
 //! The client's session: which statements it forwards, and how it takes their reports.
 
 use super::{Caller, Outcome, REQUEST_BYTES_MAX, Report, Request};
-use crate::explain::analyzed;
-use crate::planning::Plans;
-use crate::routines::Demand;
-use crate::{Answer, Planned, Prepared, Session, Settings};
+use crate::planning::demand::Demand;
+use crate::planning::explain_options::analyzed;
+use crate::planning::{Planned, Plans};
+use crate::{Answer, Prepared, Session, Settings};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Volatility};
@@ -74,7 +74,7 @@ impl Session {
             && !self.is_failed
             && !self.seeded.is_seeded()
             && self.temporary.is_empty()
-            && self.cursors.is_empty()
+            && self.cursors.by_name.is_empty()
             && self.settings.known().as_of.is_none()
             && !self.locks.are_held()
     }
@@ -101,7 +101,7 @@ impl Session {
         prepared: &'f Prepared,
     ) -> BoxFuture<'f, Option<Candidate>> {
         Box::pin(async move {
-            self.follow_zone();
+            self.apply_zone_settings();
             self.follow_recovery();
             self.follow_renamed_roles();
             let catalog = self.catalog(false).await.ok()?;
@@ -113,7 +113,7 @@ impl Session {
                     if self.may_run_stale(&plans)
                         || !*plans
                             .is_worth_forwarding
-                            .get_or_init(|| self.is_worth_forwarding(&plans, &catalog))
+                            .get_or_init(|| is_worth_forwarding(self, &plans, &catalog))
                     {
                         return None;
                     }
@@ -124,7 +124,7 @@ impl Session {
                         return None;
                     }
                     let may_write = match &*plans.generic {
-                        Planned::Query(query) => plans.once.get_or_init(|| query.plan.once()).is_none(),
+                        Planned::Query(query) => plans.read_scope.get_or_init(|| query.plan.once()).is_none(),
                         Planned::Change(..) | Planned::Other => true,
                     };
                     let is_explained = matches!(statement, Statement::Explain { .. });
@@ -140,32 +140,6 @@ impl Session {
             let has_names = fields.iter().any(|field| field.ty.contains(&Type::is_catalog_name));
             (!has_names).then_some(Candidate { may_write, catalog_version: catalog.version, fields })
         })
-    }
-
-    fn is_worth_forwarding(&self, plans: &Plans, catalog: &Arc<Catalog>) -> bool {
-        let mut uses_data = match &*plans.generic {
-            Planned::Query(query) => match plans.once.get_or_init(|| query.plan.once()) {
-                Some(ReadScope::Nothing | ReadScope::Key) => return false,
-                Some(ReadScope::More) | None => false,
-            },
-            Planned::Change(..) => true,
-            Planned::Other => return false,
-        };
-        let mut is_local = plans.calls_native;
-        plans.generic.each_node(&mut |node| {
-            is_local |= matches!(node, Plan::System(_));
-            uses_data = uses_data
-                || matches!(node, Plan::Scan(_) | Plan::Partitioned(_) | Plan::Change(_) | Plan::Traverse(_))
-                || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
-                || node.parts().0.into_iter().any(calls_routine);
-        });
-        if is_local || !uses_data {
-            return false;
-        }
-
-        let environment = self.environment(catalog.clone());
-        let optimizer = self.optimizer(&environment);
-        plans.generic.rows().is_some_and(|plan| optimizer.estimator().work(plan) <= COST_MAX)
     }
 
     /// The request for one attempt. None if it is too large.
@@ -188,8 +162,8 @@ impl Session {
             params: packed.into(),
             catalog_version: candidate.catalog_version,
             columns: candidate.fields.iter().map(|field| field.ty.oid()).collect(),
-            sequences: self.given.changes_since(&[]),
-            spares: self.given.spares(candidate.catalog_version),
+            sequences: self.sequence_values.changes_since(&[]),
+            spares: self.sequence_values.spares(candidate.catalog_version),
             unused: Vec::new(),
         })
     }
@@ -202,15 +176,15 @@ impl Session {
     ) -> BoxFuture<'f, Received> {
         Box::pin(async move {
             let Report { outcome, notices, sequences, settings, notifications, now, .. } = report;
-            self.given.has_used_other_nodes = true;
+            self.sequence_values.has_used_other_nodes = true;
             let result = match outcome {
                 Outcome::Conflict => {
                     // The next attempt follows the winner, which may have drawn later values.
-                    self.given.discard_spares();
+                    self.sequence_values.discard_spares();
                     return Received::Conflict;
                 }
                 Outcome::Declined { is_permanent } => {
-                    self.given.set_spares(sequences, candidate.catalog_version);
+                    self.sequence_values.set_spares(sequences, candidate.catalog_version);
                     return Received::Declined { is_permanent };
                 }
                 Outcome::Done(tag) => Ok(Answer::Done(tag)),
@@ -219,7 +193,7 @@ impl Session {
             };
 
             self.shared.database.continue_after(now);
-            sequences.into_iter().for_each(|(id, number)| self.given.gave(id, number));
+            sequences.into_iter().for_each(|(id, number)| self.sequence_values.gave(id, number));
             for (severity, notice) in notices {
                 let known = SEVERITIES.into_iter().find(|known| *known == severity);
                 self.notices.add(known.unwrap_or("NOTICE"), notice);
@@ -227,7 +201,7 @@ impl Session {
             if !settings.is_empty() {
                 self.settings.apply(settings);
                 self.has_new_settings = true;
-                self.follow_zone();
+                self.apply_zone_settings();
             }
             self.follow_role();
             if !notifications.is_empty()
@@ -241,8 +215,34 @@ impl Session {
 
     /// Ends a statement that was forwarded, wherever it has run in the end.
     pub fn end_forwarding(&mut self) {
-        self.given.discard_spares();
+        self.sequence_values.discard_spares();
     }
+}
+
+fn is_worth_forwarding(session: &Session, plans: &Plans, catalog: &Arc<Catalog>) -> bool {
+    let mut uses_data = match &*plans.generic {
+        Planned::Query(query) => match plans.read_scope.get_or_init(|| query.plan.once()) {
+            Some(ReadScope::Nothing | ReadScope::Key) => return false,
+            Some(ReadScope::More) | None => false,
+        },
+        Planned::Change(..) => true,
+        Planned::Other => return false,
+    };
+    let mut is_local = plans.calls_native;
+    plans.generic.each_node(&mut |node| {
+        is_local |= matches!(node, Plan::System(_));
+        uses_data = uses_data
+            || matches!(node, Plan::Scan(_) | Plan::Partitioned(_) | Plan::Change(_) | Plan::Traverse(_))
+            || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
+            || node.parts().0.into_iter().any(calls_routine);
+    });
+    if is_local || !uses_data {
+        return false;
+    }
+
+    let environment = session.environment(catalog.clone());
+    let optimizer = session.optimizer(&environment);
+    plans.generic.rows().is_some_and(|plan| optimizer.estimator().work(plan) <= COST_MAX)
 }
 
 fn rows_of(fields: Vec<Field>, tag: String, mut packed: &[u8]) -> Result<Answer> {

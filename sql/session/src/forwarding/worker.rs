@@ -16,7 +16,7 @@ use trandb_sql_types::value::{Row, pack, unpack, weight};
 /// A statement with more bytes of rows runs at the origin, which can stream them.
 const RESULT_BYTES_MAX: usize = 1 << 20;
 
-/// Errors that tell more about this node than about the statement.
+/// Errors that are due to this node rather than to the statement.
 const LOCAL_STATES: [&str; 3] =
     [state::CANNOT_CONNECT_NOW, state::OUT_OF_MEMORY, state::INVALID_AUTHORIZATION];
 
@@ -100,9 +100,9 @@ impl Session {
             let Request { pid, text, types, params, catalog_version, columns, sequences, spares, .. } =
                 request;
             self.connection = pid;
-            self.given = Given::of_origin(&sequences);
-            self.given.set_spares(spares, catalog_version);
-            self.follow_zone();
+            self.sequence_values = Given::of_origin(&sequences);
+            self.sequence_values.set_spares(spares, catalog_version);
+            self.apply_zone_settings();
             let settings = self.settings.clone();
             self.forwarded = Some(Box::new(Forwarded {
                 node,
@@ -115,7 +115,7 @@ impl Session {
                 declined: None,
             }));
 
-            let prepared = self.prepare_forwarded(&text, &types).await;
+            let prepared = prepare_forwarded(self, &text, &types).await;
             // The origin has sent those of parsing already.
             self.notices.take();
             let outcome = match (prepared, unpack(&mut &params[..])) {
@@ -128,52 +128,11 @@ impl Session {
                 _ => Outcome::Declined { is_permanent: false },
             };
 
-            let report = self.report(outcome, &self.settings);
+            let report = worker_report(self, outcome, &self.settings);
             self.notices.take();
             (self.forwarded, self.settings) = (None, settings);
             report
         })
-    }
-
-    async fn prepare_forwarded(&mut self, text: &str, oids: &[u32]) -> Result<Arc<Prepared>> {
-        let mut types = Vec::with_capacity(oids.len());
-        for oid in oids {
-            types.push(self.type_of(*oid).await?.ok_or_else(declined)?);
-        }
-        let key = StatementKey(text, &types, true);
-        if let Some(prepared) = self.cached_statement(key).await {
-            return Ok(prepared);
-        }
-        let prepared = Arc::new(self.prepare(text, types.clone()).await?);
-        self.cache_statement(key, &prepared);
-        Ok(prepared)
-    }
-
-    /// `settings` are those that outlast the statement.
-    fn report(&self, outcome: Outcome, settings: &Settings) -> Report {
-        let mut report = Report {
-            outcome,
-            notices: Vec::new(),
-            sequences: Vec::new(),
-            unused: Vec::new(),
-            settings: Vec::new(),
-            notifications: Vec::new(),
-            now: self.shared.database.now(),
-        };
-        let Some(forwarded) = &self.forwarded else { return report };
-        if matches!(report.outcome, Outcome::Conflict | Outcome::Declined { .. }) {
-            report.sequences = self.given.drawn();
-            return report;
-        }
-
-        let notices = self.notices.all().iter().filter(|(severity, _)| settings.shows_messages_of(severity));
-        report.notices = notices.map(|(severity, notice)| ((*severity).to_owned(), notice.clone())).collect();
-        report.sequences = self.given.changes_since(&forwarded.sequences);
-        if !matches!(report.outcome, Outcome::Failed(_)) {
-            report.settings = settings.changes_from(&forwarded.settings);
-            report.notifications.clone_from(&forwarded.notifications);
-        }
-        report
     }
 
     /// Fails in a worker, so that the statement runs in its client's session: this time, or always.
@@ -216,43 +175,83 @@ impl Session {
 
     /// Precedes the commit of a statement that is a transaction of its own. In a worker, makes sure that the origin can get its result.
     pub(crate) async fn secure_result(&mut self, answer: &Answer) -> Result<()> {
-        if self.forwarded.is_none() { Ok(()) } else { Box::pin(self.secure_forwarded_result(answer)).await }
+        if self.forwarded.is_none() { Ok(()) } else { Box::pin(secure_forwarded_result(self, answer)).await }
+    }
+}
+
+async fn prepare_forwarded(session: &mut Session, text: &str, oids: &[u32]) -> Result<Arc<Prepared>> {
+    let mut types = Vec::with_capacity(oids.len());
+    for oid in oids {
+        types.push(session.type_of(*oid).await?.ok_or_else(declined)?);
+    }
+    let key = StatementKey(text, &types, true);
+    if let Some(prepared) = session.cached_statement(key).await {
+        return Ok(prepared);
+    }
+    let prepared = Arc::new(session.prepare(text, types.clone()).await?);
+    session.cache_statement(key, &prepared);
+    Ok(prepared)
+}
+
+/// `settings` are those that outlast the statement.
+fn worker_report(session: &Session, outcome: Outcome, settings: &Settings) -> Report {
+    let mut report = Report {
+        outcome,
+        notices: Vec::new(),
+        sequences: Vec::new(),
+        unused: Vec::new(),
+        settings: Vec::new(),
+        notifications: Vec::new(),
+        now: session.shared.database.now(),
+    };
+    let Some(forwarded) = &session.forwarded else { return report };
+    if matches!(report.outcome, Outcome::Conflict | Outcome::Declined { .. }) {
+        report.sequences = session.sequence_values.drawn();
+        return report;
     }
 
-    async fn secure_forwarded_result(&mut self, answer: &Answer) -> Result<()> {
-        // Their effects belong to the result.
-        self.fire_deferred_triggers(true).await?;
-
-        let (Some(forwarded), Some(open)) = (&mut self.forwarded, &mut self.open) else {
-            return self.decline(false);
-        };
-        let (is_expected, bytes) = match answer {
-            Answer::Rows { fields, rows, .. } => (
-                fields.iter().map(|field| field.ty.oid()).eq(forwarded.columns.iter().copied()),
-                weight(rows),
-            ),
-            Answer::Done(_) => (true, 0),
-            _ => (false, 0),
-        };
-        let notices: usize = self.notices.all().iter().map(|(_, notice)| notice.weight()).sum();
-        if bytes + notices > RESULT_BYTES_MAX || open.has_new_catalog {
-            return self.decline(true);
-        }
-        if !is_expected
-            || forwarded.declined.is_some()
-            || open.catalog.version != forwarded.catalog_version
-            || open.writes() && forwarded.keeper.is_none()
-        {
-            return self.decline(false);
-        }
-
-        let notifications = std::mem::take(&mut open.wanted.notifications);
-        forwarded.notifications = notifications.into_iter().map(|one| (one.channel, one.payload)).collect();
-        let Some(keeper) = forwarded.keeper.clone().filter(|_| open.writes()) else { return Ok(()) };
-        let settings = open.kept_settings.clone();
-        let report = self.report(completed(answer), &settings);
-        keeper.keep(report).await
+    let notices = session.notices.all().iter().filter(|(severity, _)| settings.shows_messages_of(severity));
+    report.notices = notices.map(|(severity, notice)| ((*severity).to_owned(), notice.clone())).collect();
+    report.sequences = session.sequence_values.changes_since(&forwarded.sequences);
+    if !matches!(report.outcome, Outcome::Failed(_)) {
+        report.settings = settings.changes_from(&forwarded.settings);
+        report.notifications.clone_from(&forwarded.notifications);
     }
+    report
+}
+
+async fn secure_forwarded_result(session: &mut Session, answer: &Answer) -> Result<()> {
+    // Their effects belong to the result.
+    session.fire_deferred_triggers(true).await?;
+
+    let (Some(forwarded), Some(open)) = (&mut session.forwarded, &mut session.open) else {
+        return session.decline(false);
+    };
+    let (is_expected, bytes) = match answer {
+        Answer::Rows { fields, rows, .. } => {
+            (fields.iter().map(|field| field.ty.oid()).eq(forwarded.columns.iter().copied()), weight(rows))
+        }
+        Answer::Done(_) => (true, 0),
+        _ => (false, 0),
+    };
+    let notices: usize = session.notices.all().iter().map(|(_, notice)| notice.weight()).sum();
+    if bytes + notices > RESULT_BYTES_MAX || open.has_new_catalog {
+        return session.decline(true);
+    }
+    if !is_expected
+        || forwarded.declined.is_some()
+        || open.catalog.version != forwarded.catalog_version
+        || open.writes() && forwarded.keeper.is_none()
+    {
+        return session.decline(false);
+    }
+
+    let notifications = std::mem::take(&mut open.channel_actions.notifications);
+    forwarded.notifications = notifications.into_iter().map(|one| (one.channel, one.payload)).collect();
+    let Some(keeper) = forwarded.keeper.clone().filter(|_| open.writes()) else { return Ok(()) };
+    let settings = open.session_settings.clone();
+    let report = worker_report(session, completed(answer), &settings);
+    keeper.keep(report).await
 }
 
 fn completed(answer: &Answer) -> Outcome {

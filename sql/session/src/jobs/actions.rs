@@ -2,8 +2,10 @@
 
 use super::arguments::named_job;
 use crate::Session;
+use crate::answer::Typed;
 use crate::natives::Call;
-use crate::routines::{Demand, Typed};
+use crate::natives::call::query_text;
+use crate::planning::demand::Demand;
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::catalog::jobs::{Action, Period};
 use trandb_sql_types::error::{Result, SqlError};
@@ -38,22 +40,20 @@ pub(super) async fn run_job(call: Call<'_>) -> Result<Value> {
     let now = call.session.transaction().now.min(call.session.shared.database.cluster_time().await?);
     let mut params = vec![(Value::Int(table.id.into()), Type::Regclass)];
     for age in ages {
-        params.push(call.session.time_before(now, age, time_type(&table)?).await?);
+        params.push(time_before(call.session, now, age, time_type(&table)?).await?);
     }
     call.session.nesting.may_detach = call.session.nesting.may_commit;
     Box::pin(call.session.run_non_atomic(statement, params, Demand::All)).await?;
     Ok(Value::Null)
 }
 
-impl Session {
-    async fn time_before(&mut self, now: i64, age: Option<Period>, ty: Type) -> Result<Typed> {
-        let age = (age.map_or(Value::Null, |age| Value::Interval(age.interval())), Type::Interval);
-        let rows = self
-            .query_text(
-                &format!("SELECT ($1 - $2)::{ty}"),
-                vec![(Value::Timestamp(now), Type::Timestamptz), age],
-            )
-            .await?;
-        Ok((rows.into_iter().flatten().next().unwrap_or(Value::Null), ty))
-    }
+async fn time_before(session: &mut Session, now: i64, age: Option<Period>, ty: Type) -> Result<Typed> {
+    let age = (age.map_or(Value::Null, |age| Value::Interval(age.interval())), Type::Interval);
+    let rows = query_text(
+        session,
+        &format!("SELECT ($1 - $2)::{ty}"),
+        vec![(Value::Timestamp(now), Type::Timestamptz), age],
+    )
+    .await?;
+    Ok((rows.into_iter().flatten().next().unwrap_or(Value::Null), ty))
 }

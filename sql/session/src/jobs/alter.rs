@@ -1,6 +1,7 @@
 //! `alter_job` and `delete_job`.
 
 use super::arguments::{named_job, refuse_unsupported, with_schedule};
+use super::policies::{lock_job_table, store_job};
 use crate::natives::{Call, set_of};
 use trandb_sql_exec::kv::jobs::{read_states, state_key};
 use trandb_sql_exec::system::jobs::{next_start, settings_row};
@@ -15,7 +16,7 @@ pub(super) async fn alter_job(call: Call<'_>) -> Result<Value> {
             call.session.notices.push(("NOTICE", format!("{}, skipping", missing.fields().message)));
             return Ok(set_of([]));
         }
-        found => call.session.lock_job_table(found?.0.id).await?,
+        found => lock_job_table(call.session, found?.0.id).await?,
     };
 
     let (_, mut job) = named_job(&call, &*call.session.open_catalog()?)?;
@@ -23,7 +24,7 @@ pub(super) async fn alter_job(call: Call<'_>) -> Result<Value> {
     if let Value::Bool(is_scheduled) = call.arg("scheduled") {
         job.is_scheduled = is_scheduled;
     }
-    call.session.store_job(&table, job.action.kind(), Some(job)).await?;
+    store_job(call.session, &table, job.action.kind(), Some(job)).await?;
 
     let states = read_states(&*call.session.shared.database, vec![state_key(table.id, job.id)]).await?;
     Ok(set_of(states.iter().map(|state| {
@@ -34,8 +35,8 @@ pub(super) async fn alter_job(call: Call<'_>) -> Result<Value> {
 pub(super) async fn delete_job(call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     let (table, _) = named_job(&call, &*call.session.open_catalog()?)?;
-    call.session.lock_job_table(table.id).await?;
+    lock_job_table(call.session, table.id).await?;
 
     let (table, job) = named_job(&call, &*call.session.open_catalog()?)?;
-    call.session.store_job(&table, job.action.kind(), None).await.map(|()| Value::text(""))
+    store_job(call.session, &table, job.action.kind(), None).await.map(|()| Value::text(""))
 }

@@ -8,15 +8,22 @@
 //! | `schedule.rs` | finds the jobs that are due |
 //! | `run.rs` | one run under a lease |
 //! | `status.rs` | the list of jobs for administrators |
+//! | `analyze.rs`, `modified_rows.rs`, `vacuum.rs` | `ANALYZE`, on request and after many changes; `VACUUM` |
+//! | `advisor/`, `orphans.rs` | automatic indexes; unreferenced keyspaces |
 
 mod actions;
+pub(crate) mod advisor;
 mod alter;
+pub(crate) mod analyze;
 mod arguments;
 mod declarations;
+pub(crate) mod modified_rows;
+pub(crate) mod orphans;
 mod policies;
 mod run;
 mod schedule;
 mod status;
+pub(crate) mod vacuum;
 
 pub(super) use declarations::NATIVES;
 pub(crate) use run::Task;

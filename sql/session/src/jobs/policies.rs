@@ -2,9 +2,10 @@
 
 use super::actions::time_type;
 use super::arguments::{invalid, period, refuse_unsupported, with_schedule};
-use crate::Session;
-use crate::catalog_changes::concurrent_change;
+use crate::errors::concurrent_change;
 use crate::natives::Call;
+use crate::schema::ddl::edit_catalog;
+use crate::{Open, Session, Shared};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::continuous::BucketWidth;
@@ -23,55 +24,58 @@ const RESERVED_IDS: i64 = 999;
 
 const RETRY_MICROS: i64 = 300_000_000;
 
-impl Session {
-    /// Locks a table of the current user, and returns its newest definition.
-    pub(super) async fn lock_job_table(&mut self, id: ObjectId) -> Result<Arc<Table>> {
-        let find = |session: &mut Self| {
-            let catalog = session.transaction().catalog.clone();
-            let table = catalog
-                .own_object(id)
-                .and_then(Object::as_table)
-                .filter(|table| table.time_dimension().is_some());
-            let table = table.ok_or_else(|| {
-                SqlError::new(
-                    state::WRONG_OBJECT_TYPE,
-                    "the relation is not a hypertable or a continuous aggregate",
-                )
-            })?;
-            session.authority().require_owner(id, &catalog).map(|()| table.clone())
-        };
-        // An unauthorized user takes no lock.
-        find(self)?;
-        self.edit_catalog(&[id], |_| Box::pin(std::future::ready(Ok(())))).await?;
-        find(self)
-    }
+/// Locks a table of the current user, and returns its newest definition.
+pub(super) async fn lock_job_table(session: &mut Session, id: ObjectId) -> Result<Arc<Table>> {
+    let find = |session: &mut Session| {
+        let catalog = session.transaction().catalog.clone();
+        let table = catalog
+            .own_object(id)
+            .and_then(Object::as_table)
+            .filter(|table| table.time_dimension().is_some());
+        let table = table.ok_or_else(|| {
+            SqlError::new(
+                state::WRONG_OBJECT_TYPE,
+                "the relation is not a hypertable or a continuous aggregate",
+            )
+        })?;
+        session.authority().require_owner(id, &catalog).map(|()| table.clone())
+    };
+    // An unauthorized user takes no lock.
+    find(session)?;
+    edit_catalog(session, &[id], |_| Box::pin(std::future::ready(Ok(())))).await?;
+    find(session)
+}
 
-    /// Replaces or removes the job of one kind in a locked table.
-    pub(super) async fn store_job(&mut self, table: &Table, kind: JobKind, job: Option<Job>) -> Result<()> {
-        let store = |schema: &mut Schema<'_>| {
-            if schema.catalog.table(table.id).is_none_or(|now| now.jobs != table.jobs) {
-                return Err(concurrent_change());
-            }
-            schema.edit_table(table.id, |table| {
-                table.jobs.retain(|other| other.action.kind() != kind);
-                table.jobs.extend(job);
-            })
-        };
-        self.edit_catalog(&[table.id], |schema| Box::pin(std::future::ready(store(schema)))).await
-    }
-
-    async fn next_job_id(&self) -> Result<i32> {
-        let (database, catalog) = (&self.shared.database, self.open_catalog()?);
-        let mut id = RESERVED_IDS + database.allocate(ID_COUNTER, 1).await?;
-        // A restored database keeps the IDs of another cluster.
-        if let Some(highest) =
-            catalog.jobs().map(|(_, job)| i64::from(job.id)).max().filter(|highest| *highest >= id)
-        {
-            id = RESERVED_IDS + database.allocate(ID_COUNTER, highest + 1 - id).await?;
+/// Replaces or removes the job of one kind in a locked table.
+pub(super) async fn store_job(
+    session: &mut Session,
+    table: &Table,
+    kind: JobKind,
+    job: Option<Job>,
+) -> Result<()> {
+    let store = |schema: &mut Schema<'_>| {
+        if schema.catalog.table(table.id).is_none_or(|now| now.jobs != table.jobs) {
+            return Err(concurrent_change());
         }
-        i32::try_from(id)
-            .map_err(|_| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no IDs are left for new jobs"))
+        schema.edit_table(table.id, |table| {
+            table.jobs.retain(|other| other.action.kind() != kind);
+            table.jobs.extend(job);
+        })
+    };
+    edit_catalog(session, &[table.id], |schema| Box::pin(std::future::ready(store(schema)))).await
+}
+
+async fn next_job_id(open: &Open, shared: &Shared) -> Result<i32> {
+    let (database, catalog) = (&shared.database, &open.catalog);
+    let mut id = RESERVED_IDS + database.allocate(ID_COUNTER, 1).await?;
+    // A restored database keeps the IDs of another cluster.
+    if let Some(highest) =
+        catalog.jobs().map(|(_, job)| i64::from(job.id)).max().filter(|highest| *highest >= id)
+    {
+        id = RESERVED_IDS + database.allocate(ID_COUNTER, highest + 1 - id).await?;
     }
+    i32::try_from(id)
+        .map_err(|_| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no IDs are left for new jobs"))
 }
 
 /// Returns the new job's ID, or -1 if there is one already. `relation` is the name of the first parameter.
@@ -79,7 +83,7 @@ pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result
     call.require_writable()?;
     refuse_unsupported(&call)?;
     let id = call.object(relation)?;
-    let table = call.session.lock_job_table(id).await?;
+    let table = lock_job_table(call.session, id).await?;
     if table.schema == TEMPORARY {
         return Err(SqlError::unsupported("a policy on a temporary table"));
     }
@@ -101,20 +105,20 @@ pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result
         call.session.notices.push(notice);
         return Ok(Value::Int(-1));
     }
-    let id = call.session.next_job_id().await?;
-    call.session.store_job(&table, kind, Some(Job { id, action, timing, is_scheduled: true })).await?;
+    let id = next_job_id(call.session.require_open()?, &call.session.shared).await?;
+    store_job(call.session, &table, kind, Some(Job { id, action, timing, is_scheduled: true })).await?;
     Ok(Value::Int(id.into()))
 }
 
 pub(super) async fn remove(call: Call<'_>, relation: &str, kind: JobKind) -> Result<Value> {
     call.require_writable()?;
     let id = call.object(relation)?;
-    let table = call.session.lock_job_table(id).await?;
+    let table = lock_job_table(call.session, id).await?;
     let exists = table.jobs.iter().any(|job| job.action.kind() == kind);
 
     let message = format!("{} policy not found for \"{}\"", kind.name(), table.name);
     if exists {
-        call.session.store_job(&table, kind, None).await?;
+        store_job(call.session, &table, kind, None).await?;
     } else if call.flag("if_exists") || call.flag("if_not_exists") {
         call.session.notices.push(("NOTICE", format!("{message}, skipping")));
     } else {

@@ -1,7 +1,13 @@
 //! One run of a job: claim its lease, work while renewing it, record the result.
 
+use super::advisor::step::advisor_interval;
+use super::analyze::analyze_modified_tables;
+use super::orphans::drop_orphaned_keyspaces;
 use crate::Session;
-use crate::building::unfinished_builds;
+use crate::replication::change_log::start_change_log;
+use crate::replication::subscriptions::job::run_subscription;
+use crate::schema::index_build::{resume_builds, unfinished_builds};
+use crate::time_series::continuous::{continuous_interval, continuous_step};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::pin::pin;
@@ -143,74 +149,6 @@ pub enum JobRun {
 }
 
 impl Session {
-    /// Visits each database by the node's copy of the catalog.
-    pub(super) fn for_each_database(&mut self, mut visit: impl FnMut(&Self, &Catalog)) {
-        let others = self.cached_catalog().databases().into_iter().map(|(_, name)| Some(name));
-        for database in std::iter::once(None).chain(others) {
-            self.database = database;
-            visit(self, &self.cached_catalog());
-        }
-    }
-
-    /// The jobs of the session's database. The first database also has those of the cluster.
-    pub(super) fn all_jobs(&self, catalog: &Catalog) -> Vec<DueJob> {
-        let policy = |(table, job): (&Arc<Table>, &Job)| DueJob {
-            key: state_key(table.id, job.id),
-            database: self.database.clone(),
-            object: table.id,
-            task: Task::Policy(table.id, *job),
-            timing: job.timing,
-            is_scheduled: job.is_scheduled,
-        };
-        let step = |object, task: Task, micros: Option<i64>| {
-            let interval = Period::of_micros(micros.unwrap_or(0));
-            DueJob {
-                key: state_key(object, task.kind()),
-                database: self.database.clone(),
-                object,
-                task,
-                timing: Timing {
-                    interval,
-                    retry_period: interval,
-                    requested_start: i64::MIN,
-                    ..Timing::default()
-                },
-                is_scheduled: micros.is_some(),
-            }
-        };
-
-        let own = catalog.own_database_key();
-        let has_builds =
-            catalog.marked(Mark::Hidden).next().is_some() || unfinished_builds(catalog).next().is_some();
-        let mut jobs: Vec<DueJob> = catalog.jobs().map(policy).collect();
-        jobs.extend([
-            step(own, Task::AutomaticIndexes, self.advisor_interval(catalog)),
-            step(own, Task::Invalidations, self.continuous_interval(catalog)),
-            step(own, Task::IndexBuilds, has_builds.then_some(INDEX_BUILDS_MICROS)),
-        ]);
-        if catalog.has_legacy_decoding() && self.shared.database.has_feature(Feature::ChangeLog) {
-            jobs.push(step(own, Task::ChangeLog, Some(CHANGE_LOG_MICROS)));
-        }
-        for subscription in catalog.subscriptions() {
-            let runs = subscription.runs_on(&self.shared.database.cluster_identity());
-            let mut job = step(
-                subscription.id,
-                Task::Subscription(subscription.id),
-                runs.then_some(SUBSCRIPTION_RETRY_MICROS),
-            );
-            job.timing.request = subscription.revision;
-            jobs.push(job);
-        }
-        if self.database.is_none() {
-            let stale = self.shared.of_node.modified_rows.due(catalog, self.shared.database.now());
-            jobs.extend([
-                step(CLUSTER, Task::Analyze, stale.first().map(|_| ANALYZE_MICROS)),
-                step(CLUSTER, Task::OrphanCleanup, Some(ORPHAN_CLEANUP_MICROS)),
-            ]);
-        }
-        jobs
-    }
-
     /// Runs a job in this new session, if it can claim it.
     ///
     /// # Errors
@@ -218,12 +156,14 @@ impl Session {
     pub fn run_due_job(mut self, job: &DueJob) -> BoxFuture<'_, Result<JobRun>> {
         Box::pin(async move {
             self.database.clone_from(&job.database);
-            let Some((job, run)) = self.claim(&job.key).await? else { return Ok(JobRun::Skipped) };
+            let Some((job, run)) = claim_job(&self, &job.key).await? else { return Ok(JobRun::Skipped) };
 
             let (database, is_cancelled) = (self.shared.database.clone(), self.is_cancelled.clone());
             // The lease is polled first, because busy work uses up the task's budget in the runtime.
             let result =
-                match select(pin!(job.keep_lease(run, &*database)), Box::pin(self.perform(job.task))).await {
+                match select(pin!(job.keep_lease(run, &*database)), Box::pin(run_task(&mut self, job.task)))
+                    .await
+                {
                     Either::Right((result, _)) => result,
                     Either::Left((reason, work)) => {
                         is_cancelled.store(true, Ordering::Relaxed);
@@ -240,53 +180,121 @@ impl Session {
             Ok(result.map_or_else(JobRun::Failed, |()| JobRun::Succeeded))
         })
     }
+}
 
-    /// Returns the job's current definition and the number of the new run.
-    async fn claim(&self, key: &Bytes) -> Result<Option<(DueJob, i64)>> {
-        let (catalog, database) = (self.catalog(true).await?, &*self.shared.database);
-        let Some(job) = self.all_jobs(&catalog).into_iter().find(|job| job.is_scheduled && job.key == key)
-        else {
-            return Ok(None);
-        };
-        let claimed = update_state(database, key, |state, now| {
-            if state.is_due(&job.timing, now) || database.is_planted(Fault::JobsRunUnclaimed) {
-                state.start(&job.timing, now);
-            }
-        })
-        .await?;
-        Ok(claimed.map(|state| (job, state.runs)))
+/// Visits each database by the node's copy of the catalog.
+pub(super) fn for_each_database(session: &mut Session, mut visit: impl FnMut(&Session, &Catalog)) {
+    let others = session.cached_catalog().databases().into_iter().map(|(_, name)| Some(name));
+    for database in std::iter::once(None).chain(others) {
+        session.database = database;
+        visit(session, &session.cached_catalog());
     }
+}
 
-    async fn perform(&mut self, task: Task) -> Result<()> {
-        // No user's object may replace one that the job's statements name. The functions of an index run as its table's owner.
-        if !matches!(task, Task::IndexBuilds) {
-            self.set("search_path", "pg_catalog")?;
+/// The jobs of the session's database. The first database also has those of the cluster.
+pub(super) fn all_jobs(session: &Session, catalog: &Catalog) -> Vec<DueJob> {
+    let policy = |(table, job): (&Arc<Table>, &Job)| DueJob {
+        key: state_key(table.id, job.id),
+        database: session.database.clone(),
+        object: table.id,
+        task: Task::Policy(table.id, *job),
+        timing: job.timing,
+        is_scheduled: job.is_scheduled,
+    };
+    let step = |object, task: Task, micros: Option<i64>| {
+        let interval = Period::of_micros(micros.unwrap_or(0));
+        DueJob {
+            key: state_key(object, task.kind()),
+            database: session.database.clone(),
+            object,
+            task,
+            timing: Timing {
+                interval,
+                retry_period: interval,
+                requested_start: i64::MIN,
+                ..Timing::default()
+            },
+            is_scheduled: micros.is_some(),
         }
-        match task {
-            Task::Policy(table, job) => self.run_policy(table, job.id).await,
-            Task::AutomaticIndexes => Box::pin(self.advisor_step()).await,
-            Task::Invalidations => Box::pin(self.continuous_step()).await,
-            Task::IndexBuilds => Box::pin(self.resume_builds()).await,
-            Task::Analyze => Box::pin(self.analyze_modified_tables()).await,
-            Task::OrphanCleanup => Box::pin(self.drop_orphaned_keyspaces()).await,
-            Task::Subscription(id) => Box::pin(self.run_subscription(id)).await,
-            Task::ChangeLog => Box::pin(self.start_change_log()).await,
-        }
+    };
+
+    let own = catalog.own_database_key();
+    let has_builds =
+        catalog.marked(Mark::Hidden).next().is_some() || unfinished_builds(catalog).next().is_some();
+    let mut jobs: Vec<DueJob> = catalog.jobs().map(policy).collect();
+    jobs.extend([
+        step(own, Task::AutomaticIndexes, advisor_interval(&session.shared, catalog)),
+        step(own, Task::Invalidations, continuous_interval(catalog)),
+        step(own, Task::IndexBuilds, has_builds.then_some(INDEX_BUILDS_MICROS)),
+    ]);
+    if catalog.has_legacy_decoding() && session.shared.database.has_feature(Feature::ChangeLog) {
+        jobs.push(step(own, Task::ChangeLog, Some(CHANGE_LOG_MICROS)));
     }
+    for subscription in catalog.subscriptions() {
+        let runs = subscription.runs_on(&session.shared.database.cluster_identity());
+        let mut job = step(
+            subscription.id,
+            Task::Subscription(subscription.id),
+            runs.then_some(SUBSCRIPTION_RETRY_MICROS),
+        );
+        job.timing.request = subscription.revision;
+        jobs.push(job);
+    }
+    if session.database.is_none() {
+        let stale = session.shared.node.modified_rows.due(catalog, session.shared.database.now());
+        jobs.extend([
+            step(CLUSTER, Task::Analyze, stale.first().map(|_| ANALYZE_MICROS)),
+            step(CLUSTER, Task::OrphanCleanup, Some(ORPHAN_CLEANUP_MICROS)),
+        ]);
+    }
+    jobs
+}
 
-    async fn run_policy(&mut self, table: ObjectId, id: i32) -> Result<()> {
-        // It lasts until the session ends, so it also covers deferred triggers.
-        self.acting = Some(self.authority().as_owner_of(table, &self.cached_catalog()));
-        let call = self.prepare(&format!("CALL pg_catalog.run_job({id})"), Vec::new()).await?;
-        let is_transient = |error: &SqlError| {
-            error.is_retryable() || error.is_open() || error.state() == state::CANNOT_CONNECT_NOW
-        };
-        let mut attempts = 1;
-        loop {
-            match self.execute(&call, &[], true, None).await {
-                Err(error) if is_transient(&error) && attempts < ATTEMPTS_MAX => attempts += 1,
-                result => return result.map(drop),
-            }
+/// Returns the job's current definition and the number of the new run.
+async fn claim_job(session: &Session, key: &Bytes) -> Result<Option<(DueJob, i64)>> {
+    let (catalog, database) = (session.catalog(true).await?, &*session.shared.database);
+    let Some(job) = all_jobs(session, &catalog).into_iter().find(|job| job.is_scheduled && job.key == key)
+    else {
+        return Ok(None);
+    };
+    let claimed = update_state(database, key, |state, now| {
+        if state.is_due(&job.timing, now) || database.is_planted(Fault::JobsRunUnclaimed) {
+            state.start(&job.timing, now);
+        }
+    })
+    .await?;
+    Ok(claimed.map(|state| (job, state.runs)))
+}
+
+async fn run_task(session: &mut Session, task: Task) -> Result<()> {
+    // No user's object may replace one that the job's statements name. The functions of an index run as its table's owner.
+    if !matches!(task, Task::IndexBuilds) {
+        session.set("search_path", "pg_catalog")?;
+    }
+    match task {
+        Task::Policy(table, job) => run_policy(session, table, job.id).await,
+        Task::AutomaticIndexes => Box::pin(session.advisor_step()).await,
+        Task::Invalidations => Box::pin(continuous_step(session)).await,
+        Task::IndexBuilds => Box::pin(resume_builds(session)).await,
+        Task::Analyze => Box::pin(analyze_modified_tables(session)).await,
+        Task::OrphanCleanup => Box::pin(drop_orphaned_keyspaces(session)).await,
+        Task::Subscription(id) => Box::pin(run_subscription(session, id)).await,
+        Task::ChangeLog => Box::pin(start_change_log(session)).await,
+    }
+}
+
+async fn run_policy(session: &mut Session, table: ObjectId, id: i32) -> Result<()> {
+    // It lasts until the session ends, so it also covers deferred triggers.
+    session.acting = Some(session.authority().as_owner_of(table, &session.cached_catalog()));
+    let call = session.prepare(&format!("CALL pg_catalog.run_job({id})"), Vec::new()).await?;
+    let is_transient = |error: &SqlError| {
+        error.is_retryable() || error.is_open() || error.state() == state::CANNOT_CONNECT_NOW
+    };
+    let mut attempts = 1;
+    loop {
+        match session.execute(&call, &[], true, None).await {
+            Err(error) if is_transient(&error) && attempts < ATTEMPTS_MAX => attempts += 1,
+            result => return result.map(drop),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the jobs that are due, with as few requests as possible.
 
-use super::run::{DueJob, Task};
+use super::run::{DueJob, Task, all_jobs, for_each_database};
 use crate::{Session, Shared};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -47,8 +47,8 @@ impl Schedule {
             if now.abs_diff(self.catalog_checked_at) >= CATALOG_CHECK_MICROS {
                 shared.catalog(false).await?;
                 (self.catalog_checked_at, self.clock_offset) = (now, None);
-                shared.of_node.modified_rows.prune(|| shared.copy().catalog.clone());
-                shared.of_node.statements.counters.prune(|| shared.copy().catalog.clone());
+                shared.node.modified_rows.prune(|| shared.copy().catalog.clone());
+                shared.node.statements.counters.prune(|| shared.copy().catalog.clone());
             }
 
             let (mut jobs, policies) = list(shared, user);
@@ -104,8 +104,9 @@ impl Schedule {
 /// The scheduled jobs by the node's copy of the catalog, and the keys of all policies and subscriptions.
 fn list(shared: &Arc<Shared>, user: &str) -> (Vec<DueJob>, BTreeSet<Bytes>) {
     let mut jobs = Vec::new();
-    Session::new(shared.clone(), user, 0)
-        .for_each_database(|session, catalog| jobs.extend(session.all_jobs(catalog)));
+    for_each_database(&mut Session::new(shared.clone(), user, 0), |session, catalog| {
+        jobs.extend(all_jobs(session, catalog))
+    });
     let policies = jobs
         .iter()
         .filter(|job| matches!(job.task, Task::Policy(..) | Task::Subscription(_)))

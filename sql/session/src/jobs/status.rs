@@ -1,6 +1,6 @@
 //! The jobs of all databases, as an administrator sees them.
 
-use super::run::{DueJob, Task};
+use super::run::{DueJob, Task, all_jobs, for_each_database};
 use crate::{Session, Shared};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -86,8 +86,8 @@ pub fn list_jobs(shared: Arc<Shared>) -> BoxFuture<'static, Result<Vec<JobStatus
     Box::pin(async move {
         shared.catalog(true).await?;
         let mut jobs = Vec::new();
-        Session::new(shared.clone(), "", 0).for_each_database(|session, catalog| {
-            for job in session.all_jobs(catalog) {
+        for_each_database(&mut Session::new(shared.clone(), "", 0), |session, catalog| {
+            for job in all_jobs(session, catalog) {
                 let database = catalog.database_name();
                 let target = match job.task {
                     Task::Policy(table, _) => catalog.table(table).map_or_else(String::new, |table| {

@@ -3,9 +3,9 @@
 //! A descriptor that was opened only for reading shows the contents as of that moment. While the object keeps its version, it reads
 //! in the session's transaction, and afterwards in a historical one.
 
-use super::objects::Needs;
+use super::objects::{Requirement, find_large_object, open_storage, with_new_version};
 use super::storage::{Storage, missing};
-use crate::Session;
+use crate::{Open, Session};
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{LargeObjectStore, Privileges};
 use trandb_sql_catalog::large_objects::{LargeObject, PRIVILEGES};
@@ -81,67 +81,71 @@ impl Descriptors {
     }
 }
 
-impl Session {
-    pub(super) fn descriptor(&mut self, fd: i64) -> Result<&mut Descriptor> {
-        self.transaction().descriptors.0.get_mut(&fd).ok_or_else(|| invalid_descriptor(fd))
-    }
+pub(super) fn find_descriptor(open: &mut Open, fd: i64) -> Result<&mut Descriptor> {
+    open.descriptors.0.get_mut(&fd).ok_or_else(|| invalid_descriptor(fd))
+}
 
-    pub(super) async fn open_descriptor(&mut self, id: u32, is_writable: bool) -> Result<i64> {
-        let needs = Needs::Privileges(if is_writable { PRIVILEGES } else { Privileges::SELECT });
-        let (store, opened) = self.find_large_object(id, needs).await?;
-        let snapshot = if is_writable { None } else { Some(self.transaction().store.snapshot().await) };
+pub(super) async fn open_descriptor(session: &mut Session, id: u32, is_writable: bool) -> Result<i64> {
+    let needs = Requirement::Privileges(if is_writable { PRIVILEGES } else { Privileges::SELECT });
+    let (store, opened) = find_large_object(session, id, needs).await?;
+    let snapshot = if is_writable { None } else { Some(session.transaction().store.snapshot().await) };
 
-        let number = self.cursors_opened;
-        self.cursors_opened += 1;
-        self.transaction().descriptors.add(Descriptor { store, position: 0, opened, snapshot, number })
-    }
+    let number = session.cursors.opened;
+    session.cursors.opened += 1;
+    session.transaction().descriptors.add(Descriptor { store, position: 0, opened, snapshot, number })
+}
 
-    /// The metadata that a descriptor shows.
-    pub(super) async fn described_object(&mut self, descriptor: &Descriptor) -> Result<LargeObject> {
-        match descriptor.snapshot {
-            Some(_) => Ok(descriptor.opened.clone()),
-            None => descriptor.same_object(self.storage(&descriptor.store).get(descriptor.opened.id).await?),
+/// The metadata that a descriptor shows.
+pub(super) async fn described_object(open: &mut Open, descriptor: &Descriptor) -> Result<LargeObject> {
+    match descriptor.snapshot {
+        Some(_) => Ok(descriptor.opened.clone()),
+        None => {
+            descriptor.same_object(open_storage(open, &descriptor.store).get(descriptor.opened.id).await?)
         }
     }
+}
 
-    /// Reads from the position of a descriptor.
-    pub(super) async fn read_descriptor(&mut self, descriptor: &Descriptor, length: i64) -> Result<Vec<u8>> {
-        let Some(snapshot) = descriptor.snapshot.clone() else {
-            let object = self.described_object(descriptor).await?;
-            return self.storage(&descriptor.store).read(&object, descriptor.position, length).await;
-        };
-        if let Some(bytes) = descriptor.read_opened(&mut *self.transaction().store, length).await? {
-            return Ok(bytes);
-        }
-
-        let begin = Begin { read_only: true, at: Some(ReadAt::Snapshot(snapshot?)), ..Begin::default() };
-        let mut past = self.shared.database.begin(begin).await?;
-        let bytes = descriptor.read_opened(&mut *past, length).await;
-        past.abort().await;
-
-        // History has no version that this transaction has both written and replaced, and a retry would not change that.
-        let has_written = self.transaction().store.has_written(&descriptor.store.metadata);
-        bytes?.ok_or_else(|| {
-            let state = if has_written {
-                state::OBJECT_NOT_IN_PREREQUISITE_STATE
-            } else {
-                state::SERIALIZATION_FAILURE
-            };
-            let message =
-                format!("large object {} was modified after it was opened for reading", descriptor.opened.id);
-            SqlError::new(state, message).hint("Open it again.")
-        })
+/// Reads from the position of a descriptor.
+pub(super) async fn read_descriptor(
+    session: &mut Session,
+    descriptor: &Descriptor,
+    length: i64,
+) -> Result<Vec<u8>> {
+    let Some(snapshot) = descriptor.snapshot.clone() else {
+        let object = described_object(session.transaction(), descriptor).await?;
+        return open_storage(session.transaction(), &descriptor.store)
+            .read(&object, descriptor.position, length)
+            .await;
+    };
+    if let Some(bytes) = descriptor.read_opened(&mut *session.transaction().store, length).await? {
+        return Ok(bytes);
     }
 
-    /// Locks the object of a descriptor, and gives it the version for its new contents.
-    pub(super) async fn lock_descriptor(&mut self, fd: i64) -> Result<(Descriptor, LargeObject)> {
-        let descriptor = self.descriptor(fd)?.clone();
-        if descriptor.snapshot.is_some() {
-            let message = format!("large object descriptor {fd} was not opened for writing");
-            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-        }
-        let object =
-            descriptor.same_object(self.storage(&descriptor.store).lock(descriptor.opened.id).await?)?;
-        Ok((descriptor, self.with_new_version(object)))
+    let begin = Begin { read_only: true, at: Some(ReadAt::Snapshot(snapshot?)), ..Begin::default() };
+    let mut past = session.shared.database.begin(begin).await?;
+    let bytes = descriptor.read_opened(&mut *past, length).await;
+    past.abort().await;
+
+    // History has no version that this transaction has both written and replaced, and a retry would not change that.
+    let has_written = session.transaction().store.has_written(&descriptor.store.metadata);
+    bytes?.ok_or_else(|| {
+        let state =
+            if has_written { state::OBJECT_NOT_IN_PREREQUISITE_STATE } else { state::SERIALIZATION_FAILURE };
+        let message =
+            format!("large object {} was modified after it was opened for reading", descriptor.opened.id);
+        SqlError::new(state, message).hint("Open it again.")
+    })
+}
+
+/// Locks the object of a descriptor, and gives it the version for its new contents.
+pub(super) async fn lock_descriptor(session: &mut Session, fd: i64) -> Result<(Descriptor, LargeObject)> {
+    let descriptor = find_descriptor(session.transaction(), fd)?.clone();
+    if descriptor.snapshot.is_some() {
+        let message = format!("large object descriptor {fd} was not opened for writing");
+        return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
+    let object = descriptor.same_object(
+        open_storage(session.transaction(), &descriptor.store).lock(descriptor.opened.id).await?,
+    )?;
+    Ok((descriptor, with_new_version(&session.shared, object)))
 }

@@ -1,6 +1,12 @@
 //! The server-side functions for large objects.
 
-use super::objects::Needs;
+use super::descriptors::{
+    described_object, find_descriptor, lock_descriptor, open_descriptor, read_descriptor,
+};
+use super::objects::{
+    Requirement, create_large_object, find_large_object, lock_large_object, open_storage,
+    remove_large_object, with_new_version,
+};
 use super::storage::check_position;
 use crate::natives::{Call, Native, Returns, required};
 use std::future::ready;
@@ -28,14 +34,14 @@ fn data(call: &Call<'_>) -> Arc<[u8]> {
 async fn create(call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     let (id, contents) = (number(&call, "loid") as u32, data(&call));
-    Ok(Value::Int(call.session.create_large_object(id, &contents).await?.into()))
+    Ok(Value::Int(create_large_object(call.session, id, &contents).await?.into()))
 }
 
 async fn unlink(call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     let id = number(&call, "loid") as u32;
-    let (store, object) = call.session.lock_large_object(id, Needs::Ownership).await?;
-    call.session.remove_large_object(&store, &object).await?;
+    let (store, object) = lock_large_object(call.session, id, Requirement::Ownership).await?;
+    remove_large_object(call.session, &store, &object).await?;
     Ok(Value::Int(1))
 }
 
@@ -45,17 +51,20 @@ async fn get(call: Call<'_>) -> Result<Value> {
     if length < 0 {
         return Err(invalid("requested length cannot be negative"));
     }
-    let (store, object) = call.session.find_large_object(id, Needs::Privileges(Privileges::SELECT)).await?;
+    let (store, object) =
+        find_large_object(call.session, id, Requirement::Privileges(Privileges::SELECT)).await?;
     let start = check_position(start, "seek")?;
-    Ok(Value::Bytes(call.session.storage(&store).read(&object, start, length).await?.into()))
+    Ok(Value::Bytes(
+        open_storage(call.session.transaction(), &store).read(&object, start, length).await?.into(),
+    ))
 }
 
 async fn put(call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     let (id, start, bytes) = (number(&call, "loid") as u32, number(&call, "offset"), data(&call));
-    let (store, object) = call.session.lock_large_object(id, Needs::Privileges(PRIVILEGES)).await?;
-    let object = call.session.with_new_version(object);
-    call.session.storage(&store).write(object, start, &bytes).await?;
+    let (store, object) = lock_large_object(call.session, id, Requirement::Privileges(PRIVILEGES)).await?;
+    let object = with_new_version(&call.session.shared, object);
+    open_storage(call.session.transaction(), &store).write(object, start, &bytes).await?;
     Ok(Value::text(""))
 }
 
@@ -65,7 +74,7 @@ async fn open(call: Call<'_>) -> Result<Value> {
     if mode & (INV_READ | INV_WRITE) == 0 {
         return Err(invalid(format!("invalid flags for opening a large object: {mode}")));
     }
-    call.session.open_descriptor(id, mode & INV_WRITE != 0).await.map(Value::Int)
+    open_descriptor(call.session, id, mode & INV_WRITE != 0).await.map(Value::Int)
 }
 
 async fn close(call: Call<'_>) -> Result<Value> {
@@ -75,41 +84,43 @@ async fn close(call: Call<'_>) -> Result<Value> {
 
 async fn read(call: Call<'_>) -> Result<Value> {
     let (fd, length) = (number(&call, "fd"), number(&call, "length"));
-    let descriptor = call.session.descriptor(fd)?.clone();
-    let bytes = call.session.read_descriptor(&descriptor, length).await?;
-    call.session.descriptor(fd)?.position += bytes.len() as i64;
+    let descriptor = find_descriptor(call.session.transaction(), fd)?.clone();
+    let bytes = read_descriptor(call.session, &descriptor, length).await?;
+    find_descriptor(call.session.transaction(), fd)?.position += bytes.len() as i64;
     Ok(Value::Bytes(bytes.into()))
 }
 
 async fn write(call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     let (fd, bytes) = (number(&call, "fd"), data(&call));
-    let (descriptor, object) = call.session.lock_descriptor(fd).await?;
-    call.session.storage(&descriptor.store).write(object, descriptor.position, &bytes).await?;
-    call.session.descriptor(fd)?.position += bytes.len() as i64;
+    let (descriptor, object) = lock_descriptor(call.session, fd).await?;
+    open_storage(call.session.transaction(), &descriptor.store)
+        .write(object, descriptor.position, &bytes)
+        .await?;
+    find_descriptor(call.session.transaction(), fd)?.position += bytes.len() as i64;
     Ok(Value::Int(bytes.len() as i64))
 }
 
 async fn truncate(call: Call<'_>) -> Result<Value> {
     call.require_writable()?;
     let (fd, length) = (number(&call, "fd"), number(&call, "length"));
-    let (descriptor, object) = call.session.lock_descriptor(fd).await?;
-    call.session.storage(&descriptor.store).truncate(object, length).await?;
+    let (descriptor, object) = lock_descriptor(call.session, fd).await?;
+    open_storage(call.session.transaction(), &descriptor.store).truncate(object, length).await?;
     Ok(Value::Int(0))
 }
 
 /// Without the parameters `offset` and `whence`, it only returns the position.
 async fn seek(call: Call<'_>) -> Result<Value> {
     let (fd, offset, whence) = (number(&call, "fd"), number(&call, "offset"), call.arg("whence").as_int());
-    let descriptor = call.session.descriptor(fd)?.clone();
+    let descriptor = find_descriptor(call.session.transaction(), fd)?.clone();
     let origin = match whence {
         Some(0) => 0,
         Some(1) | None => descriptor.position,
-        Some(2) => call.session.described_object(&descriptor).await?.size,
+        Some(2) => described_object(call.session.transaction(), &descriptor).await?.size,
         Some(other) => return Err(invalid(format!("invalid whence setting: {other}"))),
     };
     let position = check_position(origin.saturating_add(offset), "seek")?;
-    call.session.descriptor(fd)?.position = position;
+    find_descriptor(call.session.transaction(), fd)?.position = position;
     Ok(Value::Int(position))
 }
 

@@ -14,7 +14,7 @@
 mod descriptors;
 mod functions;
 mod objects;
-mod statements;
+pub(crate) mod statements;
 mod storage;
 
 pub(crate) use descriptors::Descriptors;

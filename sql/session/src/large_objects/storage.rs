@@ -17,7 +17,7 @@ use trandb_sql_types::value::{Value, size};
 const OBJECT_BYTES_MAX: i64 = i32::MAX as i64 * PAGE_BYTES;
 
 /// The rows of one request.
-const ROWS_AT_ONCE: usize = 512;
+const ROWS_PER_REQUEST: usize = 512;
 
 /// `purpose` is PostgreSQL's word for the operation.
 pub(super) fn check_position(position: i64, purpose: &str) -> Result<i64> {
@@ -70,7 +70,7 @@ impl<'a> Storage<'a> {
     /// Returns the objects from a key on, and the key at which to continue.
     pub(super) async fn list(&mut self, start: Bytes) -> Result<(Vec<LargeObject>, Option<Bytes>)> {
         let keyspace = self.metadata.rows.keyspace.clone();
-        let range = Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how: ReadMode::Snapshot };
+        let range = Range { keyspace, start, end: None, limit: ROWS_PER_REQUEST, how: ReadMode::Snapshot };
         let page = self.transaction.scan(range).await?;
         let objects = page.entries.into_iter().map(|(key, value)| self.decode(key, value));
         Ok((objects.collect::<Result<_>>()?, page.next))
@@ -120,16 +120,18 @@ impl<'a> Storage<'a> {
         size::announce((end - start) as usize)?;
 
         let (pages, mut bytes) = (pages_of(start, end), Vec::with_capacity((end - start) as usize));
-        for first in pages.clone().step_by(ROWS_AT_ONCE) {
-            let keys: Vec<Bytes> =
-                (first..pages.end).take(ROWS_AT_ONCE).map(|page| self.page_key(object.id, page)).collect();
+        for first in pages.clone().step_by(ROWS_PER_REQUEST) {
+            let keys: Vec<Bytes> = (first..pages.end)
+                .take(ROWS_PER_REQUEST)
+                .map(|page| self.page_key(object.id, page))
+                .collect();
             let values =
                 self.transaction.get_all(&self.pages.rows.keyspace, keys.clone(), ReadMode::Snapshot).await?;
             for (page, (key, value)) in (first..).zip(keys.into_iter().zip(values)) {
                 let offset = page * PAGE_BYTES;
                 let data = self.decode_page(key, value)?;
-                let wanted = (start - offset).max(0) as usize..data.len().min((end - offset) as usize);
-                bytes.extend_from_slice(data.get(wanted).unwrap_or_default());
+                let requested = (start - offset).max(0) as usize..data.len().min((end - offset) as usize);
+                bytes.extend_from_slice(data.get(requested).unwrap_or_default());
                 bytes.resize((end.min(offset + PAGE_BYTES) - start) as usize, 0);
             }
         }
@@ -197,7 +199,7 @@ impl<'a> Storage<'a> {
                 keyspace,
                 start,
                 end: Some(end.clone()),
-                limit: ROWS_AT_ONCE,
+                limit: ROWS_PER_REQUEST,
                 how: ReadMode::Snapshot,
             };
             let found = self.transaction.scan(range).await?;

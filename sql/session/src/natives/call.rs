@@ -2,12 +2,11 @@
 
 use super::Native;
 use crate::Session;
-use crate::define::Definition;
-use crate::routines::{Demand, Outcome, Typed};
+use crate::answer::{Outcome, Typed};
+use crate::errors::read_only_transaction;
+use crate::planning::demand::Demand;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::ObjectId;
-use trandb_sql_ddl::Schema;
-use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::RoutineCall;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type;
@@ -60,58 +59,39 @@ impl Call<'_> {
             return Err(SqlError::unsupported("a function that writes during a schema change"));
         }
         if session.modes().read_only {
-            let message = format!("cannot execute {command} in a read-only transaction");
-            return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
+            return Err(read_only_transaction(&command));
         }
         Ok(())
     }
 }
 
-impl Session {
-    pub(crate) async fn run_native(
-        &mut self,
-        native: &'static Native,
-        call: &RoutineCall,
-        args: &[Value],
-    ) -> Result<Value> {
-        let args = args.iter().cloned().zip(call.types.parameters.iter().map(|(ty, _)| *ty)).collect();
-        self.begin_statement().await?;
-        let value = (native.body)(Call { session: self, native, args }).await?;
-        self.transaction().store.flush_inserts().await?;
-        Ok(value)
-    }
+pub(crate) async fn run_native(
+    session: &mut Session,
+    native: &'static Native,
+    call: &RoutineCall,
+    args: &[Value],
+) -> Result<Value> {
+    let args = args.iter().cloned().zip(call.types.parameters.iter().map(|(ty, _)| *ty)).collect();
+    session.begin_statement().await?;
+    let value = (native.body)(Call { session, native, args }).await?;
+    session.transaction().store.flush_inserts().await?;
+    Ok(value)
+}
 
-    /// The environment with the open transaction's catalog.
-    pub(crate) fn current_environment(&mut self) -> Environment {
-        let catalog = self.transaction().catalog.clone();
-        self.environment(catalog)
-    }
+/// Runs statements in the open transaction, as the current role. Returns the result of the last one.
+fn run_text<'a>(
+    session: &'a mut Session,
+    text: &'a str,
+    params: Vec<Typed>,
+) -> BoxFuture<'a, Result<Outcome>> {
+    Box::pin(async move {
+        session.check_cancelled()?;
+        session.transaction().store.has_several_statements();
+        session.run_dynamic(text, params, Demand::All).await
+    })
+}
 
-    /// Runs statements in the open transaction, as the current role. Returns the result of the last one.
-    pub(crate) fn run_text<'a>(
-        &'a mut self,
-        text: &'a str,
-        params: Vec<Typed>,
-    ) -> BoxFuture<'a, Result<Outcome>> {
-        Box::pin(async move {
-            self.check_cancelled()?;
-            self.transaction().store.has_several_statements();
-            self.run_dynamic(text, params, Demand::All).await
-        })
-    }
-
-    /// The same for a statement that returns rows.
-    pub(crate) async fn query_text(&mut self, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
-        Ok(self.run_text(text, params).await?.into_rows()?.1)
-    }
-
-    /// Changes the catalog like a DDL statement, after locking `targets`. `edit` runs again after a concurrent change. It must read the
-    /// objects from its `Schema`, and check privileges itself.
-    pub(crate) async fn edit_catalog(
-        &mut self,
-        targets: &[ObjectId],
-        edit: impl for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync,
-    ) -> Result<()> {
-        Box::pin(self.define(Definition::Edit(targets, &edit))).await.map(drop)
-    }
+/// The same for a statement that returns rows.
+pub(crate) async fn query_text(session: &mut Session, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
+    Ok(run_text(session, text, params).await?.into_rows()?.1)
 }

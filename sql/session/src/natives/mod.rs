@@ -2,30 +2,16 @@
 //!
 //! All are called with NULL arguments too, and may be called by any role: each checks its own privileges.
 
-mod call;
+pub(crate) mod call;
 
 pub(super) use call::{Call, set_of};
 
 use futures_util::future::BoxFuture;
-use std::sync::{Arc, LazyLock};
 use trandb_sql_catalog::catalog::routines::{Mode, Parameter};
 use trandb_sql_catalog::catalog::{ObjectId, PG_CATALOG, Routine, Volatility};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;
-
-/// The routines of each feature.
-const FEATURES: &[&[Native]] = &[
-    super::advisor::NATIVES,
-    super::continuous::NATIVES,
-    super::decoding::NATIVES,
-    super::hypertables::NATIVES,
-    super::information::NATIVES,
-    super::jobs::NATIVES,
-    super::large_objects::NATIVES,
-    super::decoding::MESSAGE_NATIVES,
-    super::decoding::BACKLOG_NATIVES,
-];
 
 /// These read at the snapshot of the calling statement. All others are volatile.
 const STABLE: &[&str] = &["lo_get"];
@@ -33,30 +19,30 @@ const STABLE: &[&str] = &["lo_get"];
 type Body = for<'a> fn(Call<'a>) -> BoxFuture<'a, Result<Value>>;
 
 /// An input parameter. With `Type::Any`, the argument keeps its type, and an untyped literal is `text`.
-pub(super) struct Input {
+pub(crate) struct Input {
     name: &'static str,
     ty: Type,
     default: Option<&'static str>,
     mode: Mode,
 }
 
-pub(super) const fn required(name: &'static str, ty: Type) -> Input {
+pub(crate) const fn required(name: &'static str, ty: Type) -> Input {
     Input { name, ty, default: None, mode: Mode::In }
 }
 
 /// `default` is a SQL expression.
-pub(super) const fn optional(name: &'static str, ty: Type, default: &'static str) -> Input {
+pub(crate) const fn optional(name: &'static str, ty: Type, default: &'static str) -> Input {
     Input { name, ty, default: Some(default), mode: Mode::In }
 }
 
 /// Any number of further arguments, as an array of type `ty`.
-pub(super) const fn variadic(name: &'static str, ty: Type) -> Input {
+pub(crate) const fn variadic(name: &'static str, ty: Type) -> Input {
     Input { name, ty, default: Some("'{}'"), mode: Mode::Variadic }
 }
 
 /// The result of a routine.
 #[derive(Clone, Copy)]
-pub(super) enum Returns {
+pub(crate) enum Returns {
     Value(Type),
     /// See [`set_of`].
     SetOf(Type),
@@ -69,15 +55,15 @@ pub(super) enum Returns {
 }
 
 /// A routine. Several may have the same name.
-pub(super) struct Native {
-    pub(super) name: &'static str,
-    pub(super) inputs: &'static [Input],
-    pub(super) returns: Returns,
-    pub(super) body: Body,
+pub(crate) struct Native {
+    pub(crate) name: &'static str,
+    pub(crate) inputs: &'static [Input],
+    pub(crate) returns: Returns,
+    pub(crate) body: Body,
 }
 
 impl Native {
-    fn declaration(&self, id: ObjectId) -> Routine {
+    pub(crate) fn declaration(&self, id: ObjectId) -> Routine {
         let (returns, columns) = match self.returns {
             Returns::Value(ty) | Returns::SetOf(ty) => (ty, &[][..]),
             Returns::Table(columns) | Returns::Outputs(columns) => (Type::Record, columns),
@@ -106,20 +92,4 @@ impl Native {
             ..Routine::default()
         }
     }
-}
-
-fn numbered() -> impl Iterator<Item = (ObjectId, &'static Native)> {
-    Routine::NATIVE_IDS.zip(FEATURES.iter().copied().flatten())
-}
-
-/// The declarations for the binder.
-pub(super) fn declarations() -> &'static [Arc<Routine>] {
-    static ALL: LazyLock<Vec<Arc<Routine>>> =
-        LazyLock::new(|| numbered().map(|(id, native)| Arc::new(native.declaration(id))).collect());
-    &ALL
-}
-
-/// None for a user-defined routine.
-pub(super) fn native_of(routine: &Routine) -> Option<&'static Native> {
-    routine.is_native().then(|| numbered().find(|(id, _)| *id == routine.id))?.map(|(_, native)| native)
 }

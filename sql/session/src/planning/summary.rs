@@ -1,7 +1,7 @@
 //! The properties of a plan that every execution needs. They are derived once, and cached with the plan.
 
 use super::Planned;
-use crate::table_locks::Uses;
+use super::table_uses::Uses;
 use std::sync::{Arc, OnceLock};
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_expr::plan::Plan;

@@ -4,8 +4,10 @@
 //! types of their variables, since a record variable changes its type.
 
 use super::code::Code;
-use super::inline::{InlinedCalls, InlinedFunction};
-use crate::prepared::PlanKey;
+use super::inline::{InlinedCalls, InlinedFunction, inline_calls, may_inline};
+use crate::answer::Typed;
+use crate::planning::demand::Demand;
+use crate::planning::prepared::PlanKey;
 use crate::{Prepared, Session};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -30,12 +32,10 @@ use trandb_sql_types::value::Value;
 const VARIANTS_MAX: usize = 32;
 
 /// The number of statements after which it yields to other tasks.
-const STEPS_AT_ONCE: usize = 1024;
+const STEPS_PER_TURN: usize = 1024;
 
 /// The work that a statement counts for.
 pub(super) const STEP_UNITS: usize = 256;
-
-pub(crate) type Typed = (Value, Type);
 
 /// The state of the session for which plans were made. Equal states share one allocation.
 pub(super) struct Generation {
@@ -193,7 +193,7 @@ impl<'a> Activation<'a> {
     }
 
     /// The session, for a change of its transaction or settings.
-    pub(crate) fn change_session(&mut self) -> &mut Session {
+    pub(super) fn change_session(&mut self) -> &mut Session {
         self.state = None;
         self.session
     }
@@ -213,7 +213,7 @@ impl<'a> Activation<'a> {
     }
 
     /// The type of a variable, which is resolved once for each generation.
-    pub(crate) fn declared_type(
+    pub(super) fn declared_type(
         &mut self,
         slot: usize,
         resolve: impl FnOnce(&Environment) -> Result<Declared>,
@@ -227,7 +227,7 @@ impl<'a> Activation<'a> {
     }
 
     /// From now on, statements are likely to run again.
-    pub(crate) fn begin_loop(&mut self) {
+    pub(super) fn begin_loop(&mut self) {
         self.recent.get_or_insert_default();
     }
 
@@ -281,11 +281,11 @@ impl<'a> Activation<'a> {
     fn bind_simple(&mut self, sql: &Sql) -> Option<Arc<Simple>> {
         let environment = self.environment();
         let expr = self.code.bind_expression(sql, &self.types, &environment)?;
-        Some(Arc::new(Simple { calls: self.session.inline_calls(&expr, &environment), expr }))
+        Some(Arc::new(Simple { calls: inline_calls(self.session, &expr, &environment), expr }))
     }
 
     /// The bound form of an expression that needs no statement. None for any other.
-    pub(crate) fn simple(&mut self, sql: &Sql) -> Option<Arc<Simple>> {
+    pub(super) fn simple(&mut self, sql: &Sql) -> Option<Arc<Simple>> {
         sql.expr.as_ref()?;
         self.cached(sql).simple.get_or_init(|| self.bind_simple(sql)).clone()
     }
@@ -296,20 +296,21 @@ impl<'a> Activation<'a> {
         if let Some(value) = eval_integers(part, &self.values) {
             return Ok(Some(value));
         }
-        let calls = simple.calls.as_ref().filter(|calls| calls.is_empty() || self.session.may_inline());
+        let calls =
+            simple.calls.as_ref().filter(|calls| calls.is_empty() || may_inline(&self.session.nesting));
         calls.map(|calls| calls.eval(part, &self.values, environment)).transpose()
     }
 
     /// Evaluates an expression of a loop without waiting. None if it is not known to allow that.
     #[inline]
-    pub(crate) fn evaluate_at_once(&self, sql: &Sql) -> Result<Option<Typed>> {
+    pub(super) fn evaluate_at_once(&self, sql: &Sql) -> Result<Option<Typed>> {
         let Some((cached, environment)) = self.recent(sql) else { return Ok(None) };
         let Some(Some(simple)) = cached.simple.get() else { return Ok(None) };
         Ok(self.inlined(simple, &simple.expr, environment)?.map(|value| (value, simple.expr.ty)))
     }
 
     /// Evaluates an operand within a simple expression.
-    pub(crate) async fn evaluate_part(&mut self, simple: &Simple, part: &Expr) -> Result<Value> {
+    pub(super) async fn evaluate_part(&mut self, simple: &Simple, part: &Expr) -> Result<Value> {
         self.state();
         let (environment, _) = self.state.as_ref().expect("it was just brought up to date");
         if let Some(value) = self.inlined(simple, part, environment)? {
@@ -367,7 +368,7 @@ impl<'a> Activation<'a> {
         if let Some(typed) = self.evaluate_simple(sql).await? {
             return Ok(typed);
         }
-        let (fields, mut rows) = self.execute(sql, super::Demand::First(2)).await?.rows.unwrap_or_default();
+        let (fields, mut rows) = self.execute(sql, Demand::First(2)).await?.rows.unwrap_or_default();
         let [field] = &fields[..] else {
             return Err(SqlError::new(
                 state::SYNTAX_ERROR,
@@ -413,13 +414,13 @@ impl<'a> Activation<'a> {
 
     /// Only counts a statement. Returns whether [`Self::end_turn`] is due.
     #[inline]
-    pub(crate) fn count_step(&mut self) -> Result<bool> {
+    pub(super) fn count_step(&mut self) -> Result<bool> {
         spend(STEP_UNITS)?;
         self.session.routines.steps += 1;
-        Ok(self.session.routines.steps >= STEPS_AT_ONCE)
+        Ok(self.session.routines.steps >= STEPS_PER_TURN)
     }
 
-    pub(crate) async fn end_turn(&mut self) -> Result<()> {
+    pub(super) async fn end_turn(&mut self) -> Result<()> {
         self.session.routines.steps = 0;
         trandb_sql_types::budget::yield_now().await;
         if self.session.is_cancelled.load(std::sync::atomic::Ordering::Relaxed) {

@@ -1,6 +1,6 @@
 //! Converts values to the types of variables and results.
 
-use super::Typed;
+use crate::answer::Typed;
 use crate::shown;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast, cast};
@@ -44,15 +44,15 @@ pub(crate) fn convert(typed: Typed, (to, modifier): Declared, environment: &Envi
     let (value, from) = match (value, from.attributes().zip(to.attributes())) {
         (Value::Null, _) => (Value::Null, to),
         (Value::Record(values), Some((sources, targets))) => {
-            let given = values
+            let actual = values
                 .iter()
                 .cloned()
                 .zip(sources.iter().map(|source| source.ty))
                 .chain(std::iter::repeat((Value::Null, Type::Unknown)));
             let fields = targets
                 .iter()
-                .zip(given)
-                .map(|(target, given)| convert(given, (target.ty, target.modifier), environment));
+                .zip(actual)
+                .map(|(target, actual)| convert(actual, (target.ty, target.modifier), environment));
             (Value::Record(fields.collect::<Result<_>>()?), to)
         }
         (value, _) if from == Type::Unknown => (value, Type::Text),
@@ -71,26 +71,27 @@ pub(crate) fn convert(typed: Typed, (to, modifier): Declared, environment: &Envi
 
 /// Fails unless a returned row has the fields of the expected row type.
 pub(crate) fn check_structure(returned: Type, expected: Type, message: &str) -> Result<()> {
-    let Some((given, wanted)) =
+    let Some((actual, expected)) =
         returned.attributes().zip(expected.attributes()).filter(|_| returned != expected)
     else {
         return Ok(());
     };
-    let fits = |given: Type, wanted: Type| given.oid() == wanted.oid() || given == Type::Unknown;
-    let detail = match given.iter().zip(wanted.iter()).position(|(given, wanted)| !fits(given.ty, wanted.ty))
-    {
-        Some(at) => format!(
-            "Returned type {} does not match expected type {} in column {}.",
-            given[at].ty,
-            wanted[at].ty,
-            at + 1
-        ),
-        None if given.len() == wanted.len() => return Ok(()),
-        None => format!(
-            "Number of returned columns ({}) does not match expected column count ({}).",
-            given.len(),
-            wanted.len()
-        ),
-    };
+    let fits = |actual: Type, expected: Type| actual.oid() == expected.oid() || actual == Type::Unknown;
+    let detail =
+        match actual.iter().zip(expected.iter()).position(|(actual, expected)| !fits(actual.ty, expected.ty))
+        {
+            Some(at) => format!(
+                "Returned type {} does not match expected type {} in column {}.",
+                actual[at].ty,
+                expected[at].ty,
+                at + 1
+            ),
+            None if actual.len() == expected.len() => return Ok(()),
+            None => format!(
+                "Number of returned columns ({}) does not match expected column count ({}).",
+                actual.len(),
+                expected.len()
+            ),
+        };
     Err(SqlError::new(state::DATATYPE_MISMATCH, message).detail(detail))
 }

@@ -64,7 +64,7 @@ impl DetachedSession for Session {
         let is_refused = result
             .as_ref()
             .is_err_and(|error| [REFUSED, state::READ_ONLY_SQL_TRANSACTION].contains(&error.state()));
-        if is_refused || self.transaction().wanted.mark() != (0, 0) {
+        if is_refused || self.transaction().channel_actions.mark() != (0, 0) {
             return Err(SqlError::unsupported(format!(
                 "database access by the function {} in a domain check, an index build or an argument of EXECUTE",
                 routine.name

@@ -1,6 +1,8 @@
 //! The session as the executor's host.
 
-use crate::catalog_changes::concurrent_change;
+use super::inline::inlined_function;
+use crate::errors::concurrent_change;
+use crate::introspection::system_views::system_view_rows;
 use crate::{Open, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -60,7 +62,7 @@ impl Host for Session {
     }
 
     fn given(&mut self) -> &mut Given {
-        &mut self.given
+        &mut self.sequence_values
     }
 
     fn counts(&mut self) -> &mut Counts {
@@ -68,7 +70,7 @@ impl Host for Session {
     }
 
     fn session_rows(&self, view: &str, environment: &Environment) -> Option<Vec<Vec<Value>>> {
-        self.system_view_rows(view, environment)
+        system_view_rows(self, view, environment)
     }
 
     fn act_as(&mut self, role: Option<Arc<Authority>>) -> Option<Arc<Authority>> {
@@ -99,7 +101,7 @@ impl Host for Session {
         memory_max: usize,
     ) -> BoxFuture<'a, Result<Value>> {
         if let Invocation::Function(call, args) = invocation
-            && let Some(function) = self.inlined_function(call, caller)
+            && let Some(function) = inlined_function(self, call, caller)
         {
             return Box::pin(std::future::ready(function.call(args, caller)));
         }
@@ -115,10 +117,6 @@ fn is_outdated(table: &Table, catalog: &Catalog) -> bool {
 }
 
 impl Session {
-    pub(crate) fn transaction(&mut self) -> &mut Open {
-        self.open.as_mut().expect("a statement runs in a transaction")
-    }
-
     async fn call_from_statement(
         &mut self,
         invocation: Invocation<'_>,

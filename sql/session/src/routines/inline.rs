@@ -5,9 +5,9 @@
 
 use super::activation::{STEP_UNITS, find_or_add};
 use super::code::{Body, Code};
-use super::convert;
 use super::invoke::DEPTH_MAX;
 use super::sql::is_assignable;
+use super::{Nesting, convert};
 use crate::Session;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -88,68 +88,70 @@ fn only_expression(code: &Code) -> Option<&Sql> {
     (sql.expr.is_some() && code.modes.iter().all(|mode| mode.is_input())).then_some(sql)
 }
 
-impl Session {
-    /// Near the limit of nesting, calls are made one by one, so that the right one fails.
-    pub(super) fn may_inline(&self) -> bool {
-        self.nesting.frame.depth + CALLS_MAX <= DEPTH_MAX
+/// Near the limit of nesting, calls are made one by one, so that the right one fails.
+pub(super) fn may_inline(nesting: &Nesting) -> bool {
+    nesting.frame.depth + CALLS_MAX <= DEPTH_MAX
+}
+
+/// Inlines all calls in an expression without subqueries. None if it needs an executor.
+pub(super) fn inline_calls(
+    session: &mut Session,
+    expr: &Expr,
+    environment: &Environment,
+) -> Option<InlinedCalls> {
+    Inliner { session, environment, calls_left: CALLS_MAX }.expression(expr)
+}
+
+/// The inlined form of a function that a statement calls, if it has one.
+pub(super) fn inlined_function(
+    session: &mut Session,
+    call: &RoutineCall,
+    caller: &Environment,
+) -> Option<Arc<InlinedFunction>> {
+    let code = inlinable_code(session, call, caller)?;
+    let authority = session.authority();
+    let shares_environment = caller.setting_changes() == 0
+        && session.is_unchanged_since(caller)
+        && Arc::ptr_eq(&authority, &caller.authority);
+    if !shares_environment || !may_inline(&session.nesting) {
+        return None;
     }
 
-    /// Inlines all calls in an expression without subqueries. None if it needs an executor.
-    pub(super) fn inline_calls(&mut self, expr: &Expr, environment: &Environment) -> Option<InlinedCalls> {
-        Inliner { session: self, environment, calls_left: CALLS_MAX }.expression(expr)
-    }
+    let generation = code.plans.generation(session, &authority, &caller.catalog);
+    let variant = find_or_add(
+        &mut generation.inlined.lock().unwrap_or_else(PoisonError::into_inner),
+        |(types, _)| *types == call.types,
+        || {
+            let environment = session.environment_as(authority, caller.catalog.clone());
+            let mut inliner = Inliner { session, environment: &environment, calls_left: CALLS_MAX };
+            (call.types.clone(), inliner.function(call).map(Arc::new))
+        },
+    );
+    variant.1.clone()
+}
 
-    /// The inlined form of a function that a statement calls, if it has one.
-    pub(super) fn inlined_function(
-        &mut self,
-        call: &RoutineCall,
-        caller: &Environment,
-    ) -> Option<Arc<InlinedFunction>> {
-        let code = self.inlinable_code(call, caller)?;
-        let authority = self.authority();
-        let shares_environment = caller.setting_changes() == 0
-            && self.is_unchanged_since(caller)
-            && Arc::ptr_eq(&authority, &caller.authority);
-        if !shares_environment || !self.may_inline() {
-            return None;
-        }
-
-        let generation = code.plans.generation(self, &authority, &caller.catalog);
-        let variant = find_or_add(
-            &mut generation.inlined.lock().unwrap_or_else(PoisonError::into_inner),
-            |(types, _)| *types == call.types,
-            || {
-                let environment = self.environment_as(authority, caller.catalog.clone());
-                let mut inliner = Inliner { session: self, environment: &environment, calls_left: CALLS_MAX };
-                (call.types.clone(), inliner.function(call).map(Arc::new))
-            },
-        );
-        variant.1.clone()
+/// The code of a function that returns one scalar expression, and runs with its caller's role and settings.
+fn inlinable_code(session: &mut Session, call: &RoutineCall, caller: &Environment) -> Option<Arc<Code>> {
+    let (routine, (returns, _)) = (&call.routine, call.types.returns);
+    let needs_frame = routine.language == Language::PlPgSql
+        || routine.is_native()
+        || routine.is_trigger()
+        || routine.returns_set
+        || routine.is_security_definer
+        || !routine.settings.is_empty()
+        || returns == Type::Void
+        || returns.is_record();
+    if needs_frame {
+        return None;
     }
-
-    /// The code of a function that returns one scalar expression, and runs with its caller's role and settings.
-    fn inlinable_code(&mut self, call: &RoutineCall, caller: &Environment) -> Option<Arc<Code>> {
-        let (routine, (returns, _)) = (&call.routine, call.types.returns);
-        let needs_frame = routine.language == Language::PlPgSql
-            || routine.is_native()
-            || routine.is_trigger()
-            || routine.returns_set
-            || routine.is_security_definer
-            || !routine.settings.is_empty()
-            || returns == Type::Void
-            || returns.is_record();
-        if needs_frame {
-            return None;
-        }
-        let code = self
-            .routines
-            .cache
-            .get(routine, call.types.collation, caller)
-            .ok()
-            .filter(|code| only_expression(code).is_some())?;
-        let acting = caller.authority.for_call(routine.id, false, &caller.catalog);
-        acting.is_none_or(|acting| Arc::ptr_eq(&acting, &caller.authority)).then_some(code)
-    }
+    let code = session
+        .routines
+        .cache
+        .get(routine, call.types.collation, caller)
+        .ok()
+        .filter(|code| only_expression(code).is_some())?;
+    let acting = caller.authority.for_call(routine.id, false, &caller.catalog);
+    acting.is_none_or(|acting| Arc::ptr_eq(&acting, &caller.authority)).then_some(code)
 }
 
 struct Inliner<'a> {
@@ -161,7 +163,7 @@ struct Inliner<'a> {
 impl Inliner<'_> {
     fn function(&mut self, call: &RoutineCall) -> Option<InlinedFunction> {
         self.calls_left = self.calls_left.checked_sub(1)?;
-        let (code, returns) = (self.session.inlinable_code(call, self.environment)?, call.types.returns);
+        let (code, returns) = (inlinable_code(self.session, call, self.environment)?, call.types.returns);
         let body = code.bind_expression(only_expression(&code)?, &call.types.parameters, self.environment)?;
         if !is_assignable(body.ty, returns.0) {
             return None;

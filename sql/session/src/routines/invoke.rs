@@ -1,8 +1,11 @@
 //! One call of a routine: its role, its settings and its limits.
 
-use super::Activation;
 use super::code::{Body, Code};
-use crate::{Answer, Session, Settings, natives, plpgsql};
+use super::registry::native_of;
+use super::{Activation, plpgsql};
+use crate::natives::call::run_native;
+use crate::planning::demand::Demand;
+use crate::{Answer, Session, Settings};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::routines::Language;
 use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
@@ -34,10 +37,10 @@ impl Session {
     pub(super) async fn invoke(&mut self, invocation: Invocation<'_>, caller: &Environment) -> Result<Value> {
         let (routine, Environment { authority, catalog, .. }) = (invocation.routine(), caller);
         if let Invocation::Function(call, args) = invocation {
-            if let Some(native) = natives::native_of(routine) {
+            if let Some(native) = native_of(routine) {
                 self.refuse_if_forwarded()?;
                 self.nest(invocation, caller)?;
-                return Box::pin(self.run_native(native, call, args)).await;
+                return Box::pin(run_native(self, native, call, args)).await;
             }
             if !routine.is_anonymous() {
                 authority.require(routine.id, Privileges::EXECUTE, catalog)?;
@@ -75,8 +78,7 @@ impl Session {
             return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, message));
         }
         nesting.frame.depth += 1;
-        (nesting.frame.variables, nesting.frame.transitions, nesting.demand) =
-            (None, None, super::Demand::All);
+        (nesting.frame.variables, nesting.frame.transitions, nesting.demand) = (None, None, Demand::All);
         nesting.outermost.get_or_insert_with(|| (caller.statement_time, caller.rows_made.clone()));
         nesting.is_read_only = routine.volatility != Volatility::Volatile;
         nesting.cursor_catalog.take_if(|_| !nesting.is_read_only);
@@ -110,13 +112,13 @@ impl Session {
     }
 
     fn saved_settings(&mut self) -> SavedSettings {
-        (self.settings.clone(), self.transaction().kept_settings.clone())
+        (self.settings.clone(), self.transaction().session_settings.clone())
     }
 
     fn apply_function_settings(&mut self, routine: &Routine) -> Result<()> {
         for (name, value) in &routine.settings {
             self.change_setting(name, Some(value), true)?;
-            self.follow_zone();
+            self.apply_zone_settings();
         }
         Ok(())
     }
@@ -125,15 +127,18 @@ impl Session {
     fn restore_function_settings(
         &mut self,
         routine: &Routine,
-        (before, kept_before): &SavedSettings,
+        (before, session_before): &SavedSettings,
     ) -> Result<()> {
-        let kept = self.transaction().kept_settings.clone();
+        let current = self.transaction().session_settings.clone();
         for (name, _) in &routine.settings {
-            let value =
-                if kept.get(name) == kept_before.get(name) { before.get(name) } else { kept.get(name) };
+            let value = if current.get(name) == session_before.get(name) {
+                before.get(name)
+            } else {
+                current.get(name)
+            };
             self.settings.set(name, value)?;
         }
-        self.follow_zone();
+        self.apply_zone_settings();
         Ok(())
     }
 
@@ -153,7 +158,7 @@ impl Session {
                 .apply_function_settings(routine)
                 .and_then(|()| if checks_body { self.check_body(routine, &catalog) } else { Ok(()) });
             self.settings = settings;
-            self.follow_zone();
+            self.apply_zone_settings();
             checked?;
         }
         Ok(())

@@ -1,7 +1,8 @@
 //! Functions in the language SQL.
 
-use super::{Activation, Demand, convert, record_of};
+use super::{Activation, convert, record_of};
 use crate::planning::Planned;
+use crate::planning::demand::Demand;
 use std::sync::Arc;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_expr::functions::variables::Declared;
@@ -27,18 +28,22 @@ fn returns_whole_row(fields: Option<&[Field]>, returns: Type) -> Result<bool> {
         _ if returns == Type::Record => return Ok(true),
         (Some([field]), None) => format!("Actual return type is {}.", field.ty),
         (Some(_), None) => "Final statement must return exactly one column.".to_owned(),
-        (Some(fields), Some(wanted)) => {
-            match fields.iter().zip(wanted).position(|(field, wanted)| !is_assignable(field.ty, wanted.ty)) {
+        (Some(fields), Some(expected)) => {
+            match fields
+                .iter()
+                .zip(expected)
+                .position(|(field, expected)| !is_assignable(field.ty, expected.ty))
+            {
                 Some(at) => format!(
                     "Final statement returns {} instead of {} at column {}.",
                     fields[at].ty,
-                    wanted[at].ty,
+                    expected[at].ty,
                     at + 1
                 ),
-                None if fields.len() == wanted.len() => return Ok(true),
+                None if fields.len() == expected.len() => return Ok(true),
                 None => format!(
                     "Final statement returns too {} columns.",
-                    if fields.len() < wanted.len() { "few" } else { "many" }
+                    if fields.len() < expected.len() { "few" } else { "many" }
                 ),
             }
         }

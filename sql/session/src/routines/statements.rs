@@ -1,36 +1,20 @@
 //! Runs the statements of a function in its session.
 
-use super::{Activation, Demand, Typed};
-use crate::explain::analyzed;
+use super::Activation;
+use crate::answer::{Outcome, Typed};
+use crate::planning::demand::Demand;
+use crate::planning::explain_options::analyzed;
+use crate::statement::explain::analyze_nested;
 use crate::{Answer, Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_expr::functions::variables::Variables;
-use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
 use trandb_sql_types::parse::plpgsql::{Conflict, Name, Sql};
 use trandb_sql_types::parse::token::{significant, without_constants};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
-
-/// The result of a statement.
-#[derive(Default)]
-pub(crate) struct Outcome {
-    /// None if it is not one that returns rows.
-    pub(crate) rows: Option<(Arc<[Field]>, Vec<Row>)>,
-    /// The rows that it has processed. None for a utility command.
-    pub(crate) count: Option<u64>,
-    pub(crate) is_change: bool,
-}
-
-impl Outcome {
-    pub(crate) fn into_rows(self) -> Result<(Arc<[Field]>, Vec<Row>)> {
-        self.rows.ok_or_else(|| {
-            SqlError::new(state::INVALID_CURSOR_DEFINITION, "the statement does not return rows")
-        })
-    }
-}
 
 /// The bytes of a statement that the context of an error quotes.
 const QUOTED_BYTES_MAX: usize = 2048;
@@ -116,7 +100,7 @@ impl Session {
             }
             let prepared = Prepared::new(Some(statement), Vec::new(), None);
             let result = self.run_nested(&prepared, &variables, &values, demand).await;
-            self.follow_zone();
+            self.apply_zone_settings();
             outcome = result.map_err(|error| in_statement(error, text))?;
         }
         Ok(outcome)
@@ -166,7 +150,7 @@ impl Session {
         let answer = if is_planned { None } else { Box::pin(self.control(statement, prepared)).await };
         let answer = match answer {
             Some(answer) => answer,
-            None if analyzed(statement).is_some() => self.analyze_nested(prepared, statement, values).await,
+            None if analyzed(statement).is_some() => analyze_nested(self, prepared, statement, values).await,
             None => self.run(prepared, statement, values, None).await,
         };
 
@@ -198,7 +182,7 @@ impl Activation<'_> {
                 }
             };
             let outcome = self.session.run_nested(prepared, &cached.variables, &self.values, demand).await;
-            self.session.follow_zone();
+            self.session.apply_zone_settings();
             outcome.map_err(|error| {
                 if self.code.routine.language_name() == "sql" {
                     error
@@ -210,7 +194,7 @@ impl Activation<'_> {
     }
 
     /// Runs the statements of a text, and returns the result of the last one.
-    pub(crate) fn execute_text<'s>(
+    pub(super) fn execute_text<'s>(
         &'s mut self,
         text: &'s str,
         params: Vec<Typed>,

@@ -8,8 +8,7 @@ use trandb_api::Timestamp;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
-    Activity, KeyspaceHome, Mutation, PackedPuts, Page, Placement, ReadScope,
-    Snapshot, WeakLock,
+    Activity, KeyspaceHome, Mutation, PackedPuts, Page, Placement, ReadScope, Snapshot, WeakLock,
 };
 use trandb_sql_exec::kv::{
     AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Counters, Database,

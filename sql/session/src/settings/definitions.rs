@@ -1,6 +1,7 @@
 //! The names, defaults and valid values of settings.
 
 use self::Values::{Duration, Fixed, Integer, Locale, Memory, OneOf, Real, Special, Switch, Text};
+use super::ONLINE_DDL;
 use trandb_sql_catalog::advisor;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::from_text;
@@ -114,7 +115,7 @@ const SETTINGS: &[Definition] = &[
     (advisor::BUDGET, "1GB", Memory),
     (advisor::UNUSED_AFTER, "2592000000", Duration),
     ("trandb.disabled_rules", "", Special),
-    (crate::online::ONLINE_DDL, "off", Switch),
+    (ONLINE_DDL, "off", Switch),
     ("trandb.staleness", "0", Duration),
     ("trandb.strict_subscriber", "on", Switch),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),

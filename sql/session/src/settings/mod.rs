@@ -1,11 +1,12 @@
 //! The settings of a session. Only those that clients use and that TranDB interprets are accepted; others are rejected by name.
 
 mod definitions;
+mod statements;
 mod view;
 
 pub(super) use definitions::quantity_of;
 
-use super::Session;
+use crate::Session;
 use definitions::{Definition, MESSAGE_LEVELS, REPORTED};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +20,9 @@ use trandb_sql_types::value::text_search::configuration_oid;
 use trandb_sql_types::value::zone::Zone;
 use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, Value, from_text, to_text};
 
+/// The setting with which the first schema change of a transaction block runs online too.
+pub(crate) const ONLINE_DDL: &str = "trandb.online_ddl";
+
 /// The settings that are on while the cluster is read-only.
 const RECOVERY: [&str; 2] = ["in_hot_standby", "transaction_read_only"];
 
@@ -29,16 +33,16 @@ pub struct Settings {
     /// The values that `RESET` restores: the built-in ones, and those that the client gave at startup.
     defaults: Arc<BTreeMap<String, String>>,
     known: Arc<Known>,
-    pub(super) roles: Arc<NamedRoles>,
+    pub(crate) roles: Arc<NamedRoles>,
 }
 
 /// The roles that `session_authorization` and `role` name. A rollback restores this with the settings, so they can follow a rename again.
 #[derive(Debug, Clone)]
-pub(super) struct NamedRoles {
+pub(crate) struct NamedRoles {
     /// The name of the authenticated user.
-    pub(super) login: String,
+    pub(crate) login: String,
     /// The names and OIDs of the others.
-    pub(super) chosen: Vec<(String, u32)>,
+    pub(crate) chosen: Vec<(String, u32)>,
 }
 
 /// The parsed values of the settings that every statement needs.
@@ -119,7 +123,7 @@ impl AsOf {
 }
 
 /// Settings with their new values. One without a value is removed.
-pub(super) type Changes = Vec<(String, Option<String>)>;
+pub(crate) type Changes = Vec<(String, Option<String>)>;
 
 fn changes(old: &Arc<BTreeMap<String, String>>, new: &Arc<BTreeMap<String, String>>) -> Changes {
     if Arc::ptr_eq(old, new) {
@@ -133,7 +137,7 @@ fn changes(old: &Arc<BTreeMap<String, String>>, new: &Arc<BTreeMap<String, Strin
 }
 
 /// Whether a name has TranDB's prefix, but is unknown. It is stored like an application's setting.
-pub(super) fn is_misspelled(name: &str) -> bool {
+fn is_misspelled(name: &str) -> bool {
     name.split_once('.').is_some_and(|(prefix, _)| prefix.eq_ignore_ascii_case("trandb"))
         && !definitions::all().any(|(known, ..)| known.eq_ignore_ascii_case(name))
 }
@@ -196,13 +200,13 @@ impl Settings {
     }
 
     /// Restores all defaults, except those of the session's roles.
-    pub(super) fn reset_all(&mut self) {
+    fn reset_all(&mut self) {
         let old = std::mem::replace(&mut self.all, self.defaults.clone());
         self.take_identity(&old);
     }
 
     /// Undoes `SET ROLE` and `SET SESSION AUTHORIZATION`.
-    pub(super) fn reset_identity(&mut self) {
+    pub(crate) fn reset_identity(&mut self) {
         self.take_identity(&self.defaults.clone());
     }
 
@@ -213,7 +217,7 @@ impl Settings {
     }
 
     /// Replaces old names of roles by new ones.
-    pub(super) fn rename_roles(&mut self, renames: &BTreeMap<String, String>) {
+    pub(crate) fn rename_roles(&mut self, renames: &BTreeMap<String, String>) {
         let rename =
             |name: &mut String| renames.get(name.as_str()).into_iter().for_each(|new| name.clone_from(new));
         let rename_in = |all: &mut BTreeMap<String, String>| {
@@ -229,7 +233,7 @@ impl Settings {
     }
 
     /// The search path, with `$user` standing for this role.
-    pub(super) fn path_for(&self, user: &str) -> Arc<[String]> {
+    pub(crate) fn path_for(&self, user: &str) -> Arc<[String]> {
         parse_path(self.get("search_path").unwrap_or_default(), user)
     }
 
@@ -250,7 +254,7 @@ impl Settings {
     }
 
     /// Shows the `LC_COLLATE` and `LC_CTYPE` of the session's database.
-    pub(super) fn set_locale(&mut self, (collate, ctype): (Option<String>, Option<String>)) {
+    pub(crate) fn set_locale(&mut self, (collate, ctype): (Option<String>, Option<String>)) {
         for (name, value) in [("lc_collate", collate), ("lc_ctype", ctype)] {
             let Some(value) = value else { continue };
             Arc::make_mut(&mut self.defaults).insert(name.to_owned(), value.clone());
@@ -259,7 +263,7 @@ impl Settings {
     }
 
     /// Sets `is_superuser`, and returns whether that changed it.
-    pub(super) fn set_superuser(&mut self, is_superuser: bool) -> bool {
+    pub(crate) fn set_superuser(&mut self, is_superuser: bool) -> bool {
         let value = if is_superuser { "on" } else { "off" };
         let differs = self.known.is_superuser != Some(is_superuser);
         if differs {
@@ -269,7 +273,7 @@ impl Settings {
     }
 
     /// Sets `in_hot_standby`, and `transaction_read_only` as `pg_settings` shows it. Returns whether that changed them.
-    pub(super) fn set_in_recovery(&mut self, is_in_recovery: bool) -> bool {
+    pub(crate) fn set_in_recovery(&mut self, is_in_recovery: bool) -> bool {
         let differs = self.known.is_in_recovery != is_in_recovery;
         if differs {
             let value = if is_in_recovery { "on" } else { "off" };
@@ -279,7 +283,7 @@ impl Settings {
     }
 
     /// Whether the client has changed a setting since startup.
-    pub(super) fn differ_from_defaults(&self) -> bool {
+    pub(crate) fn differ_from_defaults(&self) -> bool {
         let differs = |(name, value): (&String, &String)| {
             name != "is_superuser"
                 && !RECOVERY.contains(&name.as_str())
@@ -289,17 +293,17 @@ impl Settings {
     }
 
     /// The changes that turn the current values of `base` into these.
-    pub(super) fn changes_from(&self, base: &Self) -> Changes {
+    pub(crate) fn changes_from(&self, base: &Self) -> Changes {
         changes(&base.all, &self.all)
     }
 
     /// The same for the values that `RESET` restores.
-    pub(super) fn default_changes_from(&self, base: &Self) -> Changes {
+    pub(crate) fn default_changes_from(&self, base: &Self) -> Changes {
         changes(&base.defaults, &self.defaults)
     }
 
     /// Applies changes that another node has validated.
-    pub(super) fn apply(&mut self, changes: Changes) {
+    pub(crate) fn apply(&mut self, changes: Changes) {
         self.change(|all| {
             for (name, value) in changes {
                 match value {
@@ -429,12 +433,12 @@ impl Session {
     pub fn restore_settings(&mut self, settings: Settings) {
         self.settings = settings;
         self.has_new_settings = true;
-        self.follow_zone();
+        self.apply_zone_settings();
     }
 }
 
 /// Parses the value of a time zone setting. A plain number is in hours east of UTC.
-pub(super) fn zone_of(value: &str) -> Option<Zone> {
+pub(crate) fn zone_of(value: &str) -> Option<Zone> {
     match value.trim().parse::<f64>() {
         Ok(hours) if hours.abs() <= 15.0 => Some(Zone::Fixed((hours * 3600.0) as i32)),
         _ => Zone::named(value),

@@ -1,0 +1,7 @@
+//! The role and the database of a session, and the statements about roles and privileges.
+
+mod databases;
+mod identity;
+mod redaction;
+mod renamed_roles;
+pub(crate) mod roles;

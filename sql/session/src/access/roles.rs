@@ -1,0 +1,259 @@
+//! Runs the statements about roles and privileges.
+//!
+//! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and are made just before it commits.
+//! A statement that ends the session's own credentials runs outside of any transaction instead.
+//!
+//! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain, and the error says so.
+
+use crate::errors::{concurrent_change, inside_transaction_block};
+use crate::large_objects::statements::{change_large_object, release_large_objects};
+use crate::schema::ddl::{Definition, run_ddl};
+use crate::{Answer, Open, Session, Shared};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{AccessData, Catalog, Mark, Object, ObjectId};
+use trandb_sql_catalog::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles};
+use trandb_sql_catalog::store::Signal;
+use trandb_sql_ddl::access::{Editor, needs_catalog, role_name};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{
+    Access, AlterDatabase, Ddl, Ident, ObjectKind, SetValue, SettingChange, Statement,
+};
+
+/// The pending changes in the order of their statements, each with the OID of its record.
+fn pending(catalog: &Catalog) -> Vec<(ObjectId, RoleChange)> {
+    let mut all = Vec::new();
+    for record in catalog.access.shared.values() {
+        if let AccessData::Pending(changes) = &record.data {
+            all.extend(changes.iter().map(|change| (record.id, change.clone())));
+        }
+    }
+    all
+}
+
+/// Whether a change only adds markers, which have no effect without their records.
+fn only_marks(change: &RoleChange) -> bool {
+    let is_marker =
+        |granted: &Privileges| [Privileges::ROLE_MARKER, Privileges::ROW_SECURITY_MARKER].contains(granted);
+    matches!(change, RoleChange::Acls(all) if all.iter().all(|one| one.revoke.is_empty() && one.converted.is_none() && one.grant.values().all(is_marker)))
+}
+
+/// The error of a commit that has failed after it changed the cluster's users. It must not pass for a rollback, after which clients retry.
+pub(crate) fn roles_remain(cause: &SqlError) -> SqlError {
+    SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, "the commit failed after it had changed roles")
+        .detail(cause.to_string())
+        .hint("Check the roles and their memberships before you run the transaction again.")
+}
+
+/// Closes the tables with row-level security to key-value clients. One that has lost it is opened by a later commit, since this one
+/// may still fail. A marker without a table stays: a restore may be about to create that.
+fn row_security_markers(
+    [before, after]: [&Catalog; 2],
+    changed: &BTreeSet<ObjectId>,
+    cluster: &Roles,
+) -> Option<RoleChange> {
+    let marker = Privileges::ROW_SECURITY_MARKER;
+    let is_enabled = |catalog: &Catalog, id| catalog.table(id).map(|table| table.security.is_enabled);
+    let is_marked = |id| cluster.has_marker(&Grantee::Public, id, marker);
+    let is_new =
+        |id: &&ObjectId| is_enabled(after, **id) == Some(true) && is_enabled(before, **id) != Some(true);
+    let is_over = |id: &&ObjectId| {
+        is_marked(**id) && is_enabled(before, **id) == Some(false) && is_enabled(after, **id) != Some(true)
+    };
+
+    let grant: Acl = changed.iter().filter(is_new).map(|id| (*id, marker)).collect();
+    let revoke: Acl = cluster
+        .acls
+        .get(&Grantee::Public)
+        .into_iter()
+        .flat_map(Acl::keys)
+        .filter(is_over)
+        .map(|id| (*id, marker))
+        .collect();
+    let has_changes = !grant.is_empty() || !revoke.is_empty();
+    has_changes.then(|| {
+        RoleChange::Acls(vec![AclChange { grantee: Grantee::Public, grant, revoke, converted: None }])
+    })
+}
+
+/// Closes the tables with dropped columns to key-value clients, since their rows keep the values. The markers of tables that an earlier
+/// commit has dropped are removed.
+fn dropped_column_markers([before, after]: [&Catalog; 2], cluster: &Roles) -> Option<RoleChange> {
+    let marker = Privileges::DROPPED_COLUMN_MARKER;
+    let is_marked = |id| cluster.has_marker(&Grantee::Public, id, marker);
+    let is_new = |object: &&Object| match object {
+        Object::Table(table) => !object.is_temporary() && !is_marked(table.id),
+        _ => false,
+    };
+    let is_over =
+        |id: &&ObjectId| is_marked(**id) && before.table(**id).is_none() && after.table(**id).is_none();
+
+    let grant: Acl =
+        after.marked_records(Mark::DroppedValues).filter(is_new).map(|table| (table.id(), marker)).collect();
+    let listed = cluster.acls.get(&Grantee::Public).into_iter().flat_map(Acl::keys);
+    let revoke: Acl = listed.filter(is_over).map(|id| (*id, marker)).collect();
+    let has_changes = !grant.is_empty() || !revoke.is_empty();
+    has_changes.then(|| {
+        RoleChange::Acls(vec![AclChange { grantee: Grantee::Public, grant, revoke, converted: None }])
+    })
+}
+
+/// Does the part of a statement that needs the session, and not its transaction. None: the statement still has to run.
+pub(crate) async fn run_role_statement(
+    session: &mut Session,
+    statement: &Statement,
+) -> Option<Result<Answer>> {
+    match (statement, statement.as_ddl()) {
+        _ if session.is_failed => None,
+        (Statement::Query(_) | Statement::Call(_) | Statement::Do { .. } | Statement::Show(_), _) => None,
+        _ if session.acting.is_some()
+            && let Err(error) = session.refuse_if_restricted(&statement.command()) =>
+        {
+            Some(Err(error))
+        }
+        (Statement::Access(Access::AlterRoleSetting { change, .. }), _)
+        | (_, Some(Ddl::AlterDatabase { action: AlterDatabase::Setting(change), .. })) => {
+            check_default(session, change, statement.as_ddl().is_some()).err().map(Err)
+        }
+        (Statement::Access(access), _) if ends_credentials(session, access) => Some(
+            Box::pin(change_cluster(session, access))
+                .await
+                .map(|()| Answer::Done(access.command().to_owned())),
+        ),
+        // The role may have been created on another node.
+        (Statement::Set { name, .. }, _) if name == "role" || name == "session_authorization" => {
+            Box::pin(session.catalog(false)).await.err().map(Err)
+        }
+        (_, Some(ddl @ Ddl::Drop(drop))) if drop.kind == ObjectKind::Database && drop.cascade => {
+            Box::pin(disconnect_others(session, ddl, drop.names.first()?.name())).await.err().map(Err)
+        }
+        _ => None,
+    }
+}
+
+pub(crate) async fn run_access(session: &mut Session, statement: &Access) -> Result<Answer> {
+    if let Access::LargeObjects { ids, change } = statement {
+        for id in ids {
+            change_large_object(session, *id, change).await?;
+        }
+        return Ok(Answer::Done(statement.command().to_owned()));
+    }
+    let before = session.open_catalog()?;
+    let answer = run_ddl(session, Definition::Access(statement)).await?;
+    release_large_objects(session, statement, &before).await?;
+    Ok(answer)
+}
+
+/// `DROP DATABASE … WITH (FORCE)`.
+async fn disconnect_others(session: &Session, ddl: &Ddl, name: &str) -> Result<()> {
+    let (environment, database) =
+        (session.environment(session.catalog(true).await?), &*session.shared.database);
+    trandb_sql_ddl::access::authorize(ddl, &environment)?;
+    if ![environment.catalog.database_name(), trandb_sql_types::DATABASE].contains(&name) {
+        for other in database.sessions().await.into_iter().filter(|other| other.database == name) {
+            trandb_sql_exec::system::signal(other.pid, Signal::Terminate, &environment, database).await?;
+        }
+    }
+    Ok(())
+}
+
+/// A stored setting must be one that the user could make.
+fn check_default(session: &Session, change: &SettingChange, is_of_database: bool) -> Result<()> {
+    let (name, value) = match change {
+        SettingChange::Set { name, value: SetValue::Text(value) } => (name, Some(value.as_str())),
+        SettingChange::Set { .. } => {
+            return Err(SqlError::unsupported("an interval as a stored time zone"));
+        }
+        SettingChange::FromCurrent(name) => (name, session.settings.get(name)),
+        SettingChange::Reset(_) => return Ok(()),
+    };
+    if name.eq_ignore_ascii_case("session_authorization")
+        || session.modes().setting(&name.to_lowercase()).is_some()
+    {
+        return Err(SqlError::unsupported(format!("a stored value for {name}")));
+    }
+    if !(is_of_database && trandb_sql_catalog::advisor::is_setting(name)) {
+        session.authorize_setting(name, value)?;
+    }
+    session.settings.clone().set(name, value).map(drop)
+}
+
+/// Whether the session could not commit after a statement: it creates the first user, or drops its own or changes its password.
+fn ends_credentials(session: &Session, statement: &Access) -> bool {
+    let authority = session.authority();
+    let is_own = |role: &Ident| !authority.is_open() && role_name(&role.name, &authority) == session.user;
+    match statement {
+        Access::CreateRole { name, options } | Access::AlterRole { name, options } => {
+            options.password.is_some()
+                && (is_own(name) || authority.is_open() && authority.roles().users.is_empty())
+        }
+        Access::DropRoles { names, .. } => names.iter().any(is_own),
+        _ => false,
+    }
+}
+
+/// Runs a statement that may change only the cluster's users.
+async fn change_cluster(session: &mut Session, statement: &Access) -> Result<()> {
+    if session.open.is_some() {
+        return Err(inside_transaction_block(&format!("this {}", statement.command()))
+            .hint("The first user and the session's own password need a statement of their own."));
+    }
+    // Also waits until this node knows the current users.
+    let environment = session.environment(session.catalog(true).await?);
+
+    let database = &*session.shared.database;
+    let (mut catalog, mut changed, mut notices) =
+        (Catalog::clone(&environment.catalog), BTreeSet::new(), Vec::new());
+    let mut editor = Editor {
+        database,
+        environment: &environment,
+        catalog: &mut catalog,
+        changed: &mut changed,
+        notices: &mut notices,
+        has_catalog: false,
+    };
+    editor.run(statement).await?;
+    let changes = pending(&catalog);
+    if changes.len() < changed.len() {
+        return Err(needs_catalog());
+    }
+    for (_, change) in changes {
+        database.change_role(change).await?;
+    }
+    for notice in notices {
+        session.notices.push(
+            notice
+                .strip_prefix("WARNING: ")
+                .map_or(("NOTICE", notice.clone()), |text| ("WARNING", text.to_owned())),
+        );
+    }
+    Ok(())
+}
+
+/// Makes the transaction's changes to the cluster's users. The catalog's version is locked.
+pub(crate) async fn apply_role_changes(open: &mut Open, shared: &Shared) -> Result<()> {
+    let database = &shared.database;
+    let (catalogs, authority) = ([&*open.written_by, &*open.catalog], database.authority());
+    let markers = [
+        row_security_markers(catalogs, &open.changed, authority.roles()),
+        dropped_column_markers(catalogs, authority.roles()),
+    ];
+    for change in markers.into_iter().flatten() {
+        database.change_role(change).await?;
+    }
+    for (record, change) in pending(&open.catalog) {
+        Arc::make_mut(&mut open.catalog).remove(record);
+        let is_marker = only_marks(&change);
+        database.change_role(change).await?;
+        open.has_changed_roles |= !is_marker;
+    }
+
+    // A node that lags behind the cluster may have taken a role's record for that of a dropped one.
+    let authority = database.authority();
+    let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if authority.roles().holder_of(*id, &role.name).is_some());
+    if open.changed.iter().filter(|id| open.catalog.object(**id).is_none()).any(is_in_use) {
+        Err(concurrent_change())
+    } else {
+        Ok(())
+    }
+}

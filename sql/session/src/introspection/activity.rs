@@ -1,0 +1,87 @@
+//! A session's reports to `pg_stat_activity` and to the audit log.
+
+use crate::{Answer, Prepared, Session, Status};
+use std::sync::Arc;
+use trandb_sql_catalog::counters::Event;
+use trandb_sql_catalog::store::{Activity, SessionState};
+use trandb_sql_types::error::{Result, state};
+use trandb_sql_types::parse::ast::Statement;
+
+/// Bytes of a statement that are reported, as with PostgreSQL's default `track_activity_query_size`. The rest is cut off.
+const QUERY_BYTES_MAX: usize = 1024;
+
+fn shortened(prepared: &Prepared) -> Arc<str> {
+    match &prepared.text().text {
+        text if text.len() <= QUERY_BYTES_MAX => text.clone(),
+        text => text[..text.floor_char_boundary(QUERY_BYTES_MAX)].into(),
+    }
+}
+
+impl Session {
+    /// Its entry in `pg_stat_activity` after it has connected.
+    pub fn activity(&self, client: String) -> Activity {
+        let now = self.shared.database.now();
+        self.count_event(Event::Session);
+        let mut activity = Activity {
+            pid: self.connection,
+            database: self.database.clone().unwrap_or_else(|| trandb_sql_types::DATABASE.to_owned()),
+            user: self.user.clone(),
+            client,
+            started: now,
+            locks: self.locks.list.clone(),
+            transactions: self.locks.transactions.clone(),
+            unlocked_tables: self.locks.unlocked_tables.clone(),
+            unchanged_rows: self.locks.unchanged_rows.clone(),
+            ..Activity::default()
+        };
+        self.update_activity(&mut activity, None);
+        activity
+    }
+
+    /// Updates that entry before a statement runs, or with none when the session waits for its client.
+    pub fn update_activity(&self, activity: &mut Activity, running: Option<&Prepared>) {
+        let now = self.shared.database.now();
+        activity.state_changed = now;
+        activity.transaction_started = self.open.as_ref().map(|open| open.now).or(running.map(|_| now));
+        activity.state = match (running, self.status()) {
+            (Some(_), _) => SessionState::Active,
+            (None, Status::Idle) => SessionState::Idle,
+            (None, Status::Open) => SessionState::InTransaction,
+            (None, Status::Failed) => SessionState::Aborted,
+        };
+
+        if let Some(prepared) = running {
+            (activity.query, activity.query_started) = (Some(shortened(prepared)), Some(now));
+        }
+        if let Some(name) = &self.settings.known().application_name {
+            name[..name.floor_char_boundary(QUERY_BYTES_MAX)].clone_into(&mut activity.application);
+        }
+    }
+
+    /// Writes a statement to the audit log if it was refused for lack of a privilege, or has changed privileges or a subscription.
+    pub fn audit(&self, prepared: &Prepared, result: &Result<Answer>) {
+        let refusal = match result {
+            Err(error)
+                if matches!(error.state(), state::INSUFFICIENT_PRIVILEGE | state::INVALID_AUTHORIZATION) =>
+            {
+                Some(error)
+            }
+            Ok(_) if self.changes_privileges(prepared.statement.as_ref()) => None,
+            _ => return,
+        };
+        self.shared.database.audit(&shortened(prepared), refusal);
+    }
+
+    /// `PREPARE` counts too, because only it has the statement's text.
+    fn changes_privileges(&self, statement: Option<&Statement>) -> bool {
+        match statement {
+            Some(Statement::Access(_) | Statement::Subscription(_)) => true,
+            Some(Statement::Prepare { statement, .. }) => matches!(**statement, Statement::Access(_)),
+            Some(Statement::Execute { name, .. }) => {
+                let named = self.prepared.get(&*name.name);
+                named.is_some_and(|named| matches!(named.statement, Some(Statement::Access(_))))
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The session's part of the statistics, and the rows of the system views that show its own state.
+
+use crate::{Prepared, Session};
+use trandb_memory::Owner;
+use trandb_sql_catalog::catalog::{ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::counters::{Counts, Event};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::types::Modifier;
+use trandb_sql_types::value::{Array, Row, Value};
+
+fn prepared_row(name: &str, prepared: &Prepared) -> Row {
+    let domains = prepared.domains.iter().chain(std::iter::repeat(&Modifier::NONE));
+    let types =
+        prepared.params.iter().zip(domains).map(|(ty, domain)| Value::Int(domain.type_oid(*ty).into()));
+    vec![
+        name.into(),
+        prepared.prepare_command.as_deref().unwrap_or_else(|| prepared.full_text()).into(),
+        Value::Timestamp(prepared.named_at),
+        Array::of(types.collect()).into(),
+        prepared.prepare_command.is_some().into(),
+        // Executions that were forwarded are planned on another node.
+        Value::Null,
+        Value::Null,
+    ]
+}
+
+impl Session {
+    /// Counts the end of a transaction, and publishes its statistics.
+    pub(crate) fn publish_counts(&mut self, database: ObjectId, outcome: Event) {
+        self.shared.node.statements.counters.publish(database, outcome, &mut self.counts);
+    }
+
+    /// Counts an event of the current database.
+    pub(crate) fn count_event(&self, event: Event) {
+        let database = self.cached_catalog().placement_id();
+        self.shared.node.statements.counters.publish(database, event, &mut Counts::default());
+    }
+}
+
+pub(crate) fn system_view_rows(session: &Session, view: &str, environment: &Environment) -> Option<Vec<Row>> {
+    Some(match view {
+        "pg_settings" => session.settings.rows(environment),
+        "pg_cursors" => {
+            session.cursors.by_name.iter().filter_map(|(name, cursor)| cursor.described(name)).collect()
+        }
+        "trandb_memory" => memory_rows(session),
+        "pg_prepared_statements" => {
+            session.prepared.iter().map(|(name, own)| prepared_row(name, own)).collect()
+        }
+        "pg_stat_xact_all_tables" => transaction_statistics(&session.counts, environment),
+        _ => return None,
+    })
+}
+
+fn transaction_statistics(counts: &Counts, environment: &Environment) -> Vec<Row> {
+    let catalog = &environment.catalog;
+    let row = |id: ObjectId, schema, name: &str, table: Option<&Table>| {
+        let counted = table.filter(|_| schema != TEMPORARY);
+        let count = |event| counted.map(|_| counts.get(id, event));
+        let scans =
+            [count(Event::SequentialScan), None, counted.and_then(|table| counts.index_scans(table)), None];
+        let changes = [count(Event::Insert), count(Event::Update), count(Event::Delete), None];
+        let mut row = vec![Value::Int(id.into()), catalog.schema_name(schema).into(), name.into()];
+        row.extend(scans.into_iter().chain(changes).map(|count| count.map_or(Value::Null, Value::Int)));
+        row
+    };
+    let system = catalog.system_tables().filter(|table| !table.is_view());
+    let own = catalog.tables().map(|table| row(table.id, table.schema, &table.name, Some(table)));
+    system.map(|table| row(table.id, table.schema, table.name, None)).chain(own).collect()
+}
+
+/// The rows of `trandb_memory`. Only a superuser sees those of other users.
+fn memory_rows(session: &Session) -> Vec<Row> {
+    let sees_all = session.authority().is_superuser();
+    let row = |Owner { user, pid, kind, bytes }: Owner| {
+        let user = if user.is_empty() { Value::Null } else { Value::text(user) };
+        vec![
+            user,
+            pid.map_or(Value::Null, |pid| Value::Int(pid.into())),
+            kind.into(),
+            Value::Int(bytes as i64),
+        ]
+    };
+    let owners = session.shared.database.memory_owners().into_iter();
+    owners.filter(|owner| sees_all || owner.user == session.user).map(row).collect()
+}

@@ -1,0 +1,68 @@
+//! `pg_logical_emit_message`.
+
+use crate::natives::{Call, Input, Native, Returns, required};
+use crate::replication::change_log::log_immediately;
+use bytes::Bytes;
+use trandb_sql_catalog::change_log::Change;
+use trandb_sql_exec::kv::{Feature, lsn};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type::{Bool, Bytea, PgLsn, Text};
+use trandb_sql_types::value::Value;
+use trandb_sql_types::value::scalars::Lsn;
+
+const TRANSACTIONAL: Input = required("transactional", Bool);
+const PREFIX: Input = required("prefix", Text);
+
+pub(crate) const NATIVES: &[Native] = &[
+    emitting(&[TRANSACTIONAL, PREFIX, required("message", Text)]),
+    emitting(&[TRANSACTIONAL, PREFIX, required("message", Bytea)]),
+];
+
+const fn emitting(inputs: &'static [Input]) -> Native {
+    Native {
+        name: "pg_logical_emit_message",
+        inputs,
+        returns: Returns::Value(PgLsn),
+        body: |call| Box::pin(emit(call)),
+    }
+}
+
+/// Returns the current LSN, because that of the message depends on its commit.
+async fn emit(call: Call<'_>) -> Result<Value> {
+    let [is_transactional, prefix, content] =
+        ["transactional", "prefix", "message"].map(|name| call.arg(name));
+    let content = match &content {
+        Value::Bytes(bytes) => Some(&bytes[..]),
+        other => other.as_text().map(str::as_bytes),
+    };
+    let Some((prefix, content)) = prefix.as_text().zip(content).filter(|_| !is_transactional.is_null())
+    else {
+        return Ok(Value::Null);
+    };
+    call.require_writable()?;
+    let session = call.session;
+    if !session.shared.database.has_feature(Feature::ChangeLog) {
+        return Err(SqlError::unsupported("pg_logical_emit_message below cluster version 12"));
+    }
+    if session.open_catalog()?.has_legacy_decoding() {
+        let message = "the publications of this database are being upgraded";
+        return Err(
+            SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Retry in a few seconds.")
+        );
+    }
+
+    let is_transactional = is_transactional.is_true();
+    let change = Change::Message {
+        is_transactional,
+        prefix: prefix.to_owned(),
+        content: Bytes::copy_from_slice(content),
+    };
+    if is_transactional {
+        session.transaction().log(None, change).await?;
+    } else {
+        // A retry of the statement would repeat it.
+        session.routines.has_committed = true;
+        log_immediately(session.require_open()?, &session.shared, change).await?;
+    }
+    Ok(Lsn(lsn::end(session.shared.replication()?.position().await?)).into())
+}

@@ -1,0 +1,22 @@
+//! Schema changes. `docs/internals/schema-changes.md` describes the design.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `ddl.rs`, `host.rs` | runs a statement of `trandb_sql_ddl` on the transaction's catalog |
+//! | `table_locks/`, `conflicts.rs` | excludes other transactions, or detects conflicts with them |
+//! | `online/`, `catalog_steps.rs` | changes that let writers continue, in separately committed steps |
+//! | `index_build.rs`, `index_load.rs` | fills an index page by page, or from a snapshot |
+//! | `materialized_views.rs`, `placement.rs` | concurrent refreshes; placement policies |
+//! | `legacy_publications.rs` | restrictions for publications that predate the change log |
+
+pub(crate) mod catalog_steps;
+pub(crate) mod conflicts;
+pub(crate) mod ddl;
+mod host;
+pub(crate) mod index_build;
+mod index_load;
+mod legacy_publications;
+mod materialized_views;
+pub(crate) mod online;
+pub(crate) mod placement;
+pub(crate) mod table_locks;

@@ -1,0 +1,420 @@
+//! The state of a connection, and the catalog and environment that its statements run with.
+
+use crate::errors::{check_cancelled, without_transaction};
+use crate::forwarding::Forwarded;
+use crate::notices::Notices;
+use crate::planning::statement_cache::StatementCache;
+use crate::replication::decoding::SessionSlots;
+use crate::routines::registry::declarations;
+use crate::routines::{Nesting, Routines, detached_session};
+use crate::schema::table_locks::Registration;
+use crate::settings::zone_of;
+use crate::statement::cursors::Cursors;
+use crate::temporary::Temporary;
+use crate::{Endpoints, Open, Prepared, Settings, Shared};
+use futures_util::future::BoxFuture;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, PoisonError};
+use trandb_memory::{Account, Charge};
+use trandb_sql_catalog::advisor::Hypotheticals;
+use trandb_sql_catalog::catalog::{Catalog, RetainedTypes};
+use trandb_sql_catalog::counters::Counts;
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::store::{Begin, TransactionList};
+use trandb_sql_exec::locks::Locks;
+use trandb_sql_exec::sequences::Given;
+use trandb_sql_expr::functions::access::role_id;
+use trandb_sql_expr::functions::names::number_of;
+use trandb_sql_expr::functions::seeded::SeededRandom;
+use trandb_sql_expr::functions::{Environment, cast};
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::zone::OwnZone;
+use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
+
+/// The transaction status of a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// No transaction is open.
+    Idle,
+    /// A transaction is open.
+    Open,
+    /// The transaction has failed, and can only be rolled back.
+    Failed,
+}
+
+/// A statement, with its position in the text.
+pub type Parsed = (Statement, Range<usize>);
+
+/// One connection's SQL session.
+pub struct Session {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) user: String,
+    pub(crate) connection: i32,
+    pub(crate) account: Account,
+    /// The memory of its custom settings, once it has had any.
+    pub(crate) settings_charge: Option<Charge>,
+    /// The addresses of its connection.
+    pub endpoints: Endpoints,
+    /// The text of the client's running statement.
+    pub(crate) query: Option<Arc<str>>,
+    pub(crate) seeded: Arc<SeededRandom>,
+    /// The current database. `None` for the built-in one.
+    pub(crate) database: Option<String>,
+    /// The channels that it listens to.
+    pub(crate) channels: BTreeSet<String>,
+    pub(crate) settings: Settings,
+    pub(crate) open: Option<Open>,
+    pub(crate) is_failed: bool,
+    pub(crate) sequence_values: Given,
+    pub(crate) locks: Locks,
+    /// None until its first table lock.
+    pub(crate) table_user: Option<Registration>,
+    /// If it builds the hidden objects of another session's statement, the transactions of that session.
+    pub(crate) building_for: Option<TransactionList>,
+    pub(crate) temporary: Temporary,
+    /// Dropped types stay defined until the client's next transaction, for variables and for results that are sent after the commit.
+    pub(crate) retained_types: Mutex<RetainedTypes>,
+    pub(crate) slots: SessionSlots,
+    pub(crate) hypothetical: Hypotheticals,
+    pub(crate) prepared: BTreeMap<String, Arc<Prepared>>,
+    pub(crate) statement_cache: StatementCache,
+    pub(crate) cursors: Cursors,
+    /// Cancels the running statement. The caller clears it before each statement.
+    pub is_cancelled: Arc<AtomicBool>,
+    pub(crate) counts: Counts,
+    /// The role of the running function, if it is not the session's.
+    pub(crate) acting: Option<Arc<Authority>>,
+    pub(crate) nesting: Nesting,
+    pub(crate) routines: Routines,
+    pub(crate) notices: Notices,
+    /// Set while it runs a statement for a session of another node.
+    pub(crate) forwarded: Option<Box<Forwarded>>,
+    /// A setting that is reported to clients has changed.
+    pub(crate) has_new_settings: bool,
+    /// Its time zone, within which it has to be polled.
+    pub zone: OwnZone,
+    /// The time zone, date order and output style that `zone` was last given.
+    zone_settings: (String, DateOrder, OutputStyle),
+}
+
+impl Session {
+    /// A new connection of a user.
+    pub fn new(shared: Arc<Shared>, user: &str, connection: i32) -> Self {
+        let mut settings = Settings::new(user);
+        settings.set_superuser(shared.database.authority().is_superuser());
+        settings.set_in_recovery(shared.database.is_in_recovery());
+        let account = shared.database.memory_account().for_session(connection);
+        Self {
+            temporary: Temporary::new(&account),
+            account,
+            settings_charge: None,
+            shared,
+            user: user.to_owned(),
+            connection,
+            endpoints: Endpoints::default(),
+            query: None,
+            seeded: Arc::default(),
+            database: None,
+            channels: BTreeSet::new(),
+            settings,
+            open: None,
+            is_failed: false,
+            sequence_values: Given::default(),
+            locks: Locks::default(),
+            table_user: None,
+            building_for: None,
+            retained_types: Mutex::default(),
+            slots: BTreeMap::new(),
+            hypothetical: Default::default(),
+            prepared: BTreeMap::new(),
+            statement_cache: Default::default(),
+            cursors: Cursors::default(),
+            is_cancelled: Arc::default(),
+            counts: Default::default(),
+            acting: None,
+            nesting: Default::default(),
+            routines: Default::default(),
+            notices: Default::default(),
+            forwarded: None,
+            has_new_settings: false,
+            zone: OwnZone::default(),
+            zone_settings: Default::default(),
+        }
+    }
+
+    /// Applies the time zone, date order and output style of the settings.
+    pub(crate) fn apply_zone_settings(&mut self) {
+        let known = self.settings.known();
+        let (zone, date_order, style) = &self.zone_settings;
+        if known.zone != *zone || known.date_order != *date_order || known.style != *style {
+            self.zone.set(zone_of(&known.zone).unwrap_or_default(), known.date_order, known.style);
+            self.zone_settings = (known.zone.clone(), known.date_order, known.style);
+        }
+    }
+
+    /// Its transaction status.
+    pub fn status(&self) -> Status {
+        match &self.open {
+            _ if self.is_failed => Status::Failed,
+            Some(open) if !open.is_implicit => Status::Open,
+            _ => Status::Idle,
+        }
+    }
+
+    /// Whether it has state that outlives a transaction, so that a pool cannot share it.
+    pub fn has_session_state(&self) -> bool {
+        self.settings.differ_from_defaults()
+            || self.seeded.is_seeded()
+            || !self.temporary.is_empty()
+            || !self.slots.is_empty()
+            || !self.cursors.by_name.is_empty()
+            || !self.hypothetical.all().is_empty()
+            || self.locks.are_held()
+    }
+
+    /// Makes `currval` and `lastval` undefined again.
+    pub fn discard_sequence_values(&mut self) {
+        self.sequence_values = Given::default();
+    }
+
+    /// Rolls back and releases all resources, after the client has disconnected.
+    pub fn end(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.roll_back().await;
+            self.locks.release_all().await;
+            self.slots.clear();
+        })
+    }
+
+    /// The node's time, in microseconds since 2000.
+    pub fn clock_time(&self) -> i64 {
+        self.shared.database.now()
+    }
+
+    /// The memory limit of a statement, in bytes.
+    pub fn bytes_max(&self) -> usize {
+        self.shared.statement_bytes_max
+    }
+
+    /// Its settings.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Takes the pending notices, each with its severity.
+    pub fn take_notices(&mut self) -> Vec<(&'static str, SqlError)> {
+        self.notices.take()
+    }
+
+    /// Whether a setting that is reported to clients has changed since the last call.
+    pub fn takes_new_settings(&mut self) -> bool {
+        self.follow_recovery();
+        std::mem::take(&mut self.has_new_settings)
+    }
+
+    /// Updates the settings that show whether the cluster is read-only.
+    pub(crate) fn follow_recovery(&mut self) {
+        self.has_new_settings |= self.settings.set_in_recovery(self.shared.database.is_in_recovery());
+    }
+
+    /// Changes a setting, as a client's startup parameters do.
+    ///
+    /// # Errors
+    /// See [`Settings::set`].
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        self.authorize_setting(name, Some(value))?;
+        self.settings.set(name, Some(value)).map(drop)?;
+        self.apply_zone_settings();
+        Ok(())
+    }
+
+    /// The modes of the open transaction, or else of the next one.
+    pub(crate) fn modes(&self) -> Begin {
+        let known = self.settings.known();
+        let next = Begin { isolation: known.isolation, read_only: known.is_read_only, ..Begin::default() };
+        self.open.as_ref().map_or(next, |open| open.begin)
+    }
+
+    pub(crate) fn environment(&self, catalog: Arc<Catalog>) -> Environment {
+        self.environment_as(self.authority(), catalog)
+    }
+
+    /// The same for a caller that has the result of [`Self::authority`] already.
+    pub(crate) fn environment_as(&self, authority: Arc<Authority>, catalog: Arc<Catalog>) -> Environment {
+        let now = self.shared.database.now();
+        let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
+        let (statement_time, rows_made) =
+            self.nesting.outermost.clone().unwrap_or_else(|| (now, Arc::default()));
+        let began = self.open.as_ref().map_or(now, |open| open.now);
+        self.zone.set_now(began);
+        self.retained_types.lock().unwrap_or_else(PoisonError::into_inner).add(&catalog);
+        Environment {
+            clock: Some(self.shared.clone()),
+            path: self.search_path(&authority, &catalog),
+            catalog,
+            user: self.user.clone(),
+            authority,
+            now: began,
+            modes: self.modes(),
+            statement_time,
+            connection: self.connection,
+            hypothetical: self.hypothetical.clone(),
+            settings: self.settings.all().clone(),
+            random: AtomicU64::new(seed),
+            seeded: Some(self.seeded.clone()),
+            pending_settings: Mutex::default(),
+            notifications: Mutex::default(),
+            rows_made,
+            frame: self.nesting.frame.clone(),
+            calls: trandb_sql_expr::functions::environment::Calls::new(detached_session, declarations()),
+            deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
+            builds: self.shared.node.builds.clone(),
+            statements: self.shared.node.statements.clone(),
+            introspection: Some(&trandb_sql_exec::system::Describer),
+            known_semantics: std::sync::OnceLock::new(),
+        }
+    }
+
+    /// The catalog as its transaction sees it.
+    pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+        match &self.open {
+            Some(open) if open.has_new_catalog || self.nesting.is_catalog_fixed => Ok(open.catalog.clone()),
+            _ => self.committed_catalog(now).await,
+        }
+    }
+
+    /// The catalog without its transaction's changes.
+    pub(crate) async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+        let catalog = self.shared.catalog(now).await?;
+        Ok(self.catalog_view(catalog))
+    }
+
+    /// The current definition of the type with this OID, if there is one.
+    ///
+    /// # Errors
+    /// The catalog cannot be read.
+    pub fn type_of(&self, oid: u32) -> BoxFuture<'_, Result<Option<Type>>> {
+        Box::pin(async move {
+            match Type::of_oid(oid) {
+                None => Ok(self.catalog(false).await?.type_of(oid)),
+                built_in => Ok(built_in),
+            }
+        })
+    }
+
+    /// Parses a parameter in text format.
+    ///
+    /// # Errors
+    /// The text is not a valid value of the type.
+    pub fn read<'f>(&'f self, text: &'f str, ty: Type) -> BoxFuture<'f, Result<Value>> {
+        Box::pin(async move {
+            if ty.is_object_number() && ty != Type::Oid {
+                let environment = self.environment(self.catalog(false).await?);
+                return number_of(text, ty, Some(&environment)).map(Value::Int);
+            }
+            if ty.element().is_some_and(Type::is_catalog_name) {
+                let environment = self.environment(self.catalog(false).await?);
+                return cast(Value::text(text), Type::Text, ty, Modifier::NONE, false, Some(&environment));
+            }
+            // `now` and `today` must not mean the time of an earlier transaction.
+            if !ty.is_text() && text.contains(['w', 'W', 'y', 'Y']) {
+                self.zone
+                    .set_now(self.open.as_ref().map_or_else(|| self.shared.database.now(), |open| open.now));
+            }
+            // Labels may have changed since the statement was prepared.
+            let current = if ty.is_user_defined() { self.type_of(ty.oid()).await? } else { None };
+            from_text(text, current.unwrap_or(ty))
+        })
+    }
+
+    /// Parses the statements of a text. Returns each with its bytes in the text.
+    ///
+    /// # Errors
+    /// `42601`.
+    pub fn parse<'f>(&'f mut self, text: &'f str) -> BoxFuture<'f, Result<Vec<Parsed>>> {
+        Box::pin(async move {
+            let mut script = trandb_sql_types::parse::script(text, &|_| false)?;
+            if !script.long_names.is_empty() {
+                // Release 7e9e899 stored long names whole.
+                let environment = self.environment(Box::pin(self.catalog(false)).await?);
+                let stored = environment.catalog.long_names();
+                script = trandb_sql_types::parse::script(text, &|name| {
+                    stored.contains(name) || role_id(name, &environment).is_ok()
+                })?;
+                let notice = |name: &String| {
+                    format!(
+                        "identifier \"{name}\" will be truncated to \"{}\"",
+                        trandb_sql_types::parse::truncated(name)
+                    )
+                };
+                self.notices.extend(script.long_names.iter().map(|name| ("NOTICE", notice(name))));
+            }
+            Ok(script.statements)
+        })
+    }
+
+    /// Marks the open transaction as failed, so that it can only be rolled back.
+    pub(crate) fn note_failure<T>(&mut self, result: Result<T>) -> Result<T> {
+        if result.is_err() && self.open.as_ref().is_some_and(|open| !open.is_implicit) {
+            self.is_failed = true;
+        }
+        result.map_err(|error| self.redacted(error))
+    }
+
+    /// The open transaction of a running statement.
+    pub(crate) fn transaction(&mut self) -> &mut Open {
+        self.open.as_mut().expect("a statement runs in a transaction")
+    }
+
+    pub(crate) fn open_catalog(&self) -> Result<Arc<Catalog>> {
+        Ok(self.require_open()?.catalog.clone())
+    }
+
+    /// The newest catalog that the session has without a request.
+    pub(crate) fn cached_catalog(&self) -> Arc<Catalog> {
+        match &self.open {
+            Some(open) if open.has_new_catalog => open.catalog.clone(),
+            _ => {
+                let committed = self.shared.copy().catalog.clone();
+                self.catalog_view(committed)
+            }
+        }
+    }
+
+    /// The environment with the open transaction's catalog.
+    pub(crate) fn current_environment(&mut self) -> Environment {
+        let catalog = self.transaction().catalog.clone();
+        self.environment(catalog)
+    }
+
+    /// An environment in which stored definitions bind whatever the user's privileges are.
+    pub(crate) fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
+        Environment { authority: Authority::internal(), ..self.environment(catalog) }
+    }
+
+    /// Between two steps of long work: ends it if the statement is cancelled.
+    pub(crate) fn check_cancelled(&self) -> Result<()> {
+        check_cancelled(&self.is_cancelled)
+    }
+
+    pub(crate) fn require_open(&self) -> Result<&Open> {
+        self.open.as_ref().ok_or_else(without_transaction)
+    }
+
+    /// The session's database within a catalog of the node, with its temporary objects.
+    pub(crate) fn catalog_view(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
+        self.temporary.with(self.shared.of_database(catalog, self.database.as_ref()))
+    }
+
+    /// A session for work in separate transactions. It has the same user, database and settings, and is cancelled with this one.
+    pub(crate) fn auxiliary(&self) -> Box<Self> {
+        let mut other = Box::new(Self::new(self.shared.clone(), &self.user, self.connection));
+        (other.database, other.settings) = (self.database.clone(), self.settings.clone());
+        other.is_cancelled = self.is_cancelled.clone();
+        other
+    }
+}

@@ -1,0 +1,250 @@
+//! Runs a client's statement, and retries it if it is a transaction of its own.
+
+use super::explain::with_waits;
+use crate::errors::failed;
+use crate::planning::Planned;
+use crate::planning::explain_options::analyzed;
+use crate::{Answer, Prepared, Receiver, Session};
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use trandb_sql_catalog::counters::Event;
+use trandb_sql_catalog::store::ReadScope;
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
+use trandb_sql_types::parse::ast::{Statement, Transaction};
+use trandb_sql_types::value::Value;
+
+/// The limit on retries of an autocommit statement after conflicts.
+const RUNS_MAX: usize = 1000;
+
+/// The client is warned if a statement is repeated after so long, and gets the error instead after the second time.
+const WARNED_AFTER: Duration = Duration::from_secs(5);
+const REPEATED_WITHIN: Duration = Duration::from_secs(60);
+
+/// The SQLSTATE for data that a snapshot needs and that is no longer stored.
+const SNAPSHOT_TOO_OLD: &str = "72000";
+
+/// Doubled for each attempt, this is the pause of a schema change that has lost a deadlock.
+const DEADLOCK_PAUSE_MICROS: u64 = 50_000;
+
+impl Session {
+    /// Runs a statement. With `is_autocommit`, it is a transaction of its own unless a block is open. A `receiver` gets the first rows of a
+    /// large result.
+    ///
+    /// # Errors
+    /// The statement's error. An open transaction block has then failed.
+    pub fn execute<'f, 'r: 'f>(
+        &'f mut self,
+        prepared: &'f Prepared,
+        params: &'f [Value],
+        is_autocommit: bool,
+        receiver: Option<&'f mut (dyn Receiver + 'r)>,
+    ) -> BoxFuture<'f, Result<Answer>> {
+        let mut receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
+        Box::pin(async move {
+            self.apply_zone_settings();
+            self.follow_recovery();
+            self.follow_renamed_roles();
+            let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
+            // These apply to the rest of the client's message.
+            if !is_autocommit
+                && self.open.is_none()
+                && matches!(
+                    statement,
+                    Statement::Set { is_local: true, .. } | Statement::Transaction(Transaction::SetModes(_))
+                )
+            {
+                Box::pin(self.begin(None, None, true, None)).await?;
+            }
+            let is_outermost = !self.is_nested();
+            if is_outermost {
+                self.query.clone_from(&prepared.source);
+            }
+            let settings = self.open.is_some().then(|| self.settings.all().clone());
+            let controlled = match statement {
+                Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
+                Statement::Fetch { cursor, direction, returns_rows }
+                    if self.acting.is_none() && !self.is_failed =>
+                {
+                    Some(Box::pin(self.fetch(&cursor.name, *direction, *returns_rows, receiver.take())).await)
+                }
+                _ => Box::pin(self.control(statement, prepared)).await,
+            };
+            let result = match controlled {
+                Some(result) => result,
+                None if self.is_failed => Err(failed()),
+                None if analyzed(statement).is_some() => {
+                    let database = self.shared.database.clone();
+                    let node = self.forwarded.as_ref().map(|forwarded| forwarded.node);
+                    let work =
+                        Box::pin(self.in_transaction(prepared, statement, params, is_autocommit, None));
+                    with_waits(database, statement, node, work).await
+                }
+                None => self.in_transaction(prepared, statement, params, is_autocommit, receiver).await,
+            };
+            let result = match result {
+                Err(error) if self.open.as_ref().is_some_and(|open| open.is_implicit) => {
+                    self.roll_back().await;
+                    Err(error)
+                }
+                Err(error) => {
+                    self.release_failed().await;
+                    Err(error)
+                }
+                other => other,
+            };
+            self.apply_zone_settings();
+            self.routines.environments.clear();
+            if is_outermost
+                && let Some(giving_back) =
+                    self.shared.sequences.end_statement(&mut self.sequence_values, &*self.shared.database)
+            {
+                giving_back.await;
+            }
+            self.query.take_if(|_| is_outermost);
+            // Within a block, a plain statement can change the role only through the settings.
+            let is_plain =
+                matches!(statement, Statement::Query(_) | Statement::Dml(_)) && self.open.is_some();
+            if !is_plain || settings.is_none_or(|before| !Arc::ptr_eq(&before, self.settings.all())) {
+                self.follow_role();
+            }
+            self.note_failure(result)
+        })
+    }
+
+    pub(super) async fn in_transaction(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+        is_autocommit: bool,
+        mut receiver: Option<&mut dyn Receiver>,
+    ) -> Result<Answer> {
+        let may_repeat = is_autocommit && self.open.is_none();
+        if !self.is_nested() {
+            (self.nesting.may_commit, self.routines.has_committed) = (may_repeat, false);
+        }
+        if may_repeat {
+            self.locks.begin_statement();
+        }
+        let mut notices = self.notices.len();
+        for run in 1.. {
+            if self.open.is_none() {
+                let scope =
+                    if may_repeat && run == 1 { self.read_scope(prepared, statement).await? } else { None };
+                self.begin(None, None, true, scope).await?;
+                if may_repeat && run == 1 && scope.is_none() && self.settings.known().staleness.is_some() {
+                    Box::pin(self.make_query_stale(prepared, statement)).await?;
+                }
+                if let Some(open) = self.open.as_mut().filter(|_| may_repeat) {
+                    open.store.has_one_statement();
+                }
+            }
+            let (mut taken, began) = (0, self.open.as_ref().map_or(0, |open| open.now));
+            let receiver =
+                receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
+            let result = self.run(prepared, statement, params, receiver).await;
+            let result = result.map_err(|error| self.as_snapshot_too_old(error));
+            if result.as_ref().is_err_and(|error| error.state() == state::DEADLOCK_DETECTED)
+                && !self.is_nested()
+            {
+                self.count_event(Event::Deadlock);
+            }
+            let result = match trandb_sql_types::budget::check_refused().and(result) {
+                Ok(answer) if is_autocommit && !matches!(answer, Answer::CopyIn(_)) => {
+                    match self.secure_result(&answer).await {
+                        Ok(()) => self.end_implicit().await.map(|()| answer),
+                        Err(error) => Err(error),
+                    }
+                }
+                other => other,
+            };
+            match result {
+                Err(error)
+                    if may_repeat
+                        // The origin of a forwarded statement retries it, because it must know each transaction ID.
+                        && self.forwarded.is_none()
+                        && taken == 0
+                        && !self.routines.has_committed
+                        && (error.is_retryable() || self.is_stale_write(&error))
+                        && self.locks.permit_retry(&error)
+                        && run < RUNS_MAX
+                        && !self.is_cancelled.load(Ordering::Relaxed) =>
+                {
+                    self.roll_back().await;
+                    self.notices.truncate(notices);
+                    let took = Duration::from_micros(u64::try_from(self.clock_time() - began).unwrap_or(0));
+                    let is_deadlock = error.state() == state::DEADLOCK_DETECTED;
+                    self.permit_repeat(took, error)?;
+                    notices = self.notices.len();
+                    if is_deadlock && matches!(statement, Statement::Ddl(_)) {
+                        // The winner needs several requests for its table locks, and must get them first.
+                        self.shared.database.sleep(DEADLOCK_PAUSE_MICROS << run.min(4)).await;
+                    }
+                    if run > 1 {
+                        // A table may have been rewritten into another keyspace.
+                        self.shared.catalog(true).await?;
+                    }
+                }
+                Err(error) if may_repeat => {
+                    let would_repeat = error.is_retryable() && self.is_cancelled.load(Ordering::Relaxed);
+                    return Err(if would_repeat { SqlError::canceled() } else { error });
+                }
+                other => return other,
+            }
+        }
+        unreachable!("the loop ends with an answer")
+    }
+
+    /// Warns the client that a statement starts over, if it has run for long.
+    pub fn warn_of_repeat(&mut self, took: Duration, reason: &str) {
+        if took >= WARNED_AFTER {
+            self.notices.push((
+                "WARNING",
+                format!("the statement was restarted after {} s: {reason}", took.as_secs()),
+            ));
+        }
+    }
+
+    /// Precedes the repetition of a statement that has failed with a transient error.
+    ///
+    /// # Errors
+    /// That error, if the statement has run for so long that its client should decide.
+    pub fn permit_repeat(&mut self, took: Duration, error: SqlError) -> Result<()> {
+        if took >= REPEATED_WITHIN {
+            return Err(error.hint("A statement that has run for a minute is not retried automatically."));
+        }
+        self.warn_of_repeat(took, &error.fields().message);
+        Ok(())
+    }
+
+    /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.
+    /// A stale read has the current catalog, and its retry gets a later snapshot.
+    fn as_snapshot_too_old(&self, error: SqlError) -> SqlError {
+        // The coordinator may also have ended the transaction, for example during a long failover.
+        let is_transient = error.is(SqlReason::Aborted);
+        if !error.is_retryable()
+            || is_transient
+            || self.open.as_ref().is_none_or(|open| !open.catalog.is_past())
+        {
+            return error;
+        }
+        SqlError::new(SNAPSHOT_TOO_OLD, "snapshot too old: the data as of that time is no longer stored")
+            .detail(error.fields().message.clone())
+            .hint("A table has no history from before it was truncated, rewritten or dropped.")
+    }
+
+    /// The read scope of an autocommit query, or `None` if the statement does more than read.
+    async fn read_scope(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<ReadScope>> {
+        if !matches!(analyzed(statement).unwrap_or(statement), Statement::Query(_)) {
+            return Ok(None);
+        }
+        let catalog = self.catalog(false).await?;
+        let plans = self.planned(prepared, &catalog, false)?;
+        Ok(match &*plans.generic {
+            Planned::Query(query) => *plans.read_scope.get_or_init(|| query.plan.once()),
+            _ => None,
+        })
+    }
+}

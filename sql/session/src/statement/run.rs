@@ -1,0 +1,456 @@
+//! Runs queries and the statements that change rows.
+
+use super::cursors::CursorQuery;
+use crate::answer::Outcome;
+use crate::errors::{read_only_transaction, without_transaction};
+use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, note_writes};
+use crate::planning::demand::{Demand, Prefix};
+use crate::planning::{Planned, Plans, Summary};
+use crate::schema::table_locks::weak::use_planned;
+use crate::{Answer, Prepared, Receiver, Session};
+use std::sync::{Arc, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY};
+use trandb_sql_catalog::store::{CATALOG, ReadScope};
+use trandb_sql_exec::exec::dml::{Changed, lock_single_row, run};
+use trandb_sql_exec::exec::{Exec, Operator, Outer, SingleRowQuery};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::variables::TransitionTables;
+use trandb_sql_expr::plan::{Change, ChangeKind};
+use trandb_sql_planner::bind::{Field, Query};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::value::{Row, Value, weight};
+
+/// The result size from which rows are streamed during execution. A smaller result is buffered, so its statement can be retried.
+pub(crate) const STREAMED_FROM: usize = 4 << 20;
+
+/// A statement that has its snapshot and its plan.
+struct Ready {
+    plans: Arc<Plans>,
+    /// The plan of this execution.
+    planned: Arc<Planned>,
+    environment: Arc<Environment>,
+}
+
+/// The result of a plan.
+struct Executed {
+    /// None for a change without `RETURNING`.
+    rows: Option<Vec<Row>>,
+    /// The number of rows that it has returned or changed.
+    count: u64,
+    /// The rows before `rows`, which a [`Receiver`] has taken.
+    taken: u64,
+    /// The rest of a query whose rows were not all demanded.
+    suspended: Option<Box<CursorQuery>>,
+}
+
+fn command_tag(planned: &Planned, count: u64) -> String {
+    let command = match planned {
+        Planned::Change(change, _) => match change.kind {
+            ChangeKind::Insert { .. } => "INSERT 0 ",
+            ChangeKind::Update { .. } => "UPDATE ",
+            ChangeKind::Delete { .. } => "DELETE ",
+            ChangeKind::Merge { .. } => "MERGE ",
+        },
+        _ => "SELECT ",
+    };
+    match count {
+        1 => [command, "1"].concat(),
+        _ => format!("{command}{count}"),
+    }
+}
+
+impl Session {
+    /// Runs a statement in the transaction that is open.
+    pub(crate) async fn run(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+        receiver: Option<(&mut dyn Receiver, &mut u64)>,
+    ) -> Result<Answer> {
+        if !matches!(statement, Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_)) {
+            self.sequence_values.expire_reserves();
+            return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
+        }
+        let mut ready = self.plan_and_lock(prepared, statement, params).await?;
+        let Executed { rows, count, taken, suspended } =
+            self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
+
+        let tag = command_tag(&ready.planned, count);
+        let Some(rows) = rows else { return Ok(Answer::Done(tag)) };
+        let fields = ready.planned.fields().to_vec();
+        if let Statement::Declare(declared) = statement {
+            let opened = (fields, rows, suspended);
+            return Box::pin(self.declare(declared, prepared.full_text(), opened, ready.environment)).await;
+        }
+        self.routines.suspended = suspended;
+        let names = ready.plans.summary.shows_names.then_some(ready.environment);
+        Ok(Answer::Rows { fields, rows, tag, names, taken })
+    }
+
+    /// The same for a function's query or change, which needs no command tag.
+    pub(crate) async fn run_in_function(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<Outcome> {
+        let mut ready = self.plan_and_lock(prepared, statement, params).await?;
+        let executed = self.run_ready(&mut ready, prepared, statement, params, None).await?;
+        self.routines.suspended = executed.suspended;
+        Ok(Outcome {
+            rows: executed.rows.map(|rows| (ready.plans.shared_fields(), rows)),
+            count: Some(executed.count),
+            is_change: matches!(statement, Statement::Dml(_)),
+        })
+    }
+
+    /// Begins a statement, whose first read takes its snapshot. Returns its catalog, and whether cached plans do not apply to that.
+    pub(super) async fn start_statement(
+        &mut self,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<(Arc<Catalog>, bool)> {
+        if self.may_become_stale() {
+            Box::pin(self.become_stale()).await?;
+        }
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        open.store.lock_timeout = self.settings.known().lock_timeout;
+        let catalog = self.next_catalog().await?;
+        self.begin_statement().await?;
+        self.locate_cursor_row(statement, params)?;
+        Ok(match self.without_later_indexes(&catalog) {
+            Some(usable) => (usable, true),
+            None => (catalog, self.transaction().has_new_catalog),
+        })
+    }
+
+    /// Before a statement starts again after a wait for a table lock. If it is the first one, the transaction has not read anything.
+    pub(super) fn restart_statement(&mut self, is_first: bool) {
+        self.transaction().first_catalog.take_if(|_| is_first);
+    }
+
+    /// Plans a statement, and takes its table locks.
+    async fn plan_and_lock(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<Ready> {
+        let is_first = self.open.as_ref().is_some_and(|open| !open.has_run);
+        loop {
+            let ready = self.plan_statement(prepared, statement, params).await?;
+            if !use_planned(self, &ready.plans, &ready.planned, &ready.environment.catalog).await? {
+                return Ok(ready);
+            }
+            self.restart_statement(is_first);
+        }
+    }
+
+    async fn plan_statement(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+    ) -> Result<Ready> {
+        // The one-time report of lost locks must not keep their release from running. Commits check them anyway.
+        if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
+            drop(Box::pin(self.locks.verify(&*self.shared.database)).await);
+        }
+        let (catalog, is_new) = self.start_statement(statement, params).await?;
+        self.require_origin_catalog(catalog.version)?;
+        if let Statement::Declare(declared) = statement {
+            self.check_declaration(declared)?;
+        }
+        let authority = self.authority();
+        let plans = self.planned_as(&authority, prepared, &catalog, is_new)?;
+
+        // A watched statement may be bound again, with the variables in its own environment.
+        let shares_environment =
+            self.is_nested() && !is_new && plans.watch.is_none() && self.nesting.frame.cursor_row.is_none();
+        let environment = match shares_environment {
+            true => self.function_environment(authority, catalog),
+            false => Arc::new(self.environment_as(authority, catalog)),
+        };
+        let planned = self.plan_for(&plans, params, &environment)?;
+        if !Arc::ptr_eq(&planned, &plans.generic) {
+            let optimizer = self.watched_optimizer(&environment);
+            prepared.set_estimated_rows(planned.estimated_rows(&plans.summary, &optimizer));
+        }
+        Ok(Ready { plans, planned, environment })
+    }
+
+    async fn run_ready(
+        &mut self,
+        ready: &mut Ready,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+        receiver: Option<(&mut dyn Receiver, &mut u64)>,
+    ) -> Result<Executed> {
+        let (plans, environment) = (&*ready.plans, &ready.environment);
+        let summary = &plans.summary;
+        if summary.reads_tables {
+            self.sequence_values.expire_reserves();
+        } else if let Some(open) = self
+            .open
+            .as_mut()
+            .filter(|open| open.store.has_single_snapshot() && !open.store.is_single_statement())
+        {
+            // No read will take the transaction's snapshot.
+            open.store.observe(&CATALOG.into()).await?;
+        }
+        let execution = Execution { prepared, plans, params, environment };
+        let watched = match plans.watch {
+            Some(_) => Some(Box::pin(begin_watched(self, execution, &mut ready.planned)).await?),
+            None => None,
+        };
+        if environment.catalog.has_routines() || plans.calls_native {
+            self.describe_statement(summary.targets.clone(), summary.reads_tables, plans.calls_stable);
+        }
+
+        if let Planned::Query(query) = &*plans.generic
+            && !self.nesting.is_read_only
+            && Arc::ptr_eq(&ready.planned, &plans.generic)
+            && *plans.read_scope.get_or_init(|| query.plan.once()) == Some(ReadScope::Key)
+        {
+            self.transaction().store.views.current.reads_one_key = true;
+        }
+
+        let executed = match &*ready.planned {
+            Planned::Query(query) => self.run_query((query, ready), statement, params, receiver).await,
+            Planned::Change(change, _) => {
+                let receiver = receiver.map(|(receiver, taken)| (receiver, taken, ready.planned.fields()));
+                self.run_change((change, summary), statement, params, environment, receiver).await
+            }
+            Planned::Other => Err(SqlError::internal("a statement has no plan")),
+        };
+        if let (Some(watched), Ok(Executed { suspended: None, .. })) = (watched, &executed) {
+            end_watched(self, execution, watched, &ready.planned);
+        }
+        self.end_statement();
+        executed
+    }
+
+    /// Updates the transaction's catalog for the next statement.
+    pub(crate) async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
+        if let Some(catalog) = self.nesting.cursor_catalog.as_ref().filter(|_| self.nesting.is_read_only) {
+            return Ok(catalog.clone());
+        }
+        if !self.nesting.is_catalog_fixed {
+            self.transaction().catalog = self.statement_catalog().await?;
+            let (is_nested, open) = (self.is_nested(), self.transaction());
+            open.store.catalog.take_if(|known| !is_nested && !Arc::ptr_eq(known, &open.written_by));
+            open.store.catalog.get_or_insert_with(|| open.written_by.clone());
+        }
+        Ok(self.transaction().catalog.clone())
+    }
+
+    /// Takes a new snapshot, unless the statement shares that of its function's caller.
+    pub(crate) async fn begin_statement(&mut self) -> Result<()> {
+        self.nesting.targets = None;
+        if !self.is_nested() {
+            self.sequence_values.discard_reserves();
+        }
+        self.transaction().has_run = true;
+        if !self.nesting.is_read_only {
+            self.transaction().store.begin_statement();
+        }
+        Ok(())
+    }
+
+    /// Records what the functions that a statement calls must not disturb.
+    pub(crate) fn describe_statement(&mut self, targets: Arc<[ObjectId]>, reads: bool, calls_stable: bool) {
+        self.nesting.targets = Some(targets);
+        if !self.nesting.is_read_only {
+            let view = &mut self.transaction().store.views.current;
+            (view.reads_nothing, view.hides_own_writes) = (!reads && !calls_stable, calls_stable);
+        }
+    }
+
+    pub(crate) fn end_statement(&mut self) {
+        self.nesting.targets = None;
+        if !self.nesting.is_read_only {
+            self.transaction().store.views.reset();
+        }
+    }
+
+    /// How much of a query its statement runs, unless that is all.
+    fn prefix_of(&self, query: &Query, statement: &Statement) -> Option<Prefix> {
+        let rows = match (statement, self.nesting.demand) {
+            (Statement::Declare(_), _) | (_, Demand::Cursor) => 0,
+            (_, Demand::All | Demand::First(_)) => return None,
+            _ if SingleRowQuery::of(&query.plan).is_some() => return None,
+            (_, Demand::Portal(prefix)) => return Some(prefix),
+            (_, Demand::Loop) => self.loop_rows(query.plan.is_volatile(), true),
+        };
+        Some(Prefix { rows, is_final: false })
+    }
+
+    async fn run_query(
+        &mut self,
+        (query, Ready { plans, planned, environment }): (&Query, &Ready),
+        statement: &Statement,
+        params: &[Value],
+        receiver: Option<(&mut dyn Receiver, &mut u64)>,
+    ) -> Result<Executed> {
+        let summary = &plans.summary;
+        let changes = summary.has_nested_changes;
+        if (self.is_nested() || environment.modes.read_only) && (changes || summary.locks_rows) {
+            self.refuse_read_only(statement)?;
+        }
+        if let Some(prefix) = self.prefix_of(query, statement).filter(|_| !changes) {
+            let (rows, suspended) =
+                Box::pin(self.run_prefix(planned.clone(), environment, params, prefix)).await?;
+            self.apply_side_effects(environment).await?;
+            return Ok(Executed { count: rows.len() as u64, rows: Some(rows), taken: 0, suspended });
+        }
+
+        let mut exec = self.exec(environment, params);
+        let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
+        let locked = match summary.locks_rows {
+            true => Box::pin(lock_single_row(&query.plan, &mut exec)).await?,
+            false => None,
+        };
+        let (rows, taken) = match (locked, SingleRowQuery::of(&query.plan), receiver) {
+            (Some(rows), ..) => (rows, 0),
+            (None, Some(single), _) => (single.run(&mut exec).await?, 0),
+            (None, None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
+            (None, None, Some((receiver, taken))) => {
+                let names = summary.shows_names.then_some(&**environment);
+                (Box::pin(stream_rows(&mut exec, query, names, receiver, taken)).await?, *taken)
+            }
+        };
+        self.apply_side_effects(environment).await?;
+        Ok(Executed { count: taken + rows.len() as u64, rows: Some(rows), taken, suspended: None })
+    }
+
+    async fn run_change(
+        &mut self,
+        (change, summary): (&Change, &Summary),
+        statement: &Statement,
+        params: &[Value],
+        environment: &Environment,
+        receiver: Option<(&mut dyn Receiver, &mut u64, &[Field])>,
+    ) -> Result<Executed> {
+        let is_temporary =
+            change.table.schema == TEMPORARY && environment.catalog.table(change.table.id).is_some();
+        match is_temporary && !summary.has_nested_changes && !summary.locks_rows {
+            true => self.refuse_nested_write(statement)?,
+            false => self.refuse_read_only(statement)?,
+        }
+        let mut exec = self.exec(environment, params);
+        let mut changed = run(change, &mut exec).await?;
+        let (rows, taken) = match changed.take_rows() {
+            Some(rows) => (rows, 0),
+            None => {
+                let names = summary.shows_names.then_some(environment);
+                Box::pin(read_returned(&mut exec, &mut changed, names, receiver)).await?
+            }
+        };
+        drop(exec);
+        self.apply_side_effects(environment).await?;
+        note_writes(self, change, changed.count, environment);
+
+        let rows = change.returning.is_some().then_some(rows);
+        Ok(Executed { rows, count: changed.count, taken, suspended: None })
+    }
+
+    /// Applies the statement's pending `set_config` and `pg_notify` calls.
+    pub(crate) async fn apply_side_effects(&mut self, environment: &Environment) -> Result<()> {
+        let pending_settings =
+            std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
+        for (name, value, is_local) in pending_settings {
+            self.refuse_if_restricted("set_config")?;
+            self.change_setting(&name, value.as_deref(), is_local)?;
+        }
+        let notifications =
+            std::mem::take(&mut *environment.notifications.lock().unwrap_or_else(PoisonError::into_inner));
+        if notifications.is_empty() { Ok(()) } else { Box::pin(self.notify(notifications)).await }
+    }
+
+    fn refuse_nested_write(&self, statement: &Statement) -> Result<()> {
+        if self.is_nested() && self.acting.is_some() {
+            self.refuse_if_restricted(&statement.command())?;
+        }
+        if self.nesting.forbids_writes {
+            return Err(SqlError::unsupported("a function that writes during a schema change"));
+        }
+        if self.nesting.is_read_only {
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "a non-volatile function cannot modify or lock rows",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn refuse_read_only(&self, statement: &Statement) -> Result<()> {
+        self.refuse_nested_write(statement)?;
+        if self.open.as_ref().is_some_and(|open| open.begin.read_only) {
+            return Err(read_only_transaction(&statement.command()));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn exec<'a>(&'a mut self, environment: &'a Environment, params: &'a [Value]) -> Exec<'a> {
+        let (database, sequences) = (self.shared.database.clone(), self.shared.sequences.clone());
+        let (locks, is_cancelled) = (self.locks.clone(), self.is_cancelled.clone());
+        let memory_max = self.shared.statement_bytes_max.saturating_sub(self.nesting.memory);
+        let mut exec =
+            Exec::new(self, database, environment, params, sequences, locks, is_cancelled, memory_max);
+        for (position, (_, rows)) in
+            environment.frame.transitions.iter().flat_map(|all| &all.tables).enumerate()
+        {
+            exec.share_rows(TransitionTables::id(position), rows.clone());
+        }
+        exec
+    }
+}
+
+/// Reads the rows of `RETURNING` from disk. Returns them if there is no receiver, and otherwise the number that it has taken.
+async fn read_returned(
+    exec: &mut Exec<'_>,
+    changed: &mut Changed,
+    names: Option<&Environment>,
+    receiver: Option<(&mut dyn Receiver, &mut u64, &[Field])>,
+) -> Result<(Vec<Row>, u64)> {
+    let Some((receiver, taken, fields)) = receiver else {
+        let mut all = Vec::new();
+        while let Some(mut rows) = changed.next_spilled(exec).await? {
+            exec.charge(weight(&rows))?;
+            all.append(&mut rows);
+        }
+        return Ok((all, 0));
+    };
+    while let Some(rows) = changed.next_spilled(exec).await? {
+        *taken += rows.len() as u64;
+        receiver.take(fields, rows, names).await?;
+    }
+    Ok((Vec::new(), *taken))
+}
+
+/// Runs a query, and streams its rows once they are numerous. Returns the remaining rows.
+pub(super) async fn stream_rows(
+    exec: &mut Exec<'_>,
+    query: &Query,
+    names: Option<&Environment>,
+    receiver: &mut dyn Receiver,
+    taken: &mut u64,
+) -> Result<Vec<Row>> {
+    let mut running = Operator::new(&query.plan, Outer::default());
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    while let Some(mut more) = running.next(exec).await? {
+        let weight = weight(&more);
+        exec.charge(weight)?;
+        bytes += weight;
+        rows.append(&mut more);
+        if bytes >= STREAMED_FROM.min(exec.spill_bytes() / 2) {
+            *taken += rows.len() as u64;
+            receiver.take(&query.fields, std::mem::take(&mut rows), names).await?;
+            exec.release(std::mem::take(&mut bytes));
+        }
+    }
+    Ok(rows)
+}

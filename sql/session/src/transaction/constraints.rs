@@ -1,0 +1,159 @@
+//! `SET CONSTRAINTS`, the deferred checks before a commit, and errors for keys that another transaction has inserted first.
+
+use super::ingest::mark_ingested_tables;
+use crate::schema::table_locks::Wait;
+use crate::schema::table_locks::weak::{lock_written_tables, require_table_locks};
+use crate::{Answer, Open, Session, Shared, Status};
+use trandb_sql_catalog::catalog::{Catalog, Deferral, Object, ObjectId, Table};
+use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
+use trandb_sql_exec::exec::Exec;
+use trandb_sql_exec::exec::dml::check_deferred;
+use trandb_sql_exec::kv::Key;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::QualifiedName;
+
+/// Returns the OIDs of the constraints of a name, with their clones in partitions.
+fn constraints_named(name: &QualifiedName, catalog: &Catalog) -> Result<Vec<ObjectId>> {
+    let (schema, name) =
+        (catalog.object_name(name)?.schema.map(|schema| catalog.schema(&schema)), name.name());
+    let (mut found, mut exists) = (Vec::new(), false);
+    let tables = catalog.with_name(name, None).into_iter().filter_map(Object::as_table);
+    for table in tables.filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
+        let Some((id, _, deferral, _)) = constraints(table).find(|(_, known, ..)| *known == name) else {
+            continue;
+        };
+        exists = true;
+        found.extend((deferral != Deferral::Never).then_some(id));
+        for (id, .., parent) in catalog.descendants(table.id).into_iter().flat_map(|table| constraints(table))
+        {
+            found.extend(parent.filter(|parent| found.contains(parent)).and(Some(id)));
+        }
+    }
+    match (exists, found.is_empty()) {
+        (false, _) => {
+            Err(SqlError::new(state::UNDEFINED_OBJECT, format!("constraint \"{name}\" does not exist")))
+        }
+        (_, true) => {
+            Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable")))
+        }
+        _ => Ok(found),
+    }
+}
+
+/// The OID, name and deferral of each constraint, and the constraint that it is a clone of.
+fn constraints(table: &Table) -> impl Iterator<Item = (ObjectId, &str, Deferral, Option<ObjectId>)> {
+    let keys = table.foreign_keys.iter().map(|key| (key.id, &*key.name, key.deferral, key.parent));
+    let indexes = table
+        .all_indexes()
+        .filter(|index| index.is_constraint)
+        .map(|index| (index.id, &*index.name, index.deferral, index.parent));
+    let triggers = table
+        .triggers
+        .iter()
+        .filter_map(|trigger| Some((trigger.id, &*trigger.name, trigger.deferral?, trigger.parent)));
+    keys.chain(indexes)
+        .chain(triggers)
+        .chain(table.checks.iter().map(|check| (check.id, &*check.name, Deferral::Never, None)))
+}
+
+impl Session {
+    /// `SET CONSTRAINTS`. No names stand for `ALL`.
+    pub(crate) async fn set_constraints(&mut self, names: &[QualifiedName], waits: bool) -> Result<Answer> {
+        let done = Ok(Answer::Done("SET CONSTRAINTS".to_owned()));
+        if self.status() == Status::Idle && !self.is_nested() {
+            let warning = "SET CONSTRAINTS can only be used in transaction blocks";
+            self.notices.push(("WARNING", warning.to_owned()));
+            return done;
+        }
+        let catalog = self.catalog(false).await?;
+        let mut keys: Vec<ObjectId> = Vec::with_capacity(names.len());
+        for name in names {
+            keys.extend(constraints_named(name, &catalog)?);
+        }
+        if let Some(open) = &self.open {
+            open.deferred.set(Some(&*keys).filter(|keys| !keys.is_empty()), waits);
+        }
+        if !waits {
+            self.fire_deferred_triggers(false).await?;
+            self.run_deferred_checks(false).await?;
+        }
+        done
+    }
+
+    /// Checks before a commit that all foreign keys hold, and that the rows agree with the catalog.
+    pub(super) async fn check_for_commit(&mut self) -> Result<()> {
+        let Some(open) = &self.open else { return Ok(()) };
+        if !open.writes() && open.deferred.is_empty() {
+            let held = &open.store.locks.tables;
+            if held.is_empty() {
+                return Ok(());
+            }
+            let is_holder = held.grants().any(|grant| grant.token.is_some());
+            let catalog = self.shared.catalog(is_holder).await?;
+            return require_table_locks(self.require_open()?, &catalog);
+        }
+        if self.open.as_ref().is_some_and(Open::changes_schema) {
+            Box::pin(mark_ingested_tables(self.transaction())).await?;
+            Box::pin(self.lock_catalog()).await?;
+        }
+
+        // Deferred checks may wait for locks, and a catalog that arrives meanwhile may defer more.
+        let mut checked_by = None;
+        loop {
+            self.lease_catalog().await?;
+            let waiting = self.open.as_ref().filter(|open| !open.deferred.is_empty());
+            let version = waiting.map(|open| open.written_by.version);
+            if version.is_none() || version == checked_by {
+                break;
+            }
+            checked_by = version;
+            self.run_deferred_checks(true).await?;
+        }
+        let catalog = self.transaction().written_by.clone();
+        if !catalog.access.table_locks.is_empty() {
+            lock_written_tables(self, Wait::AtCommit).await?;
+        }
+        require_table_locks(self.require_open()?, &catalog)?;
+
+        if self.locks.are_held() {
+            Box::pin(self.locks.require_held(&*self.shared.database)).await?;
+        }
+        let Some(open) = &mut self.open else { return Ok(()) };
+        open.store.require_advisory_locks().await?;
+        if open.changes_schema() {
+            Box::pin(self.write_catalog()).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_deferred_checks(&mut self, all: bool) -> Result<()> {
+        match &mut self.open {
+            Some(open) if !open.deferred.is_empty() => open.store.begin_statement(),
+            _ => return Ok(()),
+        }
+        let catalog = self.statement_catalog().await?;
+        let catalog = self.without_later_indexes(&catalog).unwrap_or(catalog);
+        let environment = self.environment(catalog);
+        let mut exec: Exec<'_> = self.exec(&environment, &[]);
+        check_deferred(&mut exec, all).await
+    }
+}
+
+/// Converts a commit's conflict into PostgreSQL's unique violation if both transactions have inserted the same key.
+pub(super) async fn explain_conflict(
+    shared: &Shared,
+    error: SqlError,
+    new: Vec<(Key, DuplicateError)>,
+) -> SqlError {
+    if error.state() != state::SERIALIZATION_FAILURE || new.is_empty() {
+        return error;
+    }
+    let begin = Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() };
+    let Ok(mut store) = shared.database.begin(begin).await else { return error };
+    for ((keyspace, key), taken) in new {
+        if let Ok(Some(_)) = store.get(&keyspace, key, ReadMode::Snapshot).await {
+            return taken();
+        }
+    }
+    error
+}

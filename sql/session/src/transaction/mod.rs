@@ -1,0 +1,22 @@
+//! The life of a transaction. Its state is [`Open`](crate::open_transaction::Open).
+//!
+//! | file | contents |
+//! |---|---|
+//! | `begin.rs`, `snapshots.rs`, `stale_reads.rs` | its start, and the choice of its snapshot |
+//! | `savepoints.rs` | partial rollbacks |
+//! | `concurrent_ddl.rs` | follows the schema changes of other transactions |
+//! | `catalog_changes.rs`, `ingest.rs` | merges and writes its own changes of the catalog |
+//! | `constraints.rs`, `triggers.rs`, `notifications.rs` | the work that is deferred to its commit |
+//! | `commit.rs` | commit, failure and rollback |
+
+mod begin;
+mod catalog_changes;
+mod commit;
+mod concurrent_ddl;
+mod constraints;
+mod ingest;
+pub(crate) mod notifications;
+pub(crate) mod savepoints;
+mod snapshots;
+mod stale_reads;
+mod triggers;
