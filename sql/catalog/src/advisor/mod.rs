@@ -1,7 +1,7 @@
 //! The index advisor's observations and decisions. Nothing here reads a clock or makes a request.
 //!
 //! ```text
-//! sessions ─▶ Workload of a node ─▶ Report ─merge─▶ recommendations ─▶ next action ─▶ session::advisor
+//! sessions ─▶ Workload of a node ─▶ Report ─merge─▶ recommendations ─▶ next action ─▶ session::jobs::advisor
 //! ```
 //!
 //! See `docs/internals/automatic-indexes.md`.

@@ -7,7 +7,7 @@
 //! | `bind/privileges.rs`, `bind/policies.rs` | the relations, columns and rows that a query reads, locks or modifies |
 //! | `exec/subplan.rs` | sequence functions, whose argument is known only at run time |
 //! | `ddl/access/` | schema changes, and statements about roles and privileges |
-//! | `session/authorize.rs`, `session/identity.rs` | `ANALYZE`, error details, connections and `SET ROLE` |
+//! | `session/access/redaction.rs`, `session/access/identity.rs` | `ANALYZE`, error details, connections and `SET ROLE` |
 //!
 //! Privileges are stored in the catalog. Below cluster version 6 the cluster stored them, and those stay valid until they are revoked.
 

@@ -1,6 +1,6 @@
 //! `CREATE INDEX`, and indexing the existing rows.
 //!
-//! The statement fills it under a table lock, unless it runs online. `session::building` then takes the index through its states.
+//! The statement fills it under a table lock, unless it runs online. `session::schema::index_build` then takes the index through its states.
 
 mod automatic;
 mod backfill;
