@@ -14,7 +14,7 @@ use crate::settings::Changes;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// A statement whose text or parameters are larger is bulk work, and is not forwarded.

@@ -4,8 +4,8 @@ use super::actions::run_job;
 use super::alter::{alter_job, delete_job};
 use super::policies::{add, remove};
 use crate::natives::{Input, Native, Returns, optional, required};
-use trandb_sql_catalog::catalog::jobs::JobKind::{Compression, Refresh, Retention};
-use trandb_sql_types::types::Type::{
+use trandb_sql_catalog::definitions::jobs::JobKind::{Compression, Refresh, Retention};
+use trandb_sql_types::data_types::Type::{
     Any, Bool, Int4, Interval, Jsonb, Regclass, Regproc, Text, Timestamptz, Void,
 };
 

@@ -1,12 +1,12 @@
 //! The properties of a plan that every execution needs. They are derived once, and cached with the plan.
 
 use super::Planned;
-use crate::table_locks::Uses;
+use super::table_uses::Uses;
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_planner::bind::Field;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 #[derive(Default)]
 pub(crate) struct Summary {

@@ -3,8 +3,8 @@
 use super::activation::PlanCache;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::routines::{Language, Mode};
-use trandb_sql_catalog::catalog::{ObjectId, Routine};
+use trandb_sql_catalog::definitions::routines::{Language, Mode};
+use trandb_sql_catalog::definitions::{ObjectId, Routine};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::identity;
 use trandb_sql_expr::functions::variables::{Declared, DeclaredCollation, VariableCollations, Variables};
@@ -14,7 +14,7 @@ use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{self, Conflict, Header, Name, Program, Returns, Sql};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 
 /// The source bytes of the bodies that a session caches. Beyond this the cache is emptied.
 const CACHED_BYTES_MAX: usize = 1 << 20;

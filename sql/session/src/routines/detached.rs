@@ -6,9 +6,9 @@ use super::unavailable::{REFUSED, Unavailable};
 use crate::{Session, Shared};
 use futures_util::FutureExt;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_catalog::definitions::Routine;
 use trandb_sql_catalog::store::Begin;
-use trandb_sql_exec::exec::{Host, Invocation};
+use trandb_sql_exec::operators::{Host, Invocation};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::DetachedSession;
@@ -64,7 +64,7 @@ impl DetachedSession for Session {
         let is_refused = result
             .as_ref()
             .is_err_and(|error| [REFUSED, state::READ_ONLY_SQL_TRANSACTION].contains(&error.state()));
-        if is_refused || self.transaction().wanted.mark() != (0, 0) {
+        if is_refused || self.transaction().channel_actions.mark() != (0, 0) {
             return Err(SqlError::unsupported(format!(
                 "database access by the function {} in a domain check, an index build or an argument of EXECUTE",
                 routine.name

@@ -1,8 +1,9 @@
 //! The names, defaults and valid values of settings.
 
 use self::Values::{Duration, Fixed, Integer, Locale, Memory, OneOf, Real, Special, Switch, Text};
+use super::ONLINE_DDL;
 use trandb_sql_catalog::advisor;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::from_text;
 
 /// The values that a setting accepts.
@@ -114,7 +115,7 @@ const SETTINGS: &[Definition] = &[
     (advisor::BUDGET, "1GB", Memory),
     (advisor::UNUSED_AFTER, "2592000000", Duration),
     ("trandb.disabled_rules", "", Special),
-    (crate::online::ONLINE_DDL, "off", Switch),
+    (ONLINE_DDL, "off", Switch),
     ("trandb.staleness", "0", Duration),
     ("trandb.strict_subscriber", "on", Switch),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
@@ -215,7 +216,7 @@ impl Values {
         let parsed = match self {
             Text | Special => Some(value.to_owned()),
             Fixed => (same(value, default) || switch(value) == Some(default)).then(|| default.to_owned()),
-            Locale => (value.is_empty() || trandb_sql_catalog::catalog::is_bytewise(value))
+            Locale => (value.is_empty() || trandb_sql_catalog::definitions::is_bytewise(value))
                 .then(|| value.to_owned()),
             Switch => switch(value).map(str::to_owned),
             OneOf(names) => {

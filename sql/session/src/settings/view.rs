@@ -2,7 +2,7 @@
 
 use super::Settings;
 use super::definitions::{self, Definition, HINTS, Values, quantity_of};
-use trandb_sql_catalog::catalog::{PUBLIC_ROLE, SessionDefaults};
+use trandb_sql_catalog::definitions::{PUBLIC_ROLE, SessionDefaults};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::value::{Array, Row, Value};
 
