@@ -197,7 +197,7 @@ impl Schema<'_> {
         let is_latest = self.store.has_single_snapshot() && !self.is_own(table);
         let how = if is_latest { ReadMode::Current } else { ReadMode::Checked };
         let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
-        let page = scan_rows(&mut *self.store, table, range).await?;
+        let page = scan_rows(&mut self.store, table, range).await?;
         spend(page.entries.len() * STEP)?;
         Ok(page)
     }

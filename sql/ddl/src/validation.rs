@@ -71,7 +71,7 @@ impl Schema<'_> {
         let (keyspace, how) =
             (table.rows.keyspace.clone(), self.prepare_scan(table, LockMode::Share, how).await?);
         let page = trandb_sql_exec::kv::rows::scan_columns(
-            &mut *self.store,
+            &mut self.store,
             table,
             Range { keyspace, start, end: None, limit: PAGE_ROWS, how },
             &is_wanted,

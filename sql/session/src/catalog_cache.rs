@@ -193,9 +193,9 @@ impl Shared {
             .database
             .begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() })
             .await?;
-        let found = match read_version(&mut *store).await {
+        let found = match read_version(&mut store).await {
             Ok(version) if version == known.version => Ok(known),
-            Ok(_) => load(&mut *store, &known).await.map(Arc::new),
+            Ok(_) => load(&mut store, &known).await.map(Arc::new),
             Err(error) => Err(error),
         };
         let at = store.read_at();

@@ -61,7 +61,7 @@ impl Driver<'_> {
 
     /// Like a statement, it asks for a lock again after locking ahead.
     async fn lock(self, keys: &[TxnKey], lock: Lock) -> Result<TxnResponse, Error> {
-        let (keyspace, keys, wait) = (&Arc::from(KEYSPACE), &keys_of(keys), Duration::ZERO);
+        let (keyspace, keys, wait) = (&Arc::<str>::from(KEYSPACE), &keys_of(keys), Duration::ZERO);
         let pair = [keys[0].clone(), "other".into()].map(|key| (keyspace.clone(), key, lock));
         let ahead = match (self.variant % VARIANTS, lock) {
             (1, _) => Some(LockRequest::Together(&pair)),

@@ -89,6 +89,6 @@ fn limits_the_depth_of_an_unknown_field() {
     struct Empty {}
     let nested = |depth| [&b"\x81\xa1x"[..], &vec![0x91; depth], b"\xc0"].concat();
     let check = move || assert!(compare::<Empty>(&nested(1022)) && !compare::<Empty>(&nested(1023)));
-    let thread = std::thread::Builder::new().stack_size(32 << 20).spawn(check);
+    let builder = std::thread::Builder::new().stack_size(32 << 20);
     thread.expect("starts").join().expect("passes");
 }

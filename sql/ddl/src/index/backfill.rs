@@ -142,7 +142,7 @@ pub fn fill_next<'f>(
     Box::pin(async move {
         let mut store = database.begin(Begin::default()).await?;
         store.join_session(session);
-        match fill_locked(&mut *store, table, index, work, environment, functions).await {
+        match fill_locked(&mut store, table, index, work, environment, functions).await {
             Ok(next) => {
                 store.leave_session();
                 store.commit().await.map(|()| next)

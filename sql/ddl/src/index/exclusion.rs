@@ -144,7 +144,7 @@ impl Schema<'_> {
         let (table, how) = (constraint.table, ReadMode::Current);
         let mut rows = [self.store.get(&table.rows.keyspace, key.clone(), how).await?];
         let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
-        load(&mut *self.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
+        load(&mut self.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
         let [Some(row)] = rows else { return Err(SqlError::internal("a new index entry has no row")) };
         Ok(constraint.values_of(&read_row(table, key, row)?.values))
     }

@@ -199,7 +199,7 @@ impl Schema<'_> {
             self.require_unwritten(table).await?;
         }
         let range = |start| Range { how, ..rows_from(table, start, rows) };
-        let mut page = scan_stored(&mut *self.store, range(Bytes::new()), &is_wanted).await?;
+        let mut page = scan_stored(&mut self.store, range(Bytes::new()), &is_wanted).await?;
         if self.is_bulk(&page)
             && !has_expressions(table, index)
             && let Some(load) = self.store.begin_load(&index.keyspace, &duplicate(table, index))
@@ -214,11 +214,11 @@ impl Schema<'_> {
             bytes += entries.iter().map(Mutation::bytes).sum::<usize>();
             puts.extend(entries);
             if page.next.is_none() || puts.len() >= BATCH_ENTRIES || bytes >= BATCH_BYTES {
-                write_entries(&mut *self.store, std::mem::take(&mut puts), table, index).await?;
+                write_entries(&mut self.store, std::mem::take(&mut puts), table, index).await?;
                 bytes = 0;
             }
             let Some(start) = page.next else { return Ok(()) };
-            page = scan_stored(&mut *self.store, range(start), &is_wanted).await?;
+            page = scan_stored(&mut self.store, range(start), &is_wanted).await?;
         }
     }
 
@@ -235,7 +235,7 @@ impl Schema<'_> {
             push_entries(&page.entries, &mut row, (table, index), &mut load)?;
             self.advance_load(&mut load, page.next.is_none()).await?;
             let Some(start) = page.next else { return Ok(()) };
-            page = scan_indexed(&mut *self.store, table, index, (start, how)).await?;
+            page = scan_indexed(&mut self.store, table, index, (start, how)).await?;
         }
     }
 

@@ -193,7 +193,7 @@ impl Schema<'_> {
         while let Some(start) = next {
             let range =
                 Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit: PAGE_ROWS, how };
-            let page = trandb_sql_exec::kv::rows::scan_rows(&mut *self.store, table, range).await?;
+            let page = trandb_sql_exec::kv::rows::scan_rows(&mut self.store, table, range).await?;
             trandb_sql_types::budget::spend(PAGE_ROWS * trandb_sql_types::budget::STEP)?;
             for (key, value) in page.entries {
                 let row = trandb_sql_catalog::stored::read_row(table, key, value)?;

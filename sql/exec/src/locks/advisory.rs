@@ -151,7 +151,7 @@ impl State {
         let missing = match holder.holds_locks(is_final).await? {
             Some(true) => Vec::new(),
             Some(false) => self.held.keys().cloned().collect(),
-            None => missing_locks(&mut **holder, &self.held).await?,
+            None => missing_locks(holder, &self.held).await?,
         };
         if missing.is_empty() {
             return Ok(());

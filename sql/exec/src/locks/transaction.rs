@@ -95,7 +95,7 @@ impl TransactionLocks {
         let Some(companion) = &mut self.tables.companion else { return Ok(()) };
         let is_held = match companion.holds_locks(false).await? {
             Some(is_held) => is_held,
-            None => are_held(&mut **companion, keys).await?,
+            None => are_held(companion, keys).await?,
         };
         if is_held { Ok(()) } else { Err(lost_locks()) }
     }

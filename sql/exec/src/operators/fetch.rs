@@ -86,7 +86,7 @@ pub(super) async fn load_and_decode(
     }
 
     let is_wanted = |_, column| scan.loads(column);
-    load(&mut *exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), how, &is_wanted).await?;
+    load(&mut exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), how, &is_wanted).await?;
     collect_exact(
         keys.into_iter().zip(rows).map(|(key, row)| row.map(|row| decode(scan, key, row)).transpose()),
     )
@@ -256,7 +256,7 @@ pub(crate) async fn find_unique(
     }
     let mut rows = [exec.store.get(&table.rows.keyspace, key.clone(), how).await?];
     let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
-    load(&mut *exec.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
+    load(&mut exec.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
     let [value] = rows;
     value.map(|value| read_row(table, key, value)).transpose()
 }

@@ -171,8 +171,8 @@ async fn read_page(
     let page: PackedPage = exec.store.scan(range).await?.into();
     let Some(mut incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
     let pointers = std::mem::take(&mut incomplete.pointers);
-    let mut loaded = fetch(&mut *exec.store, &keyspace, pointers.clone(), ReadMode::Snapshot).await?;
-    fetch_newer(&mut *exec.store, &keyspace, pointers, &mut loaded).await?;
+    let mut loaded = fetch(&mut exec.store, &keyspace, pointers.clone(), ReadMode::Snapshot).await?;
+    fetch_newer(&mut exec.store, &keyspace, pointers, &mut loaded).await?;
     incomplete.complete(&loaded)
 }
 

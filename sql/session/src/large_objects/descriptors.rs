@@ -117,13 +117,13 @@ pub(super) async fn read_descriptor(
             .read(&object, descriptor.position, length)
             .await;
     };
-    if let Some(bytes) = descriptor.read_opened(&mut *session.transaction().store, length).await? {
+    if let Some(bytes) = descriptor.read_opened(&mut session.transaction().store, length).await? {
         return Ok(bytes);
     }
 
     let begin = Begin { read_only: true, at: Some(ReadAt::Snapshot(snapshot?)), ..Begin::default() };
     let mut past = session.shared.database.begin(begin).await?;
-    let bytes = descriptor.read_opened(&mut *past, length).await;
+    let bytes = descriptor.read_opened(&mut past, length).await;
     past.abort().await;
 
     // History has no version that this transaction has both written and replaced, and a retry would not change that.

@@ -32,7 +32,7 @@ pub(super) enum Requirement {
 }
 
 pub(super) fn open_storage<'a>(open: &'a mut Open, store: &LargeObjectStore) -> Storage<'a> {
-    Storage::new(&mut *open.store, store)
+    Storage::new(&mut open.store, store)
 }
 
 /// The store may be newer than the catalog of the statement, and than that of the node.
@@ -146,7 +146,7 @@ pub(super) async fn find_large_object(
     // A historical read also needs the present privileges. Only the owner can read an object that has been removed.
     if session.modes().at.is_some() {
         let mut now = session.shared.database.begin(Begin { read_only: true, ..Begin::default() }).await?;
-        let present = Storage::new(&mut *now, &store).get(id).await;
+        let present = Storage::new(&mut now, &store).get(id).await;
         now.abort().await;
         match present?.filter(|present| present.identity == object.identity) {
             Some(present) => authorize_large_object(session, &present, needs)?,

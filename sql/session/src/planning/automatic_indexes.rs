@@ -170,7 +170,7 @@ pub(crate) async fn begin_watched(
         if may_read && open.begin.once.is_none() {
             open.store.double_limits().await?;
         }
-        if !may_read || first_marker(&mut *open.store, index).await?.is_some() {
+        if !may_read || first_marker(&mut open.store, index).await?.is_some() {
             let mut bound = bind_again(session, execution)?;
             bound.optimize(&session.optimizer(execution.environment))?;
             *planned = Arc::new(bound);

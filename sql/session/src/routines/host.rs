@@ -21,11 +21,11 @@ use trandb_sql_types::value::Value;
 
 impl Host for Session {
     fn store(&self) -> &SqlTransaction {
-        &*self.open.as_ref().expect("a statement runs in a transaction").store
+        &self.open.as_ref().expect("a statement runs in a transaction").store
     }
 
     fn store_mut(&mut self) -> &mut SqlTransaction {
-        &mut *self.transaction().store
+        &mut self.transaction().store
     }
 
     fn account(&self) -> &Account {

@@ -172,7 +172,7 @@ impl<'a> CatalogSteps<'a> {
         let mut store = self.begin_step().await?;
         store.join_session(self.siblings);
         let written = async {
-            let catalog = self.lock_for_step(&mut *store, lock, retry).await?;
+            let catalog = self.lock_for_step(&mut store, lock, retry).await?;
             let records = change(&catalog);
             if records.is_empty() {
                 return Ok(None);
@@ -187,9 +187,9 @@ impl<'a> CatalogSteps<'a> {
             }
             ids.extend(newer.record_corrections());
             for &id in &ids {
-                write_object(&mut *store, id, newer.object(id)).await?;
+                write_object(&mut store, id, newer.object(id)).await?;
             }
-            let tagged = log_change(&mut *store, &*self.shared.database, &catalog, ids).await?;
+            let tagged = log_change(&mut store, &*self.shared.database, &catalog, ids).await?;
             (newer.version, newer.tagged) = (catalog.version + 1, tagged);
             Ok::<_, SqlError>(Some(newer))
         }

@@ -145,7 +145,7 @@ pub(super) async fn build_indexes(session: &mut Session, builds: &[Build]) -> Re
     let built = async {
         // The client waits for the outcome, so this session builds with or without the locks.
         if !builds.is_empty() {
-            drop(claim(&mut *locks, builds).await);
+            drop(claim(&mut locks, builds).await);
         }
         let loaded = enable_index_inserts(CatalogSteps::of(session), builds).await?;
         for &build in builds {
@@ -165,7 +165,7 @@ pub(crate) async fn resume_builds(session: &mut Session) -> Result<()> {
     for build in builds {
         session.check_cancelled()?;
         let mut locks = session.shared.database.begin(Begin::lock_holder()).await?;
-        outcome = outcome.and(resume_build(session, build, &mut *locks).await);
+        outcome = outcome.and(resume_build(session, build, &mut locks).await);
         locks.abort().await;
     }
     outcome

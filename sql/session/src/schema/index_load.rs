@@ -158,7 +158,7 @@ async fn ingest_entries(session: &Session, attempt: &mut Attempt<'_>, claim: &Cl
     while let Some(start) = next {
         continue_load(session, attempt, claim).await?;
         shared.node.builds.all().insert(index.id, (table.id, done));
-        let page = scan_indexed(&mut *attempt.snapshot, table, index, (start, ReadMode::Snapshot)).await?;
+        let page = scan_indexed(&mut attempt.snapshot, table, index, (start, ReadMode::Snapshot)).await?;
         push_entries(&page.entries, &mut row, (table, index), &mut load)?;
         (next, done) = (page.next, done + page.entries.len());
         if next.is_none() {

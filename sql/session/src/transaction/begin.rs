@@ -83,7 +83,7 @@ impl Session {
         let mut store = self.begin_store(Begin { at, isolation, ..begin }).await?;
         if has_past_catalog {
             // An index that was created later has no entries at that time.
-            let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut *store, &catalog)).await?));
+            let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut store, &catalog)).await?));
             catalog =
                 Arc::new(Arc::unwrap_or_clone(past).with_temporary_of(&catalog).with_access_of(&catalog));
         }

@@ -87,7 +87,7 @@ impl Session {
     /// Locks the catalog's version until the transaction ends, and applies the changes to that version.
     pub(super) async fn lock_catalog(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        let version = lock_version(&mut *open.store).await?;
+        let version = lock_version(&mut open.store).await?;
         if version == open.written_by.version {
             return Ok(());
         }
@@ -102,7 +102,7 @@ impl Session {
     pub(super) async fn write_catalog(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         apply_role_changes(open, &self.shared).await?;
-        if bump_version(&mut *open.store).await? != open.catalog.version {
+        if bump_version(&mut open.store).await? != open.catalog.version {
             return Err(concurrent_change());
         }
         let recorded = Arc::make_mut(&mut open.catalog).record_corrections();
@@ -119,10 +119,10 @@ impl Session {
         for &id in &changed {
             let object = open.catalog.object(id).cloned();
             if object.is_some() || open.written_by.object(id).is_some() {
-                write_object(&mut *open.store, id, object.as_ref()).await?;
+                write_object(&mut open.store, id, object.as_ref()).await?;
             }
         }
-        let tagged = log_change(&mut *open.store, &*self.shared.database, &open.written_by, changed).await?;
+        let tagged = log_change(&mut open.store, &*self.shared.database, &open.written_by, changed).await?;
         Arc::make_mut(&mut open.catalog).tagged = tagged;
         Ok(())
     }

@@ -29,7 +29,7 @@ impl Session {
         let mut store = database
             .begin(Begin { read_only: true, once: Some(ReadScope::Key), at, ..Begin::default() })
             .await?;
-        let version = read_version(&mut *store).await;
+        let version = read_version(&mut store).await;
         store.abort().await;
         if version? != catalog.version {
             return Ok(None);

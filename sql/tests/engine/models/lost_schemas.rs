@@ -12,8 +12,8 @@ fn orphans_can_be_recovered_and_belong_to_one_database() {
         let id = client.rows("SELECT 'gone'::regnamespace::oid").concat().parse().expect("an OID");
         now(async {
             let mut store = client.shared.database.begin(Begin::default()).await?;
-            bump_version(&mut *store).await?;
-            write_object(&mut *store, id, None).await?;
+            bump_version(&mut store).await?;
+            write_object(&mut store, id, None).await?;
             store.commit().await
         })
         .expect("deletes the record");

@@ -65,7 +65,7 @@ impl RowCursor {
             how: ReadMode::Current,
         };
         let page =
-            crate::kv::rows::scan_stored(&mut *exec.store, range, &|column| !table.has_dropped(column))
+            crate::kv::rows::scan_stored(&mut exec.store, range, &|column| !table.has_dropped(column))
                 .await?;
         exec.pause(page.entries.len()).await?;
         let rows = page

@@ -215,7 +215,7 @@ impl Task {
         let compresses = self.operation == Operation::Compress;
         let is_wanted = |_, column| compresses && !table.has_dropped(column) || table.is_key_column(column);
         let locked = (&keys[..], &mut values[..]);
-        crate::kv::large::load(&mut *exec.store, &table.rows.keyspace, locked, ReadMode::Current, &is_wanted)
+        crate::kv::large::load(&mut exec.store, &table.rows.keyspace, locked, ReadMode::Current, &is_wanted)
             .await?;
 
         let mut rows = Vec::with_capacity(keys.len());

@@ -75,7 +75,7 @@ impl Batch<'_> {
             let keyspace = self.table.rows.keyspace.clone();
             let range =
                 Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, how: ReadMode::Snapshot };
-            let page = crate::kv::rows::scan_stored(&mut *exec.store, range, &|_| true).await?;
+            let page = crate::kv::rows::scan_stored(&mut exec.store, range, &|_| true).await?;
             exec.pause(page.entries.len()).await?;
             for (key, value) in page.entries {
                 let row = read_row(self.table, key, value)?;

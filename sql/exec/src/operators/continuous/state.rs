@@ -91,7 +91,7 @@ pub(crate) async fn watermark(log: &Arc<str>, ty: Type, exec: &mut Exec<'_>) -> 
 pub(crate) async fn freeze(source: &Table, dropped: Times, exec: &mut Exec<'_>) -> Result<()> {
     let environment = exec.environment;
     for aggregate in Vec::from_iter(environment.catalog.aggregates_of(source.id)) {
-        let mut locked = LockedState::lock(aggregate, &mut *exec.store).await?;
+        let mut locked = LockedState::lock(aggregate, &mut exec.store).await?;
         let LockedState { state, buckets, .. } = &mut locked;
         if let Some(newest) = state.newest {
             let affected = buckets.first(*dropped.start())..=buckets.last(newest.min(*dropped.end()));
@@ -99,7 +99,7 @@ pub(crate) async fn freeze(source: &Table, dropped: Times, exec: &mut Exec<'_>) 
             state.frozen =
                 Ranges::of(state.frozen.iter().chain(materialized.iter())).coarsened(STATE_RANGES_MAX);
         }
-        locked.save(&mut *exec.store).await?;
+        locked.save(&mut exec.store).await?;
     }
     Ok(())
 }

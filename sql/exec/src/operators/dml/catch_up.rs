@@ -88,7 +88,7 @@ pub fn catch_up<'f>(
         // All old entries are deleted before any new one is inserted, because two rows may have swapped their values.
         let mut next = Some(Bytes::new());
         while let Some(keys) = written_keys(table, &mut next, exec).await? {
-            for before in rows(&mut *committed, table, keys).await? {
+            for before in rows(&mut committed, table, keys).await? {
                 for &place in &indexes {
                     write::unindex_row(table, &table.indexes[place], &before, exec).await?;
                 }
@@ -96,7 +96,7 @@ pub fn catch_up<'f>(
         }
         next = Some(Bytes::new());
         while let Some(keys) = written_keys(table, &mut next, exec).await? {
-            for mut row in rows(&mut *exec.store, table, keys).await? {
+            for mut row in rows(&mut exec.store, table, keys).await? {
                 let is_needed = |place: usize| !table.columns[place].is_dropped && !is_only_automatic;
                 super::large::complete(table, (&mut row, None), is_needed, exec).await?;
                 let (key, mut values) = (row.key.clone(), row.values.clone());
@@ -123,7 +123,7 @@ pub fn catch_up<'f>(
                 || indexes.iter().any(|place| table.indexes[*place].deferral != Deferral::Never);
         next = (has_new_keys || !references.is_empty()).then(Bytes::new);
         while let Some(keys) = written_keys(table, &mut next, exec).await? {
-            for before in rows(&mut *committed, table, keys.clone()).await? {
+            for before in rows(&mut committed, table, keys.clone()).await? {
                 let deletion = |reference: &Arc<Reference>| ParentChange {
                     reference: reference.clone(),
                     old: reference.values(&before.values),
@@ -133,7 +133,7 @@ pub fn catch_up<'f>(
                 references.iter().for_each(|reference| _ = parents.push(deletion(reference)));
             }
             if has_new_keys {
-                for row in rows(&mut *exec.store, table, keys).await? {
+                for row in rows(&mut exec.store, table, keys).await? {
                     note_child(table, None, &row.values, exec);
                     unique::note_row(table, None, &row.values, exec);
                 }

@@ -132,9 +132,9 @@ pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFutu
         for logs_deletes in [true, false] {
             let mut next = Some(Bytes::new());
             while let Some(keys) = written_keys(table, &mut next, exec).await? {
-                let before = rows(&mut *committed, table, keys.clone()).await?;
+                let before = rows(&mut committed, table, keys.clone()).await?;
                 let mut before = BTreeMap::from_iter(before.into_iter().map(|row| (row.key.clone(), row)));
-                for mut new in rows(&mut *exec.store, table, keys).await? {
+                for mut new in rows(&mut exec.store, table, keys).await? {
                     let is_update = before.get(&new.key).is_some_and(|old| is_update(old, &new));
                     let old = is_update.then(|| before.remove(&new.key)).flatten();
                     if !logs_deletes {

@@ -99,7 +99,7 @@ impl ChildReader<'_> {
         while let Some(start) = next {
             let keyspace = self.table.rows.keyspace.clone();
             let range = Range { keyspace, start, end: None, limit: PAGE, how: ReadMode::Current };
-            let page = scan_stored(&mut *exec.store, range, &is_wanted).await?;
+            let page = scan_stored(&mut exec.store, range, &is_wanted).await?;
             exec.pause(page.entries.len()).await?;
             (next, rows_left) = (page.next, rows_left.saturating_sub(page.entries.len()));
             for (key, value) in page.entries {

@@ -28,7 +28,7 @@ pub(in crate::operators) async fn read_locked(
     if rows[0].as_ref().is_some_and(|row| has_pointers(row)) {
         let is_wanted = |_, column| table.is_key_column(column) || is_wanted(column);
         let (keyspace, rows) = (&table.rows.keyspace, (std::slice::from_ref(&key), &mut rows[..]));
-        Box::pin(load(&mut *exec.store, keyspace, rows, ReadMode::Current, &is_wanted)).await?;
+        Box::pin(load(&mut exec.store, keyspace, rows, ReadMode::Current, &is_wanted)).await?;
     }
     let [value] = rows;
     value.map(|value| read_row(table, key, value)).transpose()
@@ -63,7 +63,7 @@ pub(super) async fn complete(
     };
     let (places, pointers): (Vec<usize>, Vec<Pointer>) =
         old.large.iter().filter_map(|pointer| Some((place_of(pointer)?, pointer.clone()))).unzip();
-    let loaded = fetch(&mut *exec.store, &table.rows.keyspace, pointers.clone(), ReadMode::Current).await?;
+    let loaded = fetch(&mut exec.store, &table.rows.keyspace, pointers.clone(), ReadMode::Current).await?;
 
     for (place, pointer) in places.into_iter().zip(pointers) {
         let cell = loaded.get(&pointer.key).ok_or_else(|| {

@@ -103,7 +103,7 @@ async fn load_like_seen(
     // This mode accepts a row whose other columns have changed since the snapshot.
     let is_lenient = mode == LockMode::KeyShare && exec.store.has_single_snapshot();
     let how = if is_lenient { ReadMode::Snapshot } else { ReadMode::Current };
-    load(&mut *exec.store, &table.rows.keyspace, (&keys[..], rows), how, &is_wanted).await
+    load(&mut exec.store, &table.rows.keyspace, (&keys[..], rows), how, &is_wanted).await
 }
 
 /// Whether a row was updated between two reads, possibly to equal values.

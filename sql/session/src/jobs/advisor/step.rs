@@ -90,7 +90,7 @@ async fn incomplete_indexes(shared: &Shared, catalog: &Catalog) -> Result<BTreeM
             .database
             .begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() })
             .await?;
-        let found = first_marker(&mut *store, index).await;
+        let found = first_marker(&mut store, index).await;
         store.abort().await;
         incomplete.extend(found?.map(|marker| (index.id, markers::reason(&marker))));
     }
@@ -132,7 +132,7 @@ pub(super) async fn edit_automatic(
 
         let mut store = steps.begin_step().await?;
         let written = async {
-            let Some(catalog) = try_lock_catalog(steps, &mut *store, seen.id).await? else {
+            let Some(catalog) = try_lock_catalog(steps, &mut store, seen.id).await? else {
                 return Ok(None);
             };
             let Some(old) = catalog.table(seen.id).filter(|table| is_unchanged(table)) else {
@@ -140,8 +140,8 @@ pub(super) async fn edit_automatic(
             };
             let mut new = old.clone();
             edit(Arc::make_mut(&mut new));
-            log_change(&mut *store, &**database, &catalog, vec![old.id]).await?;
-            write_table(&mut *store, old, &new).await.map(|()| Some(new))
+            log_change(&mut store, &**database, &catalog, vec![old.id]).await?;
+            write_table(&mut store, old, &new).await.map(|()| Some(new))
         }
         .await;
         if let Ok(Some(new)) = written {

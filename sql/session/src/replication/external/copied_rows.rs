@@ -303,7 +303,7 @@ async fn rewrite_page(
 
     let mut store = session.shared.database.begin(Begin::default()).await?;
     let mut rewriter = Rewriter { session, catalog: catalog.clone(), bound: BTreeMap::new() };
-    match rewriter.page(source, range, &mut *store).await {
+    match rewriter.page(source, range, &mut store).await {
         Ok(next) => store.commit().await.map(|()| next),
         Err(error) => {
             store.abort().await;

@@ -172,7 +172,7 @@ async fn store_subscription(
         (change.old.as_ref(), change.new.as_ref().and_then(|new| catalog.subscription_named(&new.name)));
     let id = new.or(old).ok_or_else(concurrent_change)?.id;
 
-    let store: &mut SqlTransaction = &mut *session.transaction().store;
+    let store: &mut SqlTransaction = &mut session.transaction().store;
     let mut progress = Progress::lock(store, id).await?.unwrap_or_default();
     let old_tables = old.map(|old| old.tables.clone()).unwrap_or_default();
     for (table, is_copied) in old_tables.iter() {

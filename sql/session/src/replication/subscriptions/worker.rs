@@ -142,13 +142,13 @@ impl<'a> Worker<'a> {
     async fn lock_progress(&mut self) -> Result<Progress> {
         begin_applying(self.session).await?;
         self.session.begin_statement().await?;
-        Progress::lock(&mut *self.session.transaction().store, self.subscription.id)
+        Progress::lock(&mut self.session.transaction().store, self.subscription.id)
             .await?
             .ok_or_else(superseded)
     }
 
     async fn commit_with(&mut self, progress: Progress) -> Result<()> {
-        progress.write(&mut *self.session.transaction().store, self.subscription.id).await?;
+        progress.write(&mut self.session.transaction().store, self.subscription.id).await?;
         Box::pin(self.session.commit()).await?;
         self.session.notices.truncate(0);
         self.progress = progress;

@@ -122,7 +122,7 @@ pub(crate) async fn continuous_step(session: &mut Session) -> Result<()> {
 
 async fn merge_log(session: &mut Session, id: ObjectId, log: &Arc<str>) -> Result<()> {
     session.begin(None, Some(true), true, None).await?;
-    let is_due = has_records(log, &mut *session.transaction().store).await;
+    let is_due = has_records(log, &mut session.transaction().store).await;
     session.roll_back().await;
     if !is_due? {
         return Ok(());

@@ -96,7 +96,7 @@ impl Refresh {
         session.transaction().store.lock_timeout =
             LockTimeout::new(brief.as_ref().or(session.settings.all().get("lock_timeout")));
         let open = session.transaction();
-        let mut state = LockedState::lock(aggregate(self.id, &open.catalog)?.1, &mut *open.store).await?;
+        let mut state = LockedState::lock(aggregate(self.id, &open.catalog)?.1, &mut open.store).await?;
         if state.is_new() && self.window.is_some() {
             // A commit that is already running may not know the aggregate, and so logs nothing.
             CatalogSteps::of(session).wait_for_writers().await?;
@@ -110,7 +110,7 @@ impl Refresh {
             state.follow_source(source);
         }
         if let Some(start) = self.log.take() {
-            self.log = state.merge_log(start, &mut *session.transaction().store).await?;
+            self.log = state.merge_log(start, &mut session.transaction().store).await?;
         }
         if self.log.is_none()
             && let Some(window) = self.window.take()
@@ -120,7 +120,7 @@ impl Refresh {
             session.acting = outer;
             done?;
         }
-        state.save(&mut *session.transaction().store).await?;
+        state.save(&mut session.transaction().store).await?;
         Box::pin(session.commit()).await.map(|()| self)
     }
 

@@ -60,7 +60,7 @@ async fn run_chunk_step(session: &mut Session, table: &Table, task: &mut Task) -
     }
     // A refresh replaces rows under this lock, and locks none of them.
     if let Some(aggregate) = &current.continuous {
-        LockedState::lock(aggregate, &mut *session.transaction().store).await?;
+        LockedState::lock(aggregate, &mut session.transaction().store).await?;
     }
     let is_last = task.step(&current, &mut session.exec(&environment, &[])).await?;
     session.transaction().store.flush().await.map(|()| is_last)
