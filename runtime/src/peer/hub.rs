@@ -1,7 +1,5 @@
 //! The state that the tasks of a hub share.
 
-use futures_util::FutureExt;
-use std::panic::AssertUnwindSafe;
 use super::ask::AskHandler;
 use super::complaints::Complaints;
 use super::envelope::{Envelope, Kind};
@@ -18,10 +16,12 @@ use crate::net::{BoxedStream, Net};
 use crate::random::Random;
 use crate::wal::Durable;
 use bytes::Bytes;
+use futures_util::FutureExt;
 use ractor::ActorRef;
 use ractor_cluster::NodeServerMessage;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;

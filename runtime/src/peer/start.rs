@@ -62,7 +62,7 @@ impl Hub {
             leases_ms: Mutex::default(),
             shortest_lease_ms: AtomicU64::new(options.lease_ms),
             links: Mutex::default(),
-failed_task: watch::Sender::new(None),
+            failed_task: watch::Sender::new(None),
         });
         if let Some(node) = options.node {
             hub.identify(node).await?;

@@ -27,11 +27,11 @@
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 pub mod advisor;
-pub mod definitions;
 pub mod change_log;
 pub mod columnar;
 pub mod counters;
 pub mod deferred;
+pub mod definitions;
 pub mod encoding;
 pub mod index;
 pub mod large;

@@ -9,8 +9,8 @@ use crate::row_version::{RowVersion, VERSION_CELL, scan_column};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, from_text};
 
 /// A key and its value.

@@ -7,9 +7,9 @@ use trandb_sql_catalog::definitions::{Column, Table};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{Binder, Scope, kept_default};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ColumnDef, ColumnValue, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The underlying type of `serial` and its variants.
 pub(crate) fn serial(ty: &TypeName) -> Option<Type> {

@@ -16,10 +16,10 @@ use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{
     Binder, ColumnId, Stored, function_ids, is_valid, of_row, with_absolute_times,
 };
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, AlterColumn, AlterTableAction};
 use trandb_sql_types::parse::token::tokens;
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// One `ALTER COLUMN … TYPE` clause.
 pub(super) struct TypeChange<'a> {

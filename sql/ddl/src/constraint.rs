@@ -8,9 +8,9 @@ use super::renames::without_qualifier;
 use trandb_sql_catalog::definitions::{Check, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_planner::bind::{Stored, columns_in, of_row};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Constraint, ConstraintKind};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// Names of a table's constraints and indexes.
 pub(super) fn names_of(table: &Table) -> Vec<String> {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Correction, DatabaseAccess, Object, Schema as Named};
 use trandb_sql_catalog::store::PolicyOptions;
 use trandb_sql_exec::kv::Feature;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::from_text;
 
 fn is_built_in(name: &str) -> bool {

@@ -7,10 +7,10 @@ use trandb_sql_catalog::definitions::{
     Catalog, Name, Object, ObjectId, OperatorClass, PG_CATALOG, Privileges, TEMPORARY,
 };
 use trandb_sql_planner::bind::function_ids;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
 use trandb_sql_types::parse::token::significant;
-use trandb_sql_types::data_types::Type;
 
 fn check_version(extension: &Extension, version: Option<&str>) -> Result<()> {
     match version.filter(|version| *version != extension.version) {

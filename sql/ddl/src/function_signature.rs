@@ -7,9 +7,9 @@ use trandb_sql_expr::functions::{CastKind, Environment};
 use trandb_sql_expr::plan::Kind;
 use trandb_sql_planner::bind::routines::{mode_of, variadic_element};
 use trandb_sql_planner::bind::{Binder, Scope, kept_default};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateFunction};
-use trandb_sql_types::data_types::Type;
 
 /// As in PostgreSQL.
 const PARAMETERS_MAX: usize = 100;

@@ -6,8 +6,8 @@ use super::errors::fail;
 use trandb_sql_catalog::definitions::{Column, Table};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{References, Stored, of_row};
-use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 
 /// Whether a cast reads the session's settings, the clock or the catalog, although no time zone is involved.
 fn is_mutable_cast(expr: &Expr) -> bool {

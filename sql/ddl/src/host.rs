@@ -3,8 +3,8 @@
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
 use trandb_sql_catalog::definitions::{ObjectId, Table};
-use trandb_sql_exec::operators::Host;
 use trandb_sql_exec::kv::SqlTransaction;
+use trandb_sql_exec::operators::Host;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;

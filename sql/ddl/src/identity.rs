@@ -4,9 +4,9 @@ use super::Schema;
 use super::errors::{column_error, fail};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Column, Identity, Object, ObjectId, Sequence, Table};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, SequenceOption};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 fn kind(is_always: bool) -> Identity {
     if is_always { Identity::Always } else { Identity::ByDefault }

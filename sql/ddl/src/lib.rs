@@ -87,8 +87,8 @@ use std::sync::Arc;
 use trandb_sql_catalog::store::{KeyspaceHome, Placement, PolicyOptions, temporary_keyspace};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
-use trandb_sql_types::parse::ast::{LockMode, TypeName};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::parse::ast::{LockMode, TypeName};
 
 /// The key of the OID counter.
 pub const NEXT_ID: &[u8] = b"next-id";

@@ -5,9 +5,9 @@ use super::errors::{duplicate_constraint, fail, mismatch, missing_relation, wron
 use super::table::plain_column;
 use trandb_sql_catalog::definitions::{Check, Column, Object, ObjectId, Relation, Table};
 use trandb_sql_catalog::store::Placement;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{AlterTableAction, Like, LikeOption, QualifiedName, SequenceOption};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 fn copy_comment(like: &Like, (source, old): (&Table, u32), (table, new): (&mut Table, u32)) {
     let comments = source

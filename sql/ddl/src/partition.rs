@@ -10,9 +10,9 @@ use bytes::Bytes;
 use trandb_sql_catalog::definitions::{ObjectId, PartitionKey, PartitionStrategy, Table, is_hashable};
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_planner::bind::{Stored, columns_in, of_row, partition_constraint_in};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// As in PostgreSQL.

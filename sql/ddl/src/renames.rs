@@ -10,8 +10,8 @@ use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_planner::bind::{
     Stored, map_definitions, with_absolute_times, with_new_labels, with_new_names,
 };
-use trandb_sql_types::parse::token::{Token, tokens};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::token::{Token, tokens};
 use trandb_sql_types::value::{from_text, to_text};
 
 fn is_symbol(tokens: &[Token<'_>], at: Option<usize>, symbols: &[&str]) -> bool {

@@ -21,9 +21,9 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::budget::{STEP, spend};
+use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{ObjectKind, QualifiedName};
-use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::zone::Clock;
 

@@ -3,9 +3,9 @@
 use super::Schema;
 use super::names::Target;
 use trandb_sql_catalog::definitions::{Column, Object, ObjectId, Relation, Sequence, Table};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ObjectKind, SequenceOption};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::bounds;
 
 use std::sync::Arc;

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::{AtCommit, Column, Index, IndexColumn, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Placement, PolicyOptions};
 use trandb_sql_expr::plan::Kind;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     self, ColumnDef, ColumnValue, Constraint, ConstraintKind, LikeOption, OnCommit,
 };
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The limit on columns in a table, as in PostgreSQL.
 const COLUMNS_MAX: usize = 1600;

@@ -13,9 +13,9 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
 use trandb_sql_types::budget::{STEP, spend};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
 
 /// Rows that are read together.

@@ -18,11 +18,11 @@
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 mod database;
-pub mod operators;
 pub mod explain;
 pub mod kv;
 pub mod lazy;
 pub mod locks;
+pub mod operators;
 mod row_ids;
 pub mod sequences;
 pub mod system;

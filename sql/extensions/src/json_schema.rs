@@ -12,8 +12,8 @@ use std::sync::Arc;
 use trandb_sql_expr::functions::json::{TEXTS, json};
 use trandb_sql_expr::functions::{Environment, Function, f, invalid, text_at};
 use trandb_sql_types::budget::{STEP, reserve, spend};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Json as Plain, Jsonb};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Json, Value};
 
 /// The size of a schema, the number of its patterns, and the compiled size of each. Beyond them: `54000` or `22023`.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::name_of;
 use trandb_sql_planner::bind::Field;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{OutputStyle, Row, Value};
 
 /// Receives the rows of a query while it is still running, so that a result may exceed memory.

@@ -219,7 +219,8 @@ impl Memory {
     pub(crate) fn during_next_commit(&self, action: impl FnOnce() + Send + 'static) {
         self.cluster.delay_next_commit(|| {
             let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
-            std::thread::scope(|scope| thread.spawn_scoped(scope, action).expect("starts").join()).expect("passes");
+            std::thread::scope(|scope| thread.spawn_scoped(scope, action).expect("starts").join())
+                .expect("passes");
         });
     }
 

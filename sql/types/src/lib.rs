@@ -16,11 +16,11 @@
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
 pub mod budget;
+pub mod data_types;
 pub mod error;
 pub mod hashing;
 pub mod parse;
 pub mod pgoutput;
-pub mod data_types;
 pub mod value;
 
 /// The name of the default database.

@@ -90,5 +90,5 @@ fn limits_the_depth_of_an_unknown_field() {
     let nested = |depth| [&b"\x81\xa1x"[..], &vec![0x91; depth], b"\xc0"].concat();
     let check = move || assert!(compare::<Empty>(&nested(1022)) && !compare::<Empty>(&nested(1023)));
     let builder = std::thread::Builder::new().stack_size(32 << 20);
-    thread.expect("starts").join().expect("passes");
+    std::thread::scope(|scope| builder.spawn_scoped(scope, check).expect("starts").join()).expect("passes");
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Decimal, Value};
 
 /// More than the distinct values of any batch take. A larger size is corrupt.

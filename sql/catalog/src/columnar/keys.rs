@@ -12,8 +12,8 @@ use crate::definitions::{Table, TimeSpan};
 use crate::encoding::{KeyBuilder, Part, SEPARATOR};
 use bytes::{Buf, Bytes};
 use sha2::{Digest, Sha256};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 const CHUNK: u8 = b'a';

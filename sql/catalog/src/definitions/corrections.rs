@@ -17,8 +17,8 @@ use super::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::value::collation::Ctype;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

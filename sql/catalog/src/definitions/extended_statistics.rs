@@ -5,8 +5,8 @@ use super::{ColumnStatistics, ObjectId, StatisticsKind, StatisticsObject};
 use serde::{Deserialize, Serialize};
 use std::cmp::{Ordering, Reverse};
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, compare};
 
 /// A set of an object's keys, with a bit for each position.

@@ -6,8 +6,8 @@ use super::{Catalog, Column, ForeignKey, Index, ObjectId, Table};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::sync::Arc;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, compare};
 
 /// How a key selects a partition.

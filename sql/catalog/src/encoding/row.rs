@@ -8,8 +8,8 @@ mod nested;
 pub(super) mod pointers;
 
 use bytes::{Buf, Bytes};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::spatial::wkb;
 use trandb_sql_types::value::{Decimal, Value, from_binary, to_binary};
 

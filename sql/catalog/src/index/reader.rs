@@ -7,8 +7,8 @@ use crate::encoding::{Part, decode_columns, each_key_column};
 use crate::stored::StoredRow;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// Finds the row keys in the entries of one index.

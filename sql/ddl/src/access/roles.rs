@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::slice::from_ref;
 use trandb_sql_catalog::definitions::{BOOTSTRAP_ROLE, PUBLIC_ROLE, Role, SessionDefaults};
 use trandb_sql_catalog::privileges::{Entry, Rights, RoleChange, Roles};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ident, RoleOptions, SetValue, SettingChange};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Value, from_text};
 
 const RESERVED_NAME: &str = "42939";

@@ -5,9 +5,9 @@ use trandb_sql_catalog::definitions::{AclKind, Catalog, FIRST_ID, Object, Object
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::{Binder, dotted};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Grant, GrantKind, GrantObjects, QualifiedName, RoutineKind};
-use trandb_sql_types::data_types::Type;
 
 pub(super) fn kind_of(kind: GrantKind) -> AclKind {
     match kind {

@@ -8,9 +8,9 @@ use trandb_sql_catalog::definitions::{
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::plan::{Derivation, Expr};
 use trandb_sql_planner::bind::{Binder, Field, computed};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::collation::{Collator, VERSION};
 
 impl Schema<'_> {

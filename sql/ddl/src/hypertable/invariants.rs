@@ -5,8 +5,8 @@ use crate::Schema;
 use crate::errors::fail;
 use trandb_sql_catalog::definitions::{Deferral, Index, Table};
 use trandb_sql_catalog::encoding::check_type;
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 
 fn refuse_if(condition: bool, what: &str) -> Result<()> {
     if condition { Err(SqlError::unsupported(what)) } else { Ok(()) }

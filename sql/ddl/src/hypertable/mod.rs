@@ -10,8 +10,8 @@ use super::errors::{fail, place_of, wrong_object};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::{Hypertable, Index, IndexColumn, ObjectId, TEMPORARY, Table, TimeSpan};
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{DAY, Value, from_text};
 
 /// TimescaleDB's SQLSTATEs.

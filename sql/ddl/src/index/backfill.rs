@@ -1,6 +1,5 @@
 //! The small transactions that build an index beside the writers of its table.
 
-use trandb_sql_catalog::large::limit_values;
 use super::fill::{Functions, entries_of, indexed_columns, needed_columns, rows_from, write_entries};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::encoding::rows_per_page;
 use trandb_sql_catalog::index::entries;
+use trandb_sql_catalog::large::limit_values;
 use trandb_sql_catalog::store::{Begin, Lock, LockMode, Mutation, ReadMode, TransactionList};
 use trandb_sql_exec::kv::large::load;
 use trandb_sql_exec::kv::{Database, SqlTransaction};

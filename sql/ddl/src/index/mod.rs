@@ -28,9 +28,9 @@ use trandb_sql_catalog::definitions::{
 use trandb_sql_catalog::store::{KeyspaceHome, Placement};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_planner::bind::Stored;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Expr};
-use trandb_sql_types::data_types::Type;
 
 impl Schema<'_> {
     /// Adds an index to a table, and fills it unless that is left to the session.

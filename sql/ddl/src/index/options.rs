@@ -5,9 +5,9 @@ use trandb_sql_catalog::definitions::{
 };
 use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_exec::system::operator_class;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateIndex, NamedOption};
-use trandb_sql_types::data_types::Type;
 
 /// The most key columns of an inverted index, as in PostgreSQL. An entry names its column in one byte.
 const INVERTED_COLUMNS_MAX: usize = 32;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::publications::{Membership, Publication, refuse_compression};
 use trandb_sql_catalog::definitions::{FIRST_ID, ObjectId, PUBLIC, Relation, Table};
 use trandb_sql_planner::bind::{Stored, columns_in, of_row};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ident, PublicationObjects, PublicationTable};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 fn is_restricted(written: &PublicationTable) -> bool {
     written.filter.is_some() || !written.columns.is_empty()

@@ -7,11 +7,11 @@ use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::{Domain, DomainCheck, Table, TypeKind, TypeReference, UserType};
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_planner::bind::{Binder, Stored, check_domain, domain_condition, kept_default};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     self, AlterDomain, Constraint, ConstraintKind, CreateDomain, QualifiedName,
 };
-use trandb_sql_types::data_types::Type;
 
 /// The rows that are validated per read.
 const PAGE_ROWS: usize = 1000;

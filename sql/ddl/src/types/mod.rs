@@ -9,9 +9,9 @@ use super::Schema;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Name, Object, ObjectId, TypeKind, UserType};
 use trandb_sql_planner::bind::dotted;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
-use trandb_sql_types::data_types::Type;
 
 fn wrong_kind(name: &QualifiedName, kind: &str) -> SqlError {
     SqlError::new(state::WRONG_OBJECT_TYPE, format!("{} is not {kind}", dotted(name)))

@@ -4,9 +4,9 @@ use crate::Schema;
 use crate::table::plain_column;
 use trandb_sql_catalog::definitions::{TypeKind, UserType};
 use trandb_sql_planner::bind::Binder;
+use trandb_sql_types::data_types::TypeIdentity;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Attribute, QualifiedName};
-use trandb_sql_types::data_types::TypeIdentity;
 
 fn multirange_name(range: &str) -> String {
     let name = if range.contains("range") {

@@ -1,6 +1,5 @@
 //! Loads and writes the large values of rows. `trandb_sql_catalog::large` decides which values these are.
 
-use trandb_sql_catalog::large::limit_values;
 use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -10,6 +9,7 @@ use trandb_sql_catalog::encoding::{
     Loaded, Pointer, Wanted, has_pointers, missing_value, requests, resolve, wanted_pointers,
 };
 use trandb_sql_catalog::large::Encoded;
+use trandb_sql_catalog::large::limit_values;
 use trandb_sql_catalog::store::{Mutation, Page, ReadMode};
 use trandb_sql_types::error::{Result, SqlError, state};
 

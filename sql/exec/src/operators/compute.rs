@@ -9,8 +9,8 @@ use std::borrow::Cow;
 use trandb_sql_expr::eval::{Slot, compare_rows, eval_with};
 use trandb_sql_expr::plan::{Expr, Kind, Subplan, SubplanKind};
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Comparison, Value, compare, equal};
 
 impl Exec<'_> {

@@ -16,8 +16,8 @@ use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
 use trandb_sql_expr::eval::is_rejected;
 use trandb_sql_expr::plan::{Access, Direction, Expr, Kind, Scan};
 use trandb_sql_planner::optimize::{Optimizer, Options};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Comparison, Row, Value, as_in_column, without_blanks};
 
 /// Single keys that are requested together.

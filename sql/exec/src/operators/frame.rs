@@ -10,9 +10,9 @@ use std::cmp::Ordering;
 use std::ops::Range;
 use trandb_sql_expr::eval::{Accumulator, order};
 use trandb_sql_expr::plan::{Expr, FrameBound, FrameUnit, WindowCall, WindowFunction};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::FrameExclusion;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Decimal, Row, Value};
 
 /// A peer group: the rows of a partition that have equal sort keys.

@@ -8,8 +8,8 @@ use trandb_sql_catalog::encoding::{KeyBuilder, Part};
 use trandb_sql_catalog::index::kind_of;
 use trandb_sql_expr::plan::{Access, Bound, KeyValues};
 use trandb_sql_types::budget::{STEP, reserve};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, zone};
 
 const DAY_MICROS: i64 = 86_400_000_000;

@@ -56,10 +56,10 @@ pub use operator::Operator;
 pub use single_row::SingleRowQuery;
 pub use suspended::{PlanOwner, SuspendedQuery};
 
-use crate::operators::dml::Written;
 use crate::kv::{Database, Scratch};
 use crate::lazy::LazyMap;
 use crate::locks::Locks;
+use crate::operators::dml::Written;
 use crate::sequences::Sequences;
 use futures_util::future::BoxFuture;
 use spill::{Gathering, Shared};

@@ -8,15 +8,15 @@ use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use trandb_memory::Account;
-use trandb_sql_catalog::definitions::{ObjectId, Routine, Table};
 use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::counters::{Counts, Event};
+use trandb_sql_catalog::definitions::{ObjectId, Routine, Table};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::{Access, RoutineCall};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// One firing of a trigger. Rows have the fields of `row_type`: the visible columns, in order.

@@ -6,8 +6,8 @@ use trandb_sql_expr::functions::cast;
 use trandb_sql_expr::functions::rows::{Rows, one};
 use trandb_sql_expr::plan::{Expr, Kind, RowsCall, RowsSource};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
 /// Computes expressions for each row of its input.

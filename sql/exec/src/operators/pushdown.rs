@@ -10,8 +10,8 @@ use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_expr::functions::has_constrained_members;
 use trandb_sql_expr::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
 use trandb_sql_expr::pushdown::{Fragment, Parent, Step};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 
 /// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;

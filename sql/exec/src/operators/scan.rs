@@ -1,6 +1,5 @@
 //! Executes a scan: reads the keys of its access path page by page, fetches their rows and filters these.
 
-use trandb_sql_catalog::large::limit_values;
 use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_in_range, keys_of};
@@ -13,6 +12,7 @@ use crate::operators::pushdown::is_long;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use trandb_sql_catalog::index::RowKeys;
+use trandb_sql_catalog::large::limit_values;
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Access, Direction, Expr, KeyValues, Scan};
@@ -275,8 +275,7 @@ impl<'p> ScanState<'p> {
         };
         let scan = self.scan;
         for page in pages.iter_mut().filter(|_| access.index.is_none()) {
-            if limit_values(page, is_backward, &|column| scan.loads(column))?
-            {
+            if limit_values(page, is_backward, &|column| scan.loads(column))? {
                 self.page_size = page.entries.len();
             }
         }

@@ -9,8 +9,8 @@ use trandb_sql_catalog::privileges::{READ_ALL_STATS, Rights, SIGNAL_BACKEND};
 use trandb_sql_catalog::store::{Activity, LockTarget, SessionState, Signal};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::role_id;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Bool, Inet, Int2, Int4, Int8, Name, Oid, Text, Timestamptz, Xid};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, from_text};
 
 const ID: u32 = 12_007;

@@ -8,9 +8,11 @@ use std::borrow::Cow;
 use trandb_sql_catalog::definitions::{Catalog, Column, Identity, Object, TypeKind};
 use trandb_sql_expr::functions::access::column_acl_value;
 use trandb_sql_expr::functions::system::{default_of, typed_default_of};
-use trandb_sql_types::parse::{ast, stored_expression};
-use trandb_sql_types::data_types::Type::{AnyArray, Bool, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Text};
+use trandb_sql_types::data_types::Type::{
+    AnyArray, Bool, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Text,
+};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::parse::{ast, stored_expression};
 use trandb_sql_types::value::{Array, to_text};
 
 /// How PostgreSQL would store long values of a type.

@@ -3,8 +3,8 @@
 use super::databases::each_database;
 use super::definition::{Definition, computed};
 use super::relations::{Class, classes};
-use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, TEMPORARY};
 use trandb_sql_catalog::counters::Event;
+use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, TEMPORARY};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::data_types::Type::{Float8, Int4, Int8, Name, Oid, Timestamptz};
 use trandb_sql_types::value::Value;

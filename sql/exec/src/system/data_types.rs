@@ -11,9 +11,11 @@ use trandb_sql_expr::functions::built_in::{routines_named, support_function};
 use trandb_sql_expr::functions::definitions::classes::relation_of;
 use trandb_sql_expr::functions::system::{OWNER, typed_default};
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast};
-use trandb_sql_types::parse::truncated;
-use trandb_sql_types::data_types::Type::{Bool, Float4, Int2, Int4, Name, NodeTree, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::data_types::Type::{
+    Bool, Float4, Int2, Int4, Name, NodeTree, Oid, OneChar, Regproc, Text,
+};
 use trandb_sql_types::data_types::{Modifier, RangeType, Type, TypeIdentity};
+use trandb_sql_types::parse::truncated;
 
 /// A row of `pg_type`.
 #[derive(Clone)]

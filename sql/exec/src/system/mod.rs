@@ -58,8 +58,8 @@ use trandb_sql_expr::functions::{Environment, Introspection};
 use trandb_sql_planner::bind::{
     Stored, check_domain, shown_body, shown_expression, shown_policy, shown_query,
 };
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
 fn all() -> impl Iterator<Item = &'static SystemTable> {

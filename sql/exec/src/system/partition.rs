@@ -6,7 +6,9 @@ use super::pg::keyed;
 use super::{Definition, id, optional, text};
 use trandb_sql_catalog::definitions::{Column, IndexMethod, PartitionStrategy, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::data_types::Type::{self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar};
+use trandb_sql_types::data_types::Type::{
+    self, Bool, Int2, Int2Vector, Int4, NodeTree, Oid, OidVector, OneChar,
+};
 use trandb_sql_types::value::{Row, Value, from_text};
 
 pub(super) const TABLES: &[Definition] = &[

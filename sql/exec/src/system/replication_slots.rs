@@ -10,10 +10,10 @@ use trandb_sql_catalog::privileges::READ_ALL_STATS;
 use trandb_sql_catalog::store::Activity;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::DATABASE;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{
     self, Bool, Inet, Int4, Int8, Interval, Name, Oid, PgLsn, Text, Timestamptz, Xid,
 };
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::scalars::Lsn;
 use trandb_sql_types::value::{Row, Value, from_text};
 

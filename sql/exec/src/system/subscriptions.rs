@@ -9,8 +9,8 @@ use crate::kv::subscriptions::{JOB_KIND, Progress, origin_name, start_positions}
 use trandb_sql_catalog::definitions::subscriptions::Subscription;
 use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, SystemTable};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Bool, Int4, Int8, Name, Oid, OneChar, PgLsn, Text, Timestamptz};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::scalars::Lsn;
 use trandb_sql_types::value::{Row, Value};
 

@@ -5,8 +5,8 @@ use crate::functions::money;
 use crate::functions::to_json::{iso_timestamp, to_json};
 use crate::plan::{Aggregate, AggregateKind};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Decimal, Interval, Json, Value, compare, to_text, write_json_string};
 
 use std::cmp::Ordering;

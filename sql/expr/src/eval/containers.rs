@@ -2,8 +2,8 @@
 
 use crate::plan::Expr;
 use std::sync::Arc;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Comparison, Value, compare, size};
 
 pub(super) fn subscript(

@@ -1,8 +1,8 @@
 //! Numeric operators and functions.
 
 use super::{Environment, Function, f, float_at, int_at, lax, local, volatile};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Float4, Float8, Int2, Int4, Int8, Numeric};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Decimal, Value, bounds};
 
 pub(super) fn out_of_range(ty: trandb_sql_types::data_types::Type) -> SqlError {

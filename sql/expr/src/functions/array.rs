@@ -3,8 +3,8 @@
 use super::{ANY, ANY_ARRAY, Function, Returns, f, int_at, lax, local, same};
 use std::sync::Arc;
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Value, compare};
 
 pub(super) fn array(args: &[Value], at: usize) -> Arc<Array> {

@@ -2,8 +2,8 @@
 
 use super::array::array;
 use super::{ANY_ARRAY, Function, Returns, f, int_at, lax, local, same};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, AnyArray, AnyElement, Bool, Int4};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Value, compare, size};
 
 const INTEGERS: Type = Type::Array(&Int4);

@@ -2,8 +2,8 @@
 
 use super::{ANY_ARRAY, Environment, Function, call_types, lax, names, typed};
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Array, Value, size, to_text};
 
 fn join(args: &[Value], environment: &Environment) -> Result<Value> {

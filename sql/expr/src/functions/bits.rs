@@ -1,9 +1,9 @@
 //! Functions, operators and casts of bit strings.
 
 use super::{Cast, CastKind, Function, f, int_at, invalid};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::data_types::Type::{self, Bit, Int4, Int8, Varbit};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Bits;
 use trandb_sql_types::value::{Value, size};
 

@@ -3,8 +3,8 @@
 use super::{Function, f, int_at, invalid, text_at};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bytea, Int4, Int8, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text, to_text};
 
 /// The line length of PostgreSQL's encoded output.

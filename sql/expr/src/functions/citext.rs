@@ -2,8 +2,8 @@
 
 use super::{Function, f, int_at, invalid, text_at};
 use trandb_sql_types::budget::{reserve, spend};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Citext, Int4, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, scalars, size};
 
 fn folded(args: &[Value], at: usize) -> String {

@@ -4,8 +4,8 @@ use super::text::quote_name;
 use super::{ANY, Environment, Function, f, int_at, local, stable};
 use trandb_sql_catalog::definitions::{Catalog, Collation, DEFAULT_COLLATION, Locale, Name, ObjectId};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type::{Bool, Int8, Internal, Oid, Text};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::collation::CaseMapping;
 use trandb_sql_types::value::{Array, Collator, Value};
 

@@ -1,8 +1,8 @@
 //! Functions of enum types.
 
 use super::{Function, call_types, lax, stable, typed};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, AnyArray, AnyEnum};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Value};
 
 /// All values of the first argument's type.

@@ -2,8 +2,8 @@
 
 use super::text::{quote_name, quote_text, shown};
 use super::{ANY, Environment, Function, f, invalid, text_at, variadic};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Value, from_text, size};
 
 struct Formatter<'a> {

@@ -3,8 +3,8 @@
 use super::{ANY, Environment, Function, f, local, text_at, variadic, volatile};
 use md5::{Digest, Md5};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Float8, Int8, Text, Xid};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, pack};
 
 /// Whether a row is in a `TABLESAMPLE`. The arguments are the percentage and, for `REPEATABLE`, the seed and the row's key.

@@ -9,8 +9,8 @@ use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::lookup3;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Bytea, Int4, Int8, Text, Uuid};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, pack};
 
 /// Intervals of 100 ns from 1582-10-15, the epoch of UUIDs, to 2000-01-01.

@@ -7,9 +7,9 @@ use super::{
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Attribute;
 use trandb_sql_types::data_types::Type::{self, AnyElement, Bool, Hstore, Json, Jsonb, Record, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, OutputStyle, Value, from_text, scalars};
 
 const TEXTS: Type = Type::Array(&Text);

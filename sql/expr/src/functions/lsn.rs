@@ -1,8 +1,8 @@
 //! Arithmetic on `pg_lsn`.
 
 use super::{Environment, Function, f, invalid};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Numeric, PgLsn};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
 use trandb_sql_types::value::{Decimal, Value};
 

@@ -2,8 +2,8 @@
 
 use super::{Environment, Function, f, int_at, invalid, scalar_of, text_at};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Lquery, Ltree, Ltxtquery, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text, ltree, to_text};
 
 const PATHS: Type = Type::Array(&Ltree);

@@ -3,8 +3,8 @@
 use super::arithmetic::{decimal, numeric, out_of_range, quotient};
 use super::{Environment, Function, f, float_at, int_at};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Float8, Int4, Int8, Numeric};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Decimal, Value, bounds};
 
 /// The largest number whose factorial is a `numeric`.

@@ -91,8 +91,8 @@ pub use tsvector_trigger::update_trigger;
 pub(crate) use wire::deserialize;
 
 use trandb_sql_catalog::definitions::Volatility;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::CallTypes;
 use trandb_sql_types::value::{Scalar, Value};
 

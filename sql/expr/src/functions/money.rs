@@ -1,8 +1,8 @@
 //! Operators and casts of `money`.
 
 use super::{Cast, CastKind, Environment, Function, f};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Float4, Float8, Int2, Int4, Int8, Money, Numeric};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Decimal, Value, scalars};
 
 fn cents(value: &Value) -> i64 {

@@ -7,9 +7,9 @@ use super::text::quote_name;
 use trandb_sql_catalog::definitions::{
     Catalog, Index, Name, Object, ObjectId, PG_CATALOG, TEMPORARY, Table, TypeKind,
 };
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::text_search;
 
 /// Splits a qualified name as the parser would, folding unquoted parts to lower case.

@@ -1,8 +1,8 @@
 //! Functions and operators of `inet`, `cidr` and `macaddr`.
 
 use super::{Cast, CastKind, Function, f, int_at, invalid};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Cidr, Inet, Int4, Int8, Macaddr, Text, Varchar};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::{self, Address};
 

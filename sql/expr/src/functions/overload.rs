@@ -1,8 +1,8 @@
 //! PostgreSQL's rules for choosing among overloaded functions and for polymorphic types (chapters 10.3 and 38.2.5 of its manual).
 
 use super::cast::{common_type, is_implicit};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The types that the arguments of a call imply for one family of polymorphic types.
 #[derive(Debug, Clone, Copy, Default)]

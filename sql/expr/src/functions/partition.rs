@@ -4,8 +4,8 @@ use super::rows::{self, Rows, RowsFunction, one};
 use super::text::quote_text;
 use super::{ANY, Environment, Function, f, local, stable, variadic, with_object_names};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, PartitionBound, RangeDatum, Table, partition_hash};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Int8, Oid, Regclass, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, from_text, to_text};
 
 /// Takes a modulus and a key. Only the constraint of a hash partition calls it.

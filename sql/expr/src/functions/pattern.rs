@@ -1,8 +1,8 @@
 //! The operators of `LIKE` and `ILIKE`.
 
 use super::{Environment, Function, LikePattern, f, text_at};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Bytea, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// The character of an `ESCAPE` clause.

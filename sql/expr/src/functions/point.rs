@@ -1,8 +1,8 @@
 //! Functions and operators of `point`.
 
 use super::{Function, f, float_at, int_at, lax};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Float8, Int4, Point};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, scalars};
 
 /// Coordinates that differ by no more than this count as equal, as in PostgreSQL.

@@ -3,8 +3,8 @@
 use super::rows::{self, RowsFunction};
 use super::{Function, Run, call_types, f, lax, typed};
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{AnyElement, AnyMultirange, AnyRange, Bool, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::range::{DATA_EXCEPTION, difference, hull, intersection, union};
 use trandb_sql_types::value::{Cut, Range, Value};
 

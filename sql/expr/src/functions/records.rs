@@ -2,8 +2,8 @@
 
 use super::{Function, call_types, f, int_at, lax, local, typed};
 use std::cmp::Ordering;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, AnyElement, Bool, Int4, Record};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, compare, pack, typed_fields};
 
 fn fields(record: &Value) -> &[Value] {

@@ -8,8 +8,8 @@ use super::{Environment, Function, RowsFunction, f, invalid, local, rows, simila
 use std::ops::Range;
 use std::sync::Arc;
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Name, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::collation::Ctype;
 use trandb_sql_types::value::{Array, Value, size};
 

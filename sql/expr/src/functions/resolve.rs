@@ -3,8 +3,8 @@
 use super::cast::{common_type, is_implicit};
 use super::overload::Polymorphic;
 use super::{ANY, ANY_ARRAY, Function, Returns, named};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Function {
     /// The error for a call that no function or operator fits.

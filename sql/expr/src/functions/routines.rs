@@ -7,9 +7,9 @@ use super::variables::Declared;
 use super::{Environment, Function, f, int_at, stable};
 use trandb_sql_catalog::definitions::routines::{Language, Mode, Parameter};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, Volatility};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Oid, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// The actual types of a call.

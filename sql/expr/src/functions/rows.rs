@@ -3,10 +3,10 @@
 use super::Environment;
 use std::iter::successors;
 use std::sync::Arc;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{
     self, Int4, Int8, Interval as Span, Numeric, Text, Timestamp, Timestamptz,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Decimal, Value};
 
 /// The rows of one call, produced on demand.

@@ -6,9 +6,9 @@ use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volat
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::definitions::{Column, Index, Object, TEMPORARY};
 use trandb_sql_catalog::store::check_notification;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, OutputStyle, Value, natural_type};
 
 /// The OID of the role that clients see as the owner of everything.

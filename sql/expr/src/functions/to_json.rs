@@ -3,8 +3,8 @@
 use super::{ANY, Environment, Function, call_types, cast, f, local, stable, typed};
 use std::sync::Arc;
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::scalars::Hstore;
 use trandb_sql_types::value::{
     Array, Decimal, Json, OutputStyle, Value, natural_type, size, to_text, write_json_string,

@@ -6,10 +6,10 @@
 use super::routines::transaction_id;
 use super::rows::{self, Rows, one};
 use super::{Environment, Function, RowsFunction, f, int_at, local, scalar_of, stable, volatile};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{
     Bool, Int4, Int8, Oid, PgSnapshot, Text, Timestamptz, TxidSnapshot, Xid, Xid8,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::Snapshot;
 

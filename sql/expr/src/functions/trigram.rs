@@ -3,8 +3,8 @@
 use super::{Environment, Function, f, float_at, invalid, local, resolve, stable, text_at, volatile};
 use std::sync::Arc;
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Bool, Float4, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::text_search::trigram::Measure::{self, StrictWord, Whole, Word};
 use trandb_sql_types::value::text_search::trigram::{Trigram, distinct};
 use trandb_sql_types::value::{Array, Value};

@@ -2,8 +2,8 @@
 
 use crate::functions::invalid;
 use trandb_sql_catalog::definitions::Table;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::text_search::{Configuration, TsVector, configuration_oid};
 

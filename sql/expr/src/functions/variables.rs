@@ -3,10 +3,10 @@
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{ObjectId, Routine};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{Conflict, Name};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
 
 /// A type with its length or domain.

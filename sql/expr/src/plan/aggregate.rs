@@ -2,8 +2,8 @@
 
 use super::{Expr, SortKey};
 use serde::{Deserialize, Serialize};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// A call of an aggregate.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -174,7 +174,9 @@ impl Plan {
             Self::Lock { .. } | Self::Change(_) => return None,
             Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()) => return None,
             // These views read rows.
-            Self::System(table) if table.schema == trandb_sql_catalog::definitions::TIMESCALEDB_INFORMATION => {
+            Self::System(table)
+                if table.schema == trandb_sql_catalog::definitions::TIMESCALEDB_INFORMATION =>
+            {
                 return None;
             }
             Self::Scan(scan) if scan.reads_one_key() => 1,

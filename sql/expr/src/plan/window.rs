@@ -1,8 +1,8 @@
 //! Calls of window functions.
 
 use super::{AggregateKind, Expr, SortKey};
-use trandb_sql_types::parse::ast::FrameExclusion;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::ast::FrameExclusion;
 
 /// A call of a window function.
 #[derive(Debug, Clone, PartialEq)]

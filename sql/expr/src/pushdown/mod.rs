@@ -27,8 +27,8 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use trandb_sql_catalog::definitions::Semantics;
 use trandb_sql_catalog::stored::RowReader;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::PinnedTypes;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::zone::Zone;
 use trandb_sql_types::value::{DateOrder, Row, pack, unpack};
 

@@ -2,8 +2,8 @@
 
 use super::evaluator::{Flow, Stop, fail, state::INVALID_DATETIME_ARGUMENT};
 use std::cmp::Ordering;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::datetime::parse_template;
 use trandb_sql_types::value::{DAY, Value, to_text, zone};
 

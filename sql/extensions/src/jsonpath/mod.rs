@@ -13,8 +13,8 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use trandb_sql_expr::functions::rows::{self, Rows};
 use trandb_sql_expr::functions::{Environment, Function, RowsFunction, f, invalid, stable};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type::{self, Bool, Jsonb, Jsonpath};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::jsonpath::{JsonPath, Node};
 use trandb_sql_types::value::{Json, Value, size};
 

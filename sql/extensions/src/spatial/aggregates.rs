@@ -6,8 +6,8 @@ use super::planar::Parts;
 use super::planar::overlay::unary_union;
 use trandb_sql_expr::functions::{Function, f, float_at, lax};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::spatial::{Bounds, Box2d, Geometry, Kind, Position, Shape, spatial_error};
 use trandb_sql_types::value::{Scalar, Value};
 

@@ -5,8 +5,8 @@ use super::operands::{assemble, check_magnitude, flat, operand, parts};
 use super::planar::Prepared;
 use super::planar::buffer::{Cap, Join, Style, buffer};
 use trandb_sql_expr::functions::{Function, f, float_at, int_at, text_at};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type::{Float8, Geometry, Int4, Text};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::spatial_error;
 

@@ -5,8 +5,8 @@ use super::operands::{check_range, flat, operand, parts, path, position};
 use super::planar::{centres, hull, simplify::kept_vertices};
 use trandb_sql_expr::functions::{Function, f, float_at};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Bool, Float8, Geometry};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{Position, Shape};
 

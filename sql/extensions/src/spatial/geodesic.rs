@@ -6,8 +6,8 @@ use geo::{Coord, Distance, Geodesic, GeodesicArea, GeodesicMeasure, LineString, 
 use std::f64::consts::{PI, TAU};
 use trandb_sql_expr::functions::{Function, f, float_at, invalid};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type::{self, Bool, Float8, Geography, Geometry};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{Position, Shape, Spheroid, WGS84, check_geodetic, reference_system};
 

@@ -4,8 +4,8 @@ use super::operands::{coord, operand, pair, parts, with_prepared};
 use super::planar::{Parts, Prepared, rings, separation};
 use geo::{Area, LineString};
 use trandb_sql_expr::functions::{Function, f, float_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Bool, Float8, Geometry};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::spatial_error;
 

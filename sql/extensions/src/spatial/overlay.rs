@@ -5,8 +5,8 @@ use super::operands::{assemble, collection, pair, with_prepared};
 use super::planar::overlay::overlay;
 use geo::OpType::{self, Difference, Intersection, Union, Xor};
 use trandb_sql_expr::functions::{Function, f};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::Geometry;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::Shape;
 

@@ -4,8 +4,8 @@ use super::operands::{check_range, coord, flatten, operand, pair, prepared, with
 use super::planar::Prepared;
 use super::planar::relate::{Matrix, Relation};
 use trandb_sql_expr::functions::{Function, f, text_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Bool, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{Bounds, Geometry, Kind, Shape, spatial_error};
 

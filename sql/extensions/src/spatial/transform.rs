@@ -7,8 +7,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use trandb_sql_expr::functions::{Function, f, int_at};
 use trandb_sql_types::budget::spend;
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{Geometry, Position, reference_system, spatial_error};
 

@@ -3,10 +3,10 @@
 use super::{TEXTS, array_of, configured, default_configuration, scalar_at};
 use std::sync::Arc;
 use trandb_sql_expr::functions::{Environment, Function, Run, f, int_at, invalid, local, stable, text_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{
     self, Bool, Json as Plain, Jsonb, Regconfig, Regdictionary, Text, Tsquery, Tsvector,
 };
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::text_search::{Configuration, Headline, TsQuery, TsVector, lexize, unaccent};
 use trandb_sql_types::value::{Json, Value, write_json_string};
 

@@ -3,8 +3,8 @@
 use super::{TEXTS, array_of, configured, scalar_at};
 use trandb_sql_expr::functions::rows::{Rows, f, one, rows};
 use trandb_sql_expr::functions::{Environment, RowsFunction, text_at};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Int2, Int4, Regconfig, Regdictionary, Text, Tsvector};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::text_search::TsVector;
 use trandb_sql_types::value::text_search::parser::{KINDS, tokens};
 use trandb_sql_types::value::{Row, Value};

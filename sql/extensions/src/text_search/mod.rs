@@ -8,8 +8,8 @@ pub(super) use inspection::ROWS;
 
 use std::sync::Arc;
 use trandb_sql_expr::functions::{Environment, Function};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::text_search::{Configuration, configuration_oid};
 use trandb_sql_types::value::{Array, Scalar, Value};
 

@@ -3,8 +3,8 @@
 use super::{TEXTS, array_of, scalar_at};
 use std::collections::BTreeSet;
 use trandb_sql_expr::functions::{Environment, Function, Run, f, float_at, int_at, invalid};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Bool, Float4, Int4, Text, Tsquery, Tsvector};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::text_search::{
     Operator, Position, Query, Ranking, TsQuery, TsVector, VectorBuilder, weight_of,
 };

@@ -5,9 +5,9 @@ use super::{Binder, Scope};
 use trandb_sql_expr::plan::{
     Aggregate, AggregateKind, Expr, Fold, Kind, Ranking, SubplanKind, WindowFunction, no_such_function,
 };
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The error for a call that matches no function.

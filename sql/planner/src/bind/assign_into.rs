@@ -4,9 +4,9 @@ use super::subscripts::{has_slice, integer, split_step};
 use super::{Binder, Scope};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Accessor;
-use trandb_sql_types::data_types::Type;
 
 /// Removes the check of a domain. After several assignments to one value, only the final result has to pass it.
 fn unchecked(base: Expr) -> Expr {

@@ -6,9 +6,9 @@ use trandb_sql_catalog::definitions::SequenceFunction;
 use trandb_sql_catalog::store::Signal;
 use trandb_sql_expr::functions::{self, CastKind};
 use trandb_sql_expr::plan::{Expr, Kind, LockFunction, SortKey, SubplanKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax, SortBy};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The schemas of the built-in functions.

@@ -4,9 +4,9 @@ use super::literals::reads_clock;
 use super::{Binder, type_name};
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast, common_type, has_constrained_members};
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::TypeName;
-use trandb_sql_types::data_types::{Modifier, Type};
 
 fn cannot_cast(from: Type, to: Type) -> SqlError {
     SqlError::new(state::CANNOT_COERCE, format!("cannot cast type {from} to {to}"))

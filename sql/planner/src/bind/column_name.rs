@@ -2,8 +2,8 @@
 
 use super::type_name::resolve;
 use trandb_sql_catalog::definitions::Catalog;
-use trandb_sql_types::parse::ast::{Accessor, Expr, Literal, QueryBody, SelectItem, TypeName};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::parse::ast::{Accessor, Expr, Literal, QueryBody, SelectItem, TypeName};
 
 const UNNAMED: &str = "?column?";
 

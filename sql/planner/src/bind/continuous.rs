@@ -12,9 +12,9 @@ use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::time::bucket::{TIME_BUCKET, grid_of};
 use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, SortKey, SubplanKind, pass_through};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, Distinct, QueryBody, TableRef};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 /// A query that can be refreshed one bucket at a time.

@@ -7,9 +7,9 @@ use super::search_cycle::with_carried_columns;
 use super::{Binder, Field, NamedQuery, Query, Scope, settle};
 use std::rc::Rc;
 use trandb_sql_expr::plan::{Plan, SetOperation};
+use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::{self, CteBody, QueryBody, SetOperator};
-use trandb_sql_types::data_types::Modifier;
 
 impl Binder<'_> {
     /// Binds the queries of a `WITH` clause, and adds them to the scope.

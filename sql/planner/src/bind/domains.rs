@@ -7,8 +7,8 @@ use trandb_sql_catalog::definitions::{Domain, UserType};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// How many checks may be active within each other: a check can cast to its own domain. Beyond it: `54001`.

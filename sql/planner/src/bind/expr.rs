@@ -6,9 +6,9 @@ use super::{Binder, Query, Scope, offset, unknown};
 use std::sync::Arc;
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind, Plan, Subplan, SubplanKind, Test, returns_sets};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, IsTest, LikeKind, Literal};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Decimal, Value};
 
 impl Binder<'_> {

@@ -16,8 +16,8 @@ use trandb_sql_expr::plan::{
     AggregateKind, Expr, Frame, Grouping, Kind, Plan, RowsCall, RowsSource, SortKey, WindowCall,
     WindowFunction, pass_through,
 };
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Comparison, Value};
 
 /// The arguments of a call of this marker.

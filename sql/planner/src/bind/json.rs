@@ -5,9 +5,9 @@ use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::json::{POPULATE_RECORD, POPULATE_RECORDS};
 use trandb_sql_expr::functions::to_json::{ELEMENTS_TO_JSON, TO_JSON};
 use trandb_sql_expr::plan::{Expr, Kind, RowsCall, RowsSource, no_such_function};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::CallTypes;
 

@@ -6,8 +6,8 @@ use trandb_sql_catalog::definitions::SystemTable;
 use trandb_sql_catalog::large_objects::{METADATA, PAGES};
 use trandb_sql_expr::functions::access::{LARGE_OBJECT_ACL, LARGE_OBJECT_OWNER};
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 impl Binder<'_> {

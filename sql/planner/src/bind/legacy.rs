@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::{CastKind, is_legacy_name};
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{self, Call, Ident, SelectItem, TableRef, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The rules by which the current text is being bound.

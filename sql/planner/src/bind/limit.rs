@@ -5,9 +5,9 @@ use super::window_plan::plan_windows;
 use super::{Binder, Scope};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Frame, Kind, Plan, WindowCall, WindowFunction, pass_through};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 pub(super) struct Limit {

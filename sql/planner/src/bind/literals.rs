@@ -5,9 +5,9 @@ use std::sync::Arc;
 use trandb_sql_expr::functions::names::stored_number_of;
 use trandb_sql_expr::functions::{CastKind, cast};
 use trandb_sql_expr::plan::Expr;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{TypeName, TypedLiteral};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{OutputStyle, Value, from_text};
 
 /// Whether the meaning of a literal of this type can depend on settings or on the current time.

@@ -101,9 +101,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{QualifiedName, Span};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The nesting limit of queries and views.

@@ -3,10 +3,10 @@
 use super::Binder;
 use super::aggregates::undefined;
 use trandb_sql_expr::plan::Expr;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{
     self, Bool, Bytea, Float4, Float8, Int2, Int4, Int8, Interval, Numeric, Text,
 };
+use trandb_sql_types::error::Result;
 
 const PREFIXES: [(&str, Type); 10] = [
     ("int2", Int2),

@@ -9,9 +9,9 @@ use super::Binder;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::functions::{CastKind, can_cast, resolve};
 use trandb_sql_expr::plan::{Expr, Kind, Test};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Call, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::scalars::CallTypes;
 use trandb_sql_types::value::{Comparison, Value};
 

@@ -6,8 +6,8 @@
 use super::{Binder, Query};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 
 /// A clause is bound again only up to this nesting depth, because each level doubles the work.
 const REBINDING_DEPTH_MAX: usize = 4;

@@ -9,8 +9,8 @@ use trandb_sql_catalog::definitions::{Catalog, PartitionBound, Partitions, Range
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::partition::HASH_REMAINDER;
 use trandb_sql_expr::plan::{Expr, Kind, PartitionedScan, Plan, TargetKind};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Comparison, Value};
 
 fn column_of(table: &Table, place: usize) -> Expr {

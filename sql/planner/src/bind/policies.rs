@@ -4,9 +4,9 @@ use super::from::{rename, table_fields};
 use super::{Binder, Scope};
 use trandb_sql_catalog::definitions::{Policy, PolicyCommand, Table};
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, Alias};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 const INVALID_OBJECT_DEFINITION: &str = "42P17";

@@ -3,9 +3,9 @@
 use super::cte_plan::with_ctes;
 use super::{Binder, Field, NamedQuery, Query, Scope, scope};
 use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Literal, QueryBody, SortBy};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 use scope::Scope as Names;
 use std::rc::Rc;

@@ -3,8 +3,8 @@
 use super::subscripts::integer;
 use super::{Binder, Field, Scope};
 use trandb_sql_expr::plan::{Derivation, Expr, Kind};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Attribute, Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 fn select(record: Expr, (number, attribute): (i64, &Attribute)) -> Expr {

@@ -9,9 +9,9 @@ use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Alias, QualifiedName, Span};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// A relation's OID and the number of one of its columns.
 pub type ColumnId = (ObjectId, u32);

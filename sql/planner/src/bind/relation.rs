@@ -11,9 +11,9 @@ use trandb_sql_catalog::definitions::{PG_CATALOG, Relation, Table, View};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Plan, Scan};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Alias, LockingClause, TableSample};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// All rows of a table, without those of its descendants.
 pub(super) fn scan_table(table: Arc<Table>, environment: &Environment) -> Result<Plan> {

@@ -7,8 +7,8 @@ use super::scope::{Origin, columns};
 use super::{Binder, Field, Query};
 use std::collections::BTreeSet;
 use trandb_sql_expr::plan::Expr;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// Whether the outer joins of a statement get markers.

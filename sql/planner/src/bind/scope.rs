@@ -3,8 +3,8 @@
 use super::window::Windows;
 use std::rc::Rc;
 use trandb_sql_expr::plan::{Derivation, Expr, Kind};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Attribute, Modifier, ObjectId, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The column of each system table that holds the table's OID.
 pub(super) const TABLE_NUMBER: &str = "tableoid";

@@ -7,9 +7,9 @@ use super::scope::columns;
 use super::{Binder, Field, Query, Scope};
 use std::borrow::Cow;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ident, JoinTree, QualifiedName, QueryBody, SelectItem, TableRef};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 impl Binder<'_> {

@@ -8,9 +8,9 @@ use super::{Binder, Field, Query, scope};
 use scope::Scope as Names;
 use std::rc::Rc;
 use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, SortKey, pass_through};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Distinct, LockingClause, SelectItem, SortBy};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The select list and its input, before sorting.

@@ -3,9 +3,9 @@
 use super::scope::columns;
 use super::{Binder, Field, Query};
 use trandb_sql_expr::plan::{Aggregate, AggregateKind, Derivation, Expr, Grouping, Kind, Plan, SetOperation};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::SetOperator;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 impl Binder<'_> {

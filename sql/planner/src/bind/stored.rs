@@ -26,11 +26,11 @@ use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::{CastKind, Environment};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Span};
 use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::parse::{stored_expression, stored_query};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// A part of a text, and its replacement.
 pub(super) type Edit = (Span, String);

@@ -4,9 +4,9 @@ use super::{Binder, Scope};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Accessor};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// Splits off the first step of a chain: a field, or consecutive subscripts.

@@ -11,9 +11,9 @@ use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::row_version::{XMIN, scan_column};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind, TargetKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 const ROW_ID: &str = "ctid";

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use trandb_sql_catalog::definitions::SystemTable;
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Derivation, Expr, Plan};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 impl Binder<'_> {

@@ -6,9 +6,9 @@ use super::{Binder, Field, Query, Scope};
 use trandb_sql_expr::functions::overload::{Polymorphic, choose};
 use trandb_sql_expr::functions::{RowsFunction, rows_named};
 use trandb_sql_expr::plan::{Expr, Kind, Plan, RowsCall, RowsSource, SubplanKind, no_such_function};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Alias, Ident, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// A call and its column definition list.
 type Item<'a> = (&'a ast::Call, &'a [(Ident, TypeName)]);

@@ -7,9 +7,9 @@ use trandb_sql_expr::functions::Function;
 use trandb_sql_expr::functions::time::bucket::TIME_BUCKET;
 use trandb_sql_expr::functions::time::gapfill::{GAPFILL, INTERPOLATE, LOCF};
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 fn arranged<const N: usize>(

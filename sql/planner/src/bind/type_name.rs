@@ -2,10 +2,10 @@
 
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_expr::functions::overload::array_type;
-use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{QualifiedName, TypeName};
 use trandb_sql_types::data_types::spatial::SpatialModifier;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{QualifiedName, TypeName};
 use trandb_sql_types::value::interval;
 use trandb_sql_types::value::spatial::check_geodetic;
 

@@ -6,9 +6,9 @@ use trandb_sql_catalog::definitions::{Routine, Volatility};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::overload::Polymorphic;
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax, CreateAggregate, ParameterMode, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 const ATTRIBUTES: [&str; 5] = ["sfunc", "stype", "initcond", "finalfunc", "parallel"];

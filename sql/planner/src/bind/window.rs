@@ -5,9 +5,9 @@ use super::collation::Purpose;
 use super::{Binder, Scope, unknown};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Frame, FrameBound, FrameUnit, Kind, SortKey, WindowCall, WindowFunction};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ident, Over, WindowSpec};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The named windows of a query.
 pub type Windows = Vec<(String, WindowSpec)>;

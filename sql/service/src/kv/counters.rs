@@ -1,6 +1,5 @@
 //! The counters of sequences and OIDs.
 
-use trandb_sql::kv::SnapshotReader;
 use super::reader::{Reader, read_key};
 use super::store::Source;
 use bytes::Bytes;
@@ -10,6 +9,7 @@ use tokio::time::timeout;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, WriteOutcome};
 use trandb_sql::Result;
+use trandb_sql::kv::SnapshotReader;
 use trandb_sql::kv::{Counters, GuardedAdd, counter_value};
 use trandb_sql::store::{CATALOG, ReadScope};
 
@@ -61,9 +61,7 @@ impl Counters for Source {
 
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         let mut store = Reader::new(self.clone(), ReadScope::Key, None);
-        Box::pin(async move {
-            counter_value(store.get(CATALOG, key).await?.as_deref())
-        })
+        Box::pin(async move { counter_value(store.get(CATALOG, key).await?.as_deref()) })
     }
 
     fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>> {

@@ -1,6 +1,5 @@
 //! Bulk ingest for SQL: sorted batches and plain writes for keyspaces that only one transaction knows, and the list for dropping orphans.
 
-use trandb_sql::kv::Transactions;
 use super::store::{REQUEST_MAX, Source};
 use crate::kv::store::unexpected;
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, SQL_PREFIX};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{Error, ErrorCode, Timestamp};
+use trandb_sql::kv::Transactions;
 use trandb_sql::kv::translated;
 use trandb_sql::kv::{BatchInFlight, TableKeyspaces};
 use trandb_sql::store::{Mutation, PackedPuts, Page};

@@ -37,8 +37,8 @@ use trandb_sql::kv::{
 use trandb_sql::kv::{Database, ForwardedCommit, SnapshotReader};
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
-    Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement,
-    PolicyOptions, Signal, Snapshot, TransactionSize, WeakLock,
+    Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, PolicyOptions,
+    Signal, Snapshot, TransactionSize, WeakLock,
 };
 use trandb_sql::store::{ReadScope, TO_2000};
 use trandb_sql::{Result, SqlError, state};

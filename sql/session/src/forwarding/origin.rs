@@ -11,9 +11,9 @@ use trandb_sql_catalog::definitions::{Catalog, Volatility};
 use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_expr::plan::{Expr, Kind, Plan, RowsSource, SubplanKind};
 use trandb_sql_planner::bind::Field;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::Statement;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Value, pack, unpack};
 
 /// A costlier plan, about so many rows, stays here. It would load the leader, and its scans are pushed down anyway.

@@ -7,10 +7,10 @@ use trandb_sql_catalog::definitions::{Object, Privileges, TriggerEvent};
 use trandb_sql_expr::functions::invalid;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_planner::bind::updatability;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{
     self, Bool, Float8, Inet, Int2, Int4, Int8, Regclass, Text, Timestamptz, Void,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
 /// The two ends of a session's connection. An unspecified address and port 0 are unknown.

@@ -2,8 +2,8 @@
 
 use crate::{Prepared, Session};
 use trandb_memory::Owner;
-use trandb_sql_catalog::definitions::{ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::counters::{Counts, Event};
+use trandb_sql_catalog::definitions::{ObjectId, TEMPORARY, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::value::{Array, Row, Value};

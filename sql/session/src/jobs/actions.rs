@@ -8,8 +8,8 @@ use crate::natives::call::query_text;
 use crate::planning::demand::Demand;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::definitions::jobs::{Action, Period};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 
 const DROP: &str = "SELECT pg_catalog.drop_chunks($1, older_than => $2)";

@@ -4,8 +4,8 @@ use crate::natives::Call;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::jobs::{Job, Period, Timing};
 use trandb_sql_catalog::definitions::{Catalog, Table};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
 /// These parameters are declared only to be refused by name.

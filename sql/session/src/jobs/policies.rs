@@ -12,8 +12,8 @@ use trandb_sql_catalog::definitions::continuous::BucketWidth;
 use trandb_sql_catalog::definitions::jobs::{Action, Job, JobKind, Period, Timing};
 use trandb_sql_catalog::definitions::{Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_ddl::Schema;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{DAY, Interval, Value};
 
 /// The counter of job IDs in the catalog's keyspace.

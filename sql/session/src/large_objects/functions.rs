@@ -14,8 +14,8 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::Privileges;
 use trandb_sql_catalog::large_objects::PRIVILEGES;
 use trandb_sql_expr::functions::invalid;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bytea, Int4, Int8, Oid, Text, Void};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// The modes of `lo_open`.

@@ -8,8 +8,8 @@ use crate::planning::demand::Demand;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_expr::plan::RoutineCall;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Row, Value};
 
 /// One call of a [`Native`].

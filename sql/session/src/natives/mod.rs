@@ -9,8 +9,8 @@ pub(super) use call::{Call, set_of};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::routines::{Mode, Parameter};
 use trandb_sql_catalog::definitions::{ObjectId, PG_CATALOG, Routine, Volatility};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// These read at the snapshot of the calling statement. All others are volatile.

@@ -1,9 +1,9 @@
 //! The options of `EXPLAIN`, which decide how its statement is planned and run.
 
 use trandb_sql_planner::bind::Field;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{NamedOption, Statement};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 #[derive(Default)]
 pub(crate) struct Options {

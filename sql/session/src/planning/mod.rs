@@ -25,9 +25,9 @@ use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
 use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
 use trandb_sql_planner::optimize::{Latency, Optimizer, Options, bind_parameters};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The cost of a generic plan, beyond its first round trips, from which on it pays to optimize for each execution.

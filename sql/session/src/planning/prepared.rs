@@ -17,9 +17,9 @@ use trandb_sql_catalog::statistics::{Cost, Text, without_constants};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_planner::optimize::RuleSet;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{DateOrder, OutputStyle};
 
 /// The limit on a session's named prepared statements.

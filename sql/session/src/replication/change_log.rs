@@ -5,12 +5,12 @@ use crate::schema::catalog_steps::CatalogSteps;
 use crate::{Open, Session, Shared};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_sql_catalog::change_log::{Change, ChangeRecord, RecordHome, definition, record_mutation};
 use trandb_sql_catalog::definitions::publications::ChangeLog;
 use trandb_sql_catalog::definitions::{AccessData, AccessRecord, Catalog, DatabaseAccess, ObjectId, Table};
-use trandb_sql_catalog::change_log::{Change, ChangeRecord, RecordHome, definition, record_mutation};
 use trandb_sql_catalog::store::{Begin, CATALOG};
-use trandb_sql_exec::operators::dml::log_written_rows;
 use trandb_sql_exec::kv::catalog::VERSION;
+use trandb_sql_exec::operators::dml::log_written_rows;
 use trandb_sql_types::error::Result;
 
 /// The state of an open transaction's change log.

@@ -23,9 +23,9 @@ use trandb_sql_expr::functions::variables::{Declared, Variables};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::budget::spend;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::plpgsql::Sql;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The cached plans of one statement. A trigger function has one for each table.

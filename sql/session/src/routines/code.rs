@@ -11,10 +11,10 @@ use trandb_sql_expr::functions::variables::{Declared, DeclaredCollation, Variabl
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{Binder, Scope};
 use trandb_sql_types::budget::reserve;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{self, Conflict, Header, Name, Program, Returns, Sql};
-use trandb_sql_types::data_types::Type;
 
 /// The source bytes of the bodies that a session caches. Beyond this the cache is emptied.
 const CACHED_BYTES_MAX: usize = 1 << 20;

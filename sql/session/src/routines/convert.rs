@@ -5,8 +5,8 @@ use crate::shown;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast, cast};
 use trandb_sql_planner::bind::Field;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{OutputStyle, Value, natural_type};
 
 /// The type of a query's rows.

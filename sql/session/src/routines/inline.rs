@@ -20,9 +20,9 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::plan::{Expr, Kind, RoutineCall, SubplanKind};
 use trandb_sql_types::budget::spend;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::plpgsql::Sql;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The calls that one expression may inline, at all levels together. With more, as in a recursion, it is evaluated by an executor.

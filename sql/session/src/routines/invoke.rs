@@ -16,9 +16,9 @@ use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_planner::bind::routines::fields_of;
 use trandb_sql_planner::bind::{Binder, Field};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The deepest nesting of calls.

@@ -8,9 +8,9 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast};
 use trandb_sql_planner::bind::Field;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::plpgsql::Sql;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Array, Row, Value};
 
 pub(super) fn is_assignable(from: Type, to: Type) -> bool {

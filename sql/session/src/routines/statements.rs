@@ -9,11 +9,11 @@ use crate::{Answer, Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_expr::functions::variables::Variables;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
 use trandb_sql_types::parse::plpgsql::{Conflict, Name, Sql};
 use trandb_sql_types::parse::token::{significant, without_constants};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Row, Value};
 
 /// The bytes of a statement that the context of an error quotes.

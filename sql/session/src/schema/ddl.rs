@@ -13,10 +13,10 @@ use crate::{Answer, Open, Session, Shared};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::definitions::{
     Catalog, Footprint, MaterializedView, Object, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
 };
-use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{

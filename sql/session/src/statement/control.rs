@@ -11,9 +11,9 @@ use trandb_sql_catalog::store::{Begin, Isolation};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_planner::bind::{Binder, Scope};
+use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Discard, IsolationLevel, Statement, Transaction, TransactionModes};
-use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::value::Value;
 
 /// The isolation level and the read-only mode, if a statement specifies them.

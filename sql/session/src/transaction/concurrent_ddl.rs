@@ -18,8 +18,8 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, Object, TEMPORARY, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Begin, Lease, Mutation};
-use trandb_sql_exec::operators::dml::catch_up;
 use trandb_sql_exec::kv::{Database, repeat_if_unknown, replaced};
+use trandb_sql_exec::operators::dml::catch_up;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::LockMode;
 

@@ -6,9 +6,9 @@ use crate::schema::table_locks::weak::{lock_written_tables, require_table_locks}
 use crate::{Answer, Open, Session, Shared, Status};
 use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
+use trandb_sql_exec::kv::Key;
 use trandb_sql_exec::operators::Exec;
 use trandb_sql_exec::operators::dml::check_deferred;
-use trandb_sql_exec::kv::Key;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 

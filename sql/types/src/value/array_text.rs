@@ -2,8 +2,8 @@
 
 use super::{Array, Value, from_text, size, to_text};
 use crate::budget::reserve;
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 
 impl Array {
     /// Formats it as PostgreSQL does.

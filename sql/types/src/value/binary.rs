@@ -1,8 +1,8 @@
 //! Values in PostgreSQL's binary formats.
 
 use super::{Array, Decimal, Interval, Json, Value, range, record, scalars};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use ::bytes::{Buf, BufMut, Bytes};
 use std::sync::Arc;
 

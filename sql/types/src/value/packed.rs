@@ -4,8 +4,8 @@ use super::collation::{Collated, Collator};
 use super::scalar::Input;
 use super::scalars::{CallTypes, Unloaded, input};
 use super::{Array, Cut, Decimal, Interval, Json, Range, Value};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use std::sync::Arc;
 
 fn corrupt() -> SqlError {

@@ -2,8 +2,8 @@
 
 use super::binary::{invalid, read_sized, write_sized};
 use super::{Value, from_text, natural_type, size, to_text};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::{Attribute, Type};
+use crate::error::{Result, SqlError, state};
 use bytes::{Buf, BufMut, Bytes};
 
 /// Pairs the fields of a record with their types.

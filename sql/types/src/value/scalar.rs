@@ -4,8 +4,8 @@
 //! column, a key, an array element or a parameter, and it can be sorted, hashed, spilled, pushed down and cast from and to text.
 
 use super::Value;
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;

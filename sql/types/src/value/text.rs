@@ -4,8 +4,8 @@ use super::float_text::float_text;
 use super::{
     Array, Decimal, Interval, Json, Value, bytes, datetime, range, record, scalars, text_search, zone,
 };
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use std::sync::Arc;
 
 pub(super) fn invalid(text: &str, ty: Type) -> SqlError {

@@ -3,8 +3,8 @@
 use crate::definitions::{Catalog, Column, Index, IndexColumn, ObjectId, PartitionStrategy, Table};
 use crate::encoding::Part;
 use serde::{Deserialize, Serialize};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::collation::{Collator, VERSION};
 

@@ -14,8 +14,8 @@ use super::{
     PG_CATALOG, SystemTable,
 };
 use serde::{Deserialize, Serialize};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Collator;
 use trandb_sql_types::value::collation::{CaseMapping, Ctype};
 

@@ -4,8 +4,8 @@ use super::{Domain, UserType};
 use crate::definitions::{Catalog, Column, ObjectId, Table};
 use std::any::Any;
 use std::sync::Arc;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 
 impl Catalog {
     /// The domain that a modifier names. None for the array type of a domain.

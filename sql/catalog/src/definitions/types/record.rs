@@ -3,8 +3,8 @@
 use crate::definitions::{Dependency, is_default};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, ObjectId, Type, TypeIdentity};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The distance between the numbers of enum labels, which leaves room for later ones.
 const LABEL_STEP: i64 = 1 << 32;

@@ -3,8 +3,8 @@
 use crate::definitions::{Catalog, Column, Object, ObjectId, Table};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The longest chain of types that are built on each other.
 const NESTING_MAX: usize = 32;

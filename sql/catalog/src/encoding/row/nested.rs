@@ -5,8 +5,8 @@
 
 use super::{Cell, corrupt, decode_row, encode_row, put_number, take_cell, take_number, take_value};
 use bytes::Bytes;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Cut, Range, Value};
 
 pub(super) fn applies_to(ty: Type) -> bool {

@@ -8,8 +8,8 @@
 use super::grid::{GridBox, z_order};
 use super::{Footprint, KeyRange};
 use bytes::Bytes;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{Bounds, Geography, Geometry, Position, Shape};
 

@@ -1,7 +1,7 @@
 //! Row locks. A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
-use super::writes::LOCKED_NEW_MAX;
 use super::SqlTransaction;
+use super::writes::LOCKED_NEW_MAX;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;

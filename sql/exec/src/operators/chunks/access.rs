@@ -2,9 +2,9 @@
 
 use super::unique::{NewKeys, check_new_keys, compressed_conflict, note_new_keys};
 use super::unpack::lock_movable;
+use crate::kv::Fault;
 use crate::operators::dml::{RowTable, Seen, TableAccess, Work, Written, concurrent_update};
 use crate::operators::{Exec, find_unique};
-use crate::kv::Fault;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, Table};

@@ -64,9 +64,8 @@ impl RowCursor {
             limit: self.limit,
             how: ReadMode::Current,
         };
-        let page =
-            crate::kv::rows::scan_stored(&mut exec.store, range, &|column| !table.has_dropped(column))
-                .await?;
+        let page = crate::kv::rows::scan_stored(&mut exec.store, range, &|column| !table.has_dropped(column))
+            .await?;
         exec.pause(page.entries.len()).await?;
         let rows = page
             .entries

@@ -11,13 +11,13 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Table, TimeSpan};
 use trandb_sql_catalog::columnar::{batches_of, chunk_key};
+use trandb_sql_catalog::definitions::{Table, TimeSpan};
 use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::LockWait;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::DAY;
 
 /// The work of a step: the pages of rows that it reads, the memory of the rows that it removes, and the batches that it removes.

@@ -6,8 +6,8 @@ use crate::operators::dml::{Seen, changed_concurrently, concurrent_update, write
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::columnar::Batch;
+use trandb_sql_catalog::definitions::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};

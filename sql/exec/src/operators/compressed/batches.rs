@@ -4,8 +4,8 @@ use super::Selection;
 use crate::operators::Exec;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use trandb_sql_catalog::definitions::{Table, TimeSpan};
 use trandb_sql_catalog::columnar::{BatchKey, KeyRange, chunk_of_key, chunks_from};
+use trandb_sql_catalog::definitions::{Table, TimeSpan};
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_types::error::Result;
 

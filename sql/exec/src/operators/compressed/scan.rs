@@ -53,7 +53,10 @@ impl<'p> CompressedScan<'p> {
     }
 
     /// The partition leaders do not read batches.
-    pub(in crate::operators) async fn pipeline(&mut self, exec: &mut Exec<'_>) -> Result<Option<Pipeline<'p>>> {
+    pub(in crate::operators) async fn pipeline(
+        &mut self,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<Pipeline<'p>>> {
         self.open(exec).await?;
         Ok(if self.is_only_plain { self.plain.pipeline(exec) } else { None })
     }

@@ -3,8 +3,8 @@
 use crate::operators::keys::{end_of, values_of};
 use crate::operators::{Exec, Outer};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::definitions::{Hypertable, Table, TimeSpan};
 use trandb_sql_catalog::columnar::{BatchKey, KeyRange, SeriesHash, batches_of, hash_of};
+use trandb_sql_catalog::definitions::{Hypertable, Table, TimeSpan};
 use trandb_sql_expr::plan::{Expr, KeyValues, Scan};
 use trandb_sql_planner::optimize::restriction::{Keys, Restriction, restrictions};
 use trandb_sql_types::error::Result;

@@ -3,8 +3,8 @@
 use super::{Batches, Selection, compressed_chunks};
 use crate::operators::gather::Each;
 use crate::operators::{Exec, Outer, place_of};
-use trandb_sql_catalog::definitions::TimeSpan;
 use trandb_sql_catalog::columnar::Batch;
+use trandb_sql_catalog::definitions::TimeSpan;
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::plan::{Expr, Scan};
 use trandb_sql_types::error::Result;

@@ -2,9 +2,9 @@
 
 use super::ranges::{ALL_TIME, Ranges, Times};
 use super::state::append;
+use crate::kv::Fault;
 use crate::operators::Exec;
 use crate::operators::dml::{Work, WriteObserver};
-use crate::kv::Fault;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};

@@ -13,8 +13,8 @@ use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::functions::time::bucket::{time_of, value_at};
 use trandb_sql_expr::plan::Plan;
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value};
 
 /// A transaction takes no further bucket once its old or its new rows have this size in memory, counted once for each index.

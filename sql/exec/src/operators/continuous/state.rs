@@ -1,8 +1,8 @@
 //! The log keyspace of an aggregate: the writers' records, and one state record whose lock serializes refreshes and retention.
 
 use super::ranges::{ALL_TIME, Ranges, Times};
-use crate::operators::Exec;
 use crate::kv::SqlTransaction;
+use crate::operators::Exec;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -13,8 +13,8 @@ use trandb_sql_catalog::definitions::continuous::Continuous;
 use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
 use trandb_sql_expr::functions::time::bucket::value_at;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 
 /// The first byte of each value. MessagePack follows.

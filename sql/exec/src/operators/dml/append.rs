@@ -6,11 +6,11 @@
 use super::insert::whole_row;
 use super::part::Part;
 use super::{change_log, legacy_records, write};
-use crate::operators::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use crate::kv::large::puts_of;
+use crate::operators::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use bytes::{Bytes, BytesMut};
-use trandb_sql_catalog::definitions::{Deferral, Index};
 use trandb_sql_catalog::counters::Event;
+use trandb_sql_catalog::definitions::{Deferral, Index};
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::visit_entries;
 use trandb_sql_catalog::large::split;

@@ -3,9 +3,9 @@
 use super::references::{ParentChange, Reference, note_child, referencing_tables};
 use super::statement::run_queues;
 use super::{automatic, legacy_records, unique, write};
-use crate::operators::{Exec, WRITE_OBSERVERS};
 use crate::kv::SqlTransaction;
 use crate::kv::large::load;
+use crate::operators::{Exec, WRITE_OBSERVERS};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;

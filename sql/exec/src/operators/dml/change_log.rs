@@ -9,8 +9,8 @@ use futures_util::future::BoxFuture;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::change_log::{Change, LoggedRow};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Begin, ReadScope};
@@ -106,7 +106,11 @@ async fn log_update(table: &Table, old: &StoredRow, new: &[Value], exec: &mut Ex
 }
 
 /// Must precede the delete.
-pub(in crate::operators) async fn delete(table: &Table, row: &mut StoredRow, exec: &mut Exec<'_>) -> Result<()> {
+pub(in crate::operators) async fn delete(
+    table: &Table,
+    row: &mut StoredRow,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     let row = with_own_values(table, (row, None), exec).await?;
     exec.log_change(table, &row.key, Change::Delete { table: table.id, old: old_row(table, &row)? }).await
 }

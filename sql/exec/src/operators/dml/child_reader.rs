@@ -1,12 +1,12 @@
 //! Reads the referencing rows of many keys from one table, within a bound on memory.
 
 use super::references::ROWS_AT_ONCE;
+use crate::kv::rows::scan_stored;
 use crate::operators::Exec;
 use crate::operators::keys::after;
-use crate::kv::rows::scan_stored;
 use bytes::Bytes;
-use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::counters::Event;
+use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::index::RowKeys;
 use trandb_sql_catalog::store::{LockMode, Range, ReadMode};

@@ -22,9 +22,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Index, ObjectId, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{HashIndex, hash};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Collator, Value, equal};
 
 /// Fewer keys never repay a scan of a table that has an index for them.

@@ -6,8 +6,8 @@
 use super::lock::lock_in_order;
 use super::recheck::concurrent_update;
 use super::references::ROWS_AT_ONCE;
-use crate::operators::Exec;
 use crate::kv::Fault;
+use crate::operators::Exec;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::index::exclusion::{Exclusion, KeyRange, Location};

@@ -4,9 +4,9 @@
 //! a trigger or a constraint needs them.
 
 use super::member::{Layout, Member};
-use crate::operators::Exec;
 use crate::kv::Fault;
 use crate::kv::large::{fetch, load};
+use crate::operators::Exec;
 use bytes::Bytes;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::encoding::{Pointer, decode_value, has_pointers};

@@ -3,8 +3,8 @@
 use super::large::{is_loaded, read_locked};
 use super::recheck::{concurrent_update, is_updated};
 use super::references::columns;
-use crate::operators::{Exec, find_unique, rows_with, table_access};
 use crate::locks::is_only_locked;
+use crate::operators::{Exec, find_unique, rows_with, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::sync::Arc;

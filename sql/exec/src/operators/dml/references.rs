@@ -12,8 +12,8 @@ use crate::operators::queue::{Definitions, Queue, Queued, key_value, pop_key, po
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Index, ObjectId, OnChange, Table};
 use trandb_sql_catalog::deferred::Waiting;
+use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Index, ObjectId, OnChange, Table};
 use trandb_sql_catalog::store::{LockRequest, ReadMode};
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_types::error::{Result, SqlError, state};

@@ -1,8 +1,8 @@
 //! The rows of a transition table. They continue in a file of their own, because the statements of a trigger read them.
 
+use crate::kv::Scratch;
 use crate::operators::queue::Queued;
 use crate::operators::{BATCH, Exec};
-use crate::kv::Scratch;
 use futures_util::future::BoxFuture;
 use futures_util::lock::Mutex;
 use std::fmt;

@@ -2,14 +2,16 @@
 
 use super::member::{Layout, Member, Members};
 use super::transition::TransitionTable;
+use crate::kv::Fault;
 use crate::operators::queue::{Definitions, Queue, Queued, pop_number, pop_record, values_bytes};
 use crate::operators::{Exec, TriggerCall};
-use crate::kv::Fault;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{BuiltInTrigger, ObjectId, Table, Trigger, TriggerEvent, TriggerTiming};
 use trandb_sql_catalog::deferred::TriggerCause;
+use trandb_sql_catalog::definitions::{
+    BuiltInTrigger, ObjectId, Table, Trigger, TriggerEvent, TriggerTiming,
+};
 use trandb_sql_catalog::stored::{row_key, row_value};
 use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::TargetKind;

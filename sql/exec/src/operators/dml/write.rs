@@ -1,8 +1,8 @@
 //! Writing single rows, with their index entries.
 
 use super::{large, movement};
-use crate::operators::Exec;
 use crate::kv::Fault;
+use crate::operators::Exec;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, LoadState, Table};
@@ -208,7 +208,11 @@ pub(super) fn own_version(exec: &Exec<'_>) -> RowVersion {
 ///
 /// # Errors
 /// `23505` for a duplicate key.
-pub(in crate::operators) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+pub(in crate::operators) async fn insert(
+    table: &Arc<Table>,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     let version = own_version(exec);
     insert_version(table, row, version, exec).await
 }
@@ -300,7 +304,11 @@ pub(in crate::operators) async fn update(
 ///
 /// # Errors
 /// Storage errors.
-pub(in crate::operators) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
+pub(in crate::operators) async fn delete(
+    table: &Table,
+    before: &StoredRow,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     large::write_values(table, large::deletions(before), exec).await?;
     for index in &table.indexes {

@@ -6,9 +6,9 @@ use super::{change_log, exclusion, large, legacy_records, movement, references, 
 use crate::operators::key_set::row_key_in;
 use crate::operators::{Exec, WRITE_OBSERVERS, table_access};
 use std::sync::Arc;
+use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::definitions::publications::Operation;
 use trandb_sql_catalog::definitions::{Table, TriggerEvent};
-use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_expr::plan::{Change, CheckedRow, RowCheck, TargetKind};

@@ -17,7 +17,10 @@ const READ_AHEAD_MAX: usize = 4096;
 
 impl<'p> JoinState<'p> {
     /// See [`Operator::system_scan`].
-    pub(in crate::operators) fn system_scan(&mut self, column: usize) -> Option<(&mut SystemScan<'p>, usize)> {
+    pub(in crate::operators) fn system_scan(
+        &mut self,
+        column: usize,
+    ) -> Option<(&mut SystemScan<'p>, usize)> {
         let kind = self.join.kind;
         match (column.checked_sub(self.join.left_width), &mut self.left) {
             _ if self.has_begun || self.has_method => None,

@@ -32,7 +32,10 @@ const EXISTENCE_PAGE: usize = 4;
 
 impl<'p> JoinState<'p> {
     /// See [`Operator::pipeline`].
-    pub(in crate::operators) async fn pipeline(&mut self, exec: &mut Exec<'_>) -> Result<Option<Pipeline<'p>>> {
+    pub(in crate::operators) async fn pipeline(
+        &mut self,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<Pipeline<'p>>> {
         let join = self.join;
         if let Some(mut pipeline) = Pipeline::of_colocated(join, exec) {
             pipeline.steps.extend_from_slice(&self.runtime_filters);

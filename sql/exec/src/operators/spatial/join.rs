@@ -12,7 +12,12 @@ pub(in crate::operators) struct JoinTree {
 }
 
 impl JoinTree {
-    pub(in crate::operators) fn new(key: SpatialJoinKey, rights: &[Row], outer: &Outer, exec: &Exec<'_>) -> Self {
+    pub(in crate::operators) fn new(
+        key: SpatialJoinKey,
+        rights: &[Row],
+        outer: &Outer,
+        exec: &Exec<'_>,
+    ) -> Self {
         Self {
             tree: RTree::new(rights.iter().map(|row| region_of(&key.right, row, outer, exec))),
             left: key.left,
@@ -20,7 +25,12 @@ impl JoinTree {
     }
 
     /// The positions of the right rows that may match.
-    pub(in crate::operators) fn candidates(&self, left: &[Value], outer: &Outer, exec: &Exec<'_>) -> Vec<usize> {
+    pub(in crate::operators) fn candidates(
+        &self,
+        left: &[Value],
+        outer: &Outer,
+        exec: &Exec<'_>,
+    ) -> Vec<usize> {
         self.tree.overlapping(&region_of(&self.left, left, outer, exec))
     }
 }

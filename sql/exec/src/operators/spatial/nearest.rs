@@ -7,7 +7,6 @@
 //! Ranges and entries are ranked by a lower bound of the distance, and rows by the distance itself. A row is returned once it is nearer than
 //! every range and entry. If the queues outgrow their memory, or the filter rejects too much, passes over the table find the remaining rows.
 
-use trandb_sql_catalog::large::limit_values;
 use super::{classes, range, regions_of};
 use crate::operators::fetch::{Entries, KEYS_AT_ONCE, rows_of};
 use crate::operators::gather::Each;
@@ -16,6 +15,7 @@ use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use trandb_sql_catalog::index::spatial::{Class, Footprint, Frontier, KeyRange, Origin, footprint_of};
+use trandb_sql_catalog::large::limit_values;
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Access, Expr, Kind, Nearest, Scan};

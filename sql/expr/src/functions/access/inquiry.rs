@@ -5,10 +5,12 @@ use crate::functions::names::number_of;
 use crate::functions::system_row::SystemRow;
 use crate::functions::{Environment, text_at};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectId, PUBLIC, PUBLIC_ROLE};
+use trandb_sql_catalog::definitions::{
+    AclKind, BUILT_IN_DATABASE_OID, FIRST_ID, ObjectId, PUBLIC, PUBLIC_ROLE,
+};
 use trandb_sql_catalog::privileges::{Privileges, Rights};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// Privileges, and those with the grant option.

@@ -6,8 +6,8 @@ use crate::functions::{Environment, int_at, text_at};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{AclItem, AclKind, ObjectId, PUBLIC_ROLE, RoleId};
 use trandb_sql_catalog::privileges::{Directory, Grantee, Privileges, acl, key_value};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Bool, Oid, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Value};
 
 fn role_text(role: RoleId, directory: &Directory) -> String {

@@ -12,8 +12,8 @@ use super::{Environment, Function, f, int_at};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{ObjectId, RoleId};
 use trandb_sql_catalog::privileges::{Directory, Rights};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Aclitem, Bool, Int4, Name, Oid, OneChar, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 impl Environment {

@@ -3,8 +3,8 @@
 use super::fit;
 use crate::functions::Environment;
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::range::{Cut, cuts};
 

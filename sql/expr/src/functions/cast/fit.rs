@@ -1,8 +1,8 @@
 //! Applies type modifiers: lengths and precisions.
 
 use crate::functions::{bits, geometry};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::datetime::TimeTz;
 use trandb_sql_types::value::{Value, from_text};
 

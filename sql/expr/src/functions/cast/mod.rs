@@ -12,8 +12,8 @@ pub use rules::{CastKind, can_cast};
 
 use super::{Environment, bits, names};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::OutputStyle;
 use trandb_sql_types::value::zone::present;
 use trandb_sql_types::value::{

@@ -1,8 +1,8 @@
 //! Which casts exist.
 
 use crate::functions::{bits, geometry, hstore, money, network, time};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// The contexts in which a cast is applied automatically.

@@ -18,8 +18,8 @@ use super::system::optional;
 use super::triggers::trigger_definition;
 use super::{Environment, Function, f, int_at, text_at};
 use trandb_sql_catalog::definitions::Object;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Array, Bool, Int4, Name, Oid, Regclass, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 fn is_pretty(args: &[Value]) -> bool {

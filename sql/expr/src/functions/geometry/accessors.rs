@@ -2,8 +2,8 @@
 
 use super::geometry;
 use crate::functions::{Environment, Function, f, int_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Bool, Box3d, Float8, Geography, Geometry, Int2, Int4, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::spatial::{self, Position, Shape, spatial_error};
 

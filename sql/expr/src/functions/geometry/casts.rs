@@ -3,9 +3,9 @@
 use super::{bytes, geometry, json_text};
 use crate::functions::CastKind::{Explicit, Implicit};
 use crate::functions::{Cast, CastKind};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::spatial::SpatialModifier;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::scalars::Point;
 use trandb_sql_types::value::spatial::{
     Box2d, Box3d, Geography, Geometry, Kind, Position, Shape, spatial_error, wkb,

@@ -2,9 +2,9 @@
 
 use super::{bytes, geometry};
 use crate::functions::{Environment, Function, f, float_at, int_at, text_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Bytea, Float8, Int4, Json, Jsonb, Text};
 use trandb_sql_types::data_types::spatial::{checked_srid, measures_unsupported};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::spatial::{
     Bounds, Geography, Geometry, Position, Shape, WGS84, geojson, wkb, wkt,
 };

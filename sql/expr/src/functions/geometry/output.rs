@@ -3,8 +3,8 @@
 use super::geometry;
 use crate::functions::to_json::to_json_text;
 use crate::functions::{Environment, Function, call_types, f, invalid, local, stable, text_at, typed};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type::{Bytea, Geography, Geometry, Int4, Record, Text};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::spatial::geojson::{LONG_CRS, SHORT_CRS};
 use trandb_sql_types::value::spatial::{DEFAULT_DIGITS, WGS84, geojson, wkb, wkt};
 use trandb_sql_types::value::{Value, write_json_string};

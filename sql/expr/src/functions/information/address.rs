@@ -8,10 +8,10 @@ use crate::functions::system::optional;
 use crate::functions::system_row::{SystemRow, system_table};
 use crate::functions::text::quote_name;
 use crate::functions::{Environment, Function, int_at, invalid, text_at};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{
     self, Int4, Oid, Regclass, Regnamespace, Regprocedure, Regrole, Regtype, Text,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 fn class_oid(class: &ObjectClass, environment: &Environment) -> i64 {

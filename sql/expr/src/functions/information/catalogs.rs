@@ -9,8 +9,8 @@ use crate::functions::system::optional;
 use crate::functions::system_row::{SystemRow, system_table};
 use crate::functions::{Environment, Function, int_at};
 use trandb_sql_catalog::definitions::PG_CATALOG;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Aclitem, Array, Bool, Oid, OidVector, Regclass, Regtype, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// One line per reference: the table and its columns, the referenced table and its columns, and flags.

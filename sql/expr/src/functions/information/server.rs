@@ -3,8 +3,8 @@
 use super::declare::{Outputs, TEXTS, record, scalar, text_array};
 use crate::functions::keywords::is_listed;
 use crate::functions::{Environment, Function, int_at, invalid, text_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Array, Bool, Int4, Name, Oid, PgLsn, Text, Timestamptz, Xid};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// The names of encodings, in the order of their numbers.

@@ -6,8 +6,8 @@ use crate::functions::names::relation_name;
 use crate::functions::system_row::SystemRow;
 use crate::functions::{Environment, Function, f, int_at, invalid, text_at};
 use trandb_sql_catalog::definitions::{AclKind, Catalog, Object, ObjectId, PUBLIC, Privileges, Table};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Int8, Name, Numeric, Oid, Regclass, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Decimal, Value, from_text};
 
 /// The bytes of the values in a table and in its indexes, as far as their OIDs are selected.

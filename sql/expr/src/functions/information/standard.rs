@@ -4,9 +4,9 @@ use super::declare::scalar;
 use crate::functions::system::optional;
 use crate::functions::system_row::{SystemRow, system_table};
 use crate::functions::{Environment, Function, int_at, invalid, text_at};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::data_types::Type::{self, Int4, Name, Oid, Record, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 const NAME_BYTES_MAX: usize = 63;

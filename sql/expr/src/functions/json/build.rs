@@ -3,8 +3,8 @@
 use super::{TEXTS, as_text, json, jsonb};
 use crate::functions::to_json::to_json;
 use crate::functions::{ANY, Environment, Function, f, invalid, local, variadic};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{self, Json as Plain, Jsonb, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Json, Value, natural_type, size};
 
 fn of_value(value: &Value) -> Json {

@@ -4,8 +4,8 @@ use super::{as_text, plain_as_text, shown};
 use crate::functions::rows::{Rows, f, one, rows};
 use crate::functions::{RowsFunction, invalid};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{Json as Plain, Jsonb, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Json, JsonParts, Value};
 
 /// Whether the parts of a document keep its type.

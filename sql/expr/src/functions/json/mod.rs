@@ -12,8 +12,8 @@ pub use populate::{POPULATE_RECORD, POPULATE_RECORDS};
 use super::{Environment, Function, Run, f, int_at, invalid, text_at, variadic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Json as Plain, Jsonb, Text};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Json, JsonParts, Value};
 
 pub(super) const TABLES: &[&[Function]] = &[build::FUNCTIONS, modify::FUNCTIONS];

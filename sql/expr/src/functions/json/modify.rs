@@ -3,8 +3,8 @@
 use super::{TEXTS, json, jsonb, strings};
 use crate::functions::{ANY, Environment, Function, Run, f, int_at, invalid, lax, variadic};
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Int4, Json as Plain, Jsonb, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Json, Value, size};
 
 /// What happens at the end of a path.

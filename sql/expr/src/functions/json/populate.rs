@@ -8,8 +8,8 @@ use crate::functions::{
 };
 use std::sync::Arc;
 use trandb_sql_types::budget::{STEP, spend};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Json, JsonParts, Value};
 
 /// The most dimensions of an array, as in PostgreSQL.

@@ -5,8 +5,8 @@ use crate::functions::text::quote_name;
 use crate::functions::{Environment, built_in};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Name, PG_CATALOG, Routine};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Parses a name, and for `regprocedure` and `regoperator` the argument types behind it.
 fn parse(

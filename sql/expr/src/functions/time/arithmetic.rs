@@ -4,11 +4,11 @@ use super::arguments::{
     day, days, fitting, is_infinite, midnight, moment, out_of_range, span, time_tz, timestamp,
 };
 use crate::functions::{Function, f, float_at, int_at, lax, stable};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::data_types::Type::{
     Bool, Date, Float8, Int4, Interval as Span, Time, Timestamp, Timestamptz, Timetz,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::datetime::{TimeTz, checked_date};
 use trandb_sql_types::value::zone::present;
 use trandb_sql_types::value::{DAY, DateParts, Interval, Value, date_of, days_from_civil};

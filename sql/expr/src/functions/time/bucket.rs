@@ -5,10 +5,10 @@ use super::bucket_grid::{Buckets, bucket_zone, month_number};
 use crate::functions::{Function, f, invalid, lax};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::continuous::{BucketGrid, BucketWidth};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type::{
     self, Date, Int2, Int4, Int8, Interval as Span, Text, Timestamp, Timestamptz,
 };
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::datetime::checked_timestamp;
 use trandb_sql_types::value::{DAY, Interval, Value};
 

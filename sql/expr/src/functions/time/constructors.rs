@@ -2,10 +2,10 @@
 
 use super::arguments::{day, fitting, out_of_range, timestamp};
 use crate::functions::{Function, f, float_at, int_at, invalid, stable, text_at};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{
     Date, Float8, Int4, Interval as Span, Text, Time, Timestamp, Timestamptz,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::datetime::{
     DAYS_TO_2000, HOUR, MINUTE, days_of_month, parse_offset, zone_named,
 };

@@ -3,8 +3,10 @@
 use super::arguments::{day, is_infinite, moment, span, time_tz, timestamp};
 use crate::functions::CastKind::{Assignment, Implicit};
 use crate::functions::{Cast, Function, f, invalid, stable, text_at};
+use trandb_sql_types::data_types::Type::{
+    Date, Interval as Span, Text, Time, Timestamp, Timestamptz, Timetz,
+};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::data_types::Type::{Date, Interval as Span, Text, Time, Timestamp, Timestamptz, Timetz};
 use trandb_sql_types::value::datetime::{
     SECOND, TimeTz, format_interval, format_timestamp, parse_template, zone_named,
 };

@@ -2,11 +2,11 @@
 
 use super::arguments::{midnight, time_tz};
 use crate::functions::{Function, f, invalid, stable, text_at};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::data_types::Type::{
     Bool, Date, Float8, Interval as Span, Numeric, Text, Time, Timestamp, Timestamptz, Timetz,
 };
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::datetime::{
     DAYS_TO_2000, HOUR, JULIAN_2000, MINUTE, SECOND, Unit, civil_from_days, iso_week, weekday,
 };

@@ -5,8 +5,8 @@ use super::bucket::{bucket_value, grid_of, time_of};
 use super::bucket_grid::Buckets;
 use crate::functions::rows::{self, Rows};
 use crate::functions::{Environment, Function, RowsFunction, int_at, invalid, lax, local};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{DAY, Decimal, Value};
 
 /// A call that the rewrite replaces.

@@ -3,9 +3,9 @@
 use super::arguments::{is_infinite, moment, out_of_range, span, timestamp};
 use super::extract::{unit, unsupported_unit};
 use crate::functions::{Function, f, local, stable, text_at};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::data_types::Type::{Interval as Span, Text, Timestamp, Timestamptz};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::datetime::{Unit, civil_from_days, weekday, zone_named};
 use trandb_sql_types::value::zone::{Zone, present};
 use trandb_sql_types::value::{DAY, Value, days_from_civil};

@@ -6,9 +6,9 @@ use crate::bind::{Binder, Scope, offset, scope};
 use trandb_sql_catalog::definitions::{Column, Identity, Table};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Assignments, Expr, Kind, Plan, SubplanKind};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Accessor, Assignment, Ident};
-use trandb_sql_types::data_types::Type;
 
 fn column_place(table: &Table, Ident { name, span, .. }: &Ident) -> Result<usize> {
     table.columns.iter().position(|column| column.is_visible() && column.name == *name).ok_or_else(|| {

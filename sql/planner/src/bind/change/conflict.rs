@@ -7,9 +7,9 @@ use crate::bind::{Binder, Field, Scope};
 use crate::optimize::{implies, simplify};
 use trandb_sql_catalog::definitions::{Deferral, Index, ObjectId, Table};
 use trandb_sql_expr::plan::{Conflict, Expr};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ConflictTarget};
-use trandb_sql_types::data_types::Type;
 
 /// A conflict target whose indexes are not chosen yet.
 pub(super) enum Arbiter {

@@ -7,9 +7,9 @@ use crate::bind::{Binder, Field, Scope, scope};
 use trandb_sql_catalog::definitions::{Column, Identity, PolicyCommand, Relation, Table, TriggerEvent};
 use trandb_sql_expr::functions::has_constrained_members;
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Kind, Plan, TargetKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Accessor, Ident, QueryBody};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// The column list of an `INSERT`.

@@ -5,9 +5,9 @@ use crate::bind::{Binder, Scope, partition_constraint};
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_expr::functions::{CastKind, Environment};
 use trandb_sql_expr::plan::{Expr, Rules};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::{ast, stored_expression};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// Returns a binder for expressions that run within another binder's statement. Each `part` of each table has its own range of slots.
 fn binder_for<'a>(table: &Table, part: usize, environment: &'a Environment) -> Binder<'a> {

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Column, Relation, Table, TriggerEvent, View};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{ChangeKind, CheckedRow, Conflict, Expr, Kind, RowCheck, TargetKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Distinct, QueryBody, SelectItem, TableRef};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The relation under a view, with the view's columns and condition as expressions on its rows.
 pub(super) struct ViewBase {

@@ -11,8 +11,8 @@ use trandb_sql_expr::functions::{Function, resolve};
 use trandb_sql_expr::plan::{
     Aggregate, AggregateKind, Expr, Kind, RowsSource, SubplanKind, Test, WindowFunction,
 };
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::collation::{CaseMapping, Ctype};
 

@@ -16,9 +16,9 @@ pub(super) use operands::{Purpose, guard_version};
 use super::{Binder, Field};
 use trandb_sql_catalog::definitions::{DEFAULT_COLLATION, ObjectId, is_legacy_collation};
 use trandb_sql_expr::plan::{Derivation, Expr, Kind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 fn not_collatable(ty: Type) -> SqlError {

@@ -4,8 +4,8 @@ use crate::bind::Binder;
 use trandb_sql_catalog::definitions::{Column, DEFAULT_COLLATION, ObjectId, Table};
 use trandb_sql_expr::functions::collation::STALE;
 use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, pass_through};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Attribute, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Comparison, Value};
 
 const HINT: &str = "Use the COLLATE clause to set the collation explicitly.";

@@ -9,11 +9,11 @@ use trandb_sql_catalog::definitions::extensions::extension_of;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::{ANY, ANY_ARRAY, CastKind, can_cast, exists};
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     self, Call, CallSyntax, FrameBound, FrameExclusion, FrameUnit, Ident, Over, SortBy, WindowSpec,
 };
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// A call without the clauses that do not affect its types.
 fn without_clauses(call: &Call) -> Call {

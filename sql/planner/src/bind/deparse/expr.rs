@@ -9,9 +9,9 @@ use trandb_sql_expr::functions::collation::collation_name;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Accessor, Literal, QualifiedName, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 impl Printer<'_> {

@@ -9,11 +9,11 @@ use crate::bind::{Field, Stored};
 use trandb_sql_catalog::definitions::{Name, Table};
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     self, Alias, Call, Ident, JoinCondition, JoinKind, JoinTree, QualifiedName, TableRef, TypeName,
 };
-use trandb_sql_types::data_types::Type;
 
 /// An item of `FROM`.
 #[derive(Debug)]

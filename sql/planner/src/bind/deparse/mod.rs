@@ -26,10 +26,10 @@ use trandb_sql_catalog::definitions::{Column, Policy, Routine, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::names::relation_name;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QueryBody, SelectItem, Statement, TableRef};
 use trandb_sql_types::parse::{script, stored_expression, stored_query};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// Prints one definition.
 struct Printer<'a> {

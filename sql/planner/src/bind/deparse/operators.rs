@@ -7,9 +7,9 @@ use crate::bind::operators::operator_extension;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, IsTest, LikeKind, Literal};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 fn is_comparison(operator: &str) -> bool {

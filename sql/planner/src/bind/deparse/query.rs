@@ -5,11 +5,11 @@ use super::term::{Class, Term};
 use super::{Printer, unsupported};
 use crate::bind::column_name::name_of;
 use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     self, CteBody, Distinct, GroupBy, Ident, Literal, QueryBody, SelectItem, SetOperator,
 };
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// An output column and its name.
 pub(super) type Output = (Term, String);

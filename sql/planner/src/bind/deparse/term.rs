@@ -6,8 +6,8 @@ use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::names::name_of;
 use trandb_sql_expr::functions::with_object_names;
 use trandb_sql_expr::plan::Expr;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, to_text};
 
 /// The kinds of expression that differ in their need for parentheses.

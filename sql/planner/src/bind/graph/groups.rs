@@ -4,8 +4,8 @@ use super::pattern::{Pattern, VariableKind};
 use super::variables::{Binding, Instance, bare_variable};
 use std::collections::BTreeSet;
 use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Kind};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Modifier;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Collects the aggregates in expressions on the fields of all variables.
 pub(super) struct Groups<'a> {

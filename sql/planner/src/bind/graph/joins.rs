@@ -4,8 +4,8 @@ use super::pattern::{Hop, Orientation, Pattern};
 use super::variables::Binding;
 use crate::bind::Binder;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan};
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Comparison;
 
 /// The plans of the connected parts of a pattern.

@@ -9,8 +9,8 @@ use crate::bind::{Binder, Field, Scope};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::graph::{Element, End};
 use trandb_sql_expr::plan::{Aggregate, Endpoint, Expr, Link, Plan, Traversal, Walks, pass_through};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 
 /// Binds the quantified edges of a pattern under one assignment.
 pub(super) struct Quantified<'a, 'b> {

@@ -3,8 +3,8 @@
 use super::pattern::{Pattern, Variable, VariableKind};
 use crate::bind::{Binder, Field, Scope};
 use trandb_sql_expr::plan::{Derivation, Expr, Plan, Scan};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// One reading of an element table.

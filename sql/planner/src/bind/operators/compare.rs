@@ -6,8 +6,8 @@ use crate::bind::parameters::untyped_parameter;
 use crate::bind::subscripts::integer;
 use trandb_sql_expr::functions::{CastKind, can_cast, common_type};
 use trandb_sql_expr::plan::{Expr, Kind};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Comparison;
 
 fn row(fields: Vec<Expr>) -> Box<Expr> {

@@ -7,9 +7,9 @@ use trandb_sql_expr::functions::names::{name_in, type_name};
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::{Environment, Function, Returns, exists, resolve};
 use trandb_sql_expr::plan::Expr;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Span, TypeName};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 fn is_spatial(function: &Function) -> bool {
     function.args.iter().any(|ty| ty.is_spatial()) || extension_of(function.name) == Some(POSTGIS.name)

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::routines::{Mode, Parameter};
 use trandb_sql_catalog::definitions::{Catalog, Routine};
-use trandb_sql_types::parse::ast;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::ast;
 
 /// A routine that takes a call's number and names of arguments.
 pub(super) struct Candidate<'a> {

@@ -12,9 +12,9 @@ use trandb_sql_expr::functions::overload::{Polymorphic, choose};
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::{CastKind, Environment};
 use trandb_sql_expr::plan::{Expr, Kind, RoutineCall, RowsCall, RowsSource, SubplanKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax};
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The function that a call means.
 pub(in crate::bind) struct Resolved<'a> {

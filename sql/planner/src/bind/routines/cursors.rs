@@ -5,9 +5,9 @@ use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_expr::plan::{Expr, Kind, Plan, TargetKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
 fn key_places(table: &Table) -> impl Iterator<Item = usize> {

@@ -4,9 +4,9 @@ use crate::bind::Binder;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Routine;
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast;
-use trandb_sql_types::data_types::{Modifier, Type};
 
 /// The routine that counts the bytes of the change log between two LSNs.
 pub const LOG_BYTES: &str = "trandb_log_bytes";

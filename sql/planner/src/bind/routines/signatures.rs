@@ -5,9 +5,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::routines::Mode;
 use trandb_sql_catalog::definitions::{Relation, Routine};
 use trandb_sql_expr::functions::variables::Declared;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{ParameterMode, ParameterType, QualifiedName, Signature};
-use trandb_sql_types::data_types::Type;
 
 pub fn mode_of(mode: ParameterMode) -> Mode {
     match mode {

@@ -6,10 +6,10 @@ use std::borrow::Cow;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::variables::{Declared, DeclaredCollation, TransitionTables, Variables};
 use trandb_sql_expr::plan::{Derivation, Expr, Kind, Plan};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{Conflict, Name};
-use trandb_sql_types::data_types::Type;
 
 /// The error for a field that a record variable of this type lacks.
 pub fn missing_field(record: &str, ty: Type, field: &str) -> SqlError {

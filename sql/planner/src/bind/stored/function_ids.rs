@@ -7,9 +7,9 @@ use super::mentions::function_name;
 use super::{edited, span_of};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId};
 use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::token::{Token, significant};
-use trandb_sql_types::data_types::Type;
 
 const PREFIX: &str = "pg_function_";
 

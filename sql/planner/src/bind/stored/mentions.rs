@@ -13,8 +13,8 @@ use trandb_sql_expr::functions::names::{name_in, name_of, relation_name, type_na
 use trandb_sql_expr::functions::text::{quote_name, quote_text};
 use trandb_sql_expr::functions::{Environment, with_names_in_path};
 use trandb_sql_expr::plan::{Expr, Kind};
-use trandb_sql_types::parse::ast::{self, QualifiedName, Span, TypeName};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::ast::{self, QualifiedName, Span, TypeName};
 use trandb_sql_types::value::{Value, to_text};
 
 /// The names, literals and column references that a binder found in a definition.

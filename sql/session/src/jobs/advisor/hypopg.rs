@@ -9,9 +9,9 @@ use std::sync::Arc;
 use trandb_sql_catalog::advisor::Hypothetical;
 use trandb_sql_catalog::definitions::{Catalog, Index, Object, ObjectId, Privileges, Relation, Table};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateIndex, Ddl};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 /// The OIDs of a session's hypothetical indexes, which no real object has. A further index fails with `54000`.

@@ -8,8 +8,8 @@ use crate::{Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_planner::bind::hints::{Hint, Usage};
-use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError};
 
 /// The most bindings in the search for values that cannot keep their type. The types of the remaining values are then inferred.
 const ATTEMPTS_MAX: usize = 64;

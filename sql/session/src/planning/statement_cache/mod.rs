@@ -10,8 +10,8 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_memory::{Charge, Kind};
-use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::ast::Statement;
 
 const SLOTS: u64 = 128;
 

@@ -7,8 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_sql_exec::kv::replication::LogPosition;
 use trandb_sql_exec::kv::{Feature, lsn};
 use trandb_sql_planner::bind::LOG_BYTES;
-use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::data_types::Type::{Numeric, PgLsn};
+use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::value::scalars::Lsn;
 use trandb_sql_types::value::{Decimal, Value};
 

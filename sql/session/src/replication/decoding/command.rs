@@ -1,7 +1,7 @@
 //! Parses the commands of a replication connection.
 
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::from_text;
 use trandb_sql_types::value::scalars::Lsn;
 

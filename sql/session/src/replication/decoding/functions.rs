@@ -11,8 +11,10 @@ use std::future::ready;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::{OwnedSlot, Progress};
 use trandb_sql_exec::system::publications::column_list;
+use trandb_sql_types::data_types::Type::{
+    self, Bool, Bytea, Int2Vector, Int4, Name, Oid, PgLsn, Text, Void, Xid,
+};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::data_types::Type::{self, Bool, Bytea, Int2Vector, Int4, Name, Oid, PgLsn, Text, Void, Xid};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::Lsn;
 

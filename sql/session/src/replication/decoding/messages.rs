@@ -5,8 +5,8 @@ use crate::replication::change_log::log_immediately;
 use bytes::Bytes;
 use trandb_sql_catalog::change_log::Change;
 use trandb_sql_exec::kv::{Feature, lsn};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Bool, Bytea, PgLsn, Text};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::Lsn;
 

@@ -9,9 +9,9 @@ use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::pgoutput::{self, Datum, Message, OldTuple, Relation, Tuple};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Value, to_binary};
 
 /// Consumers know the types with lower OIDs.

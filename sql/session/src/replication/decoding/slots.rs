@@ -15,8 +15,8 @@ use trandb_sql_catalog::store::Snapshot;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication, is_table_copy};
 use trandb_sql_planner::bind::Field;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 use trandb_sql_types::value::scalars::Lsn;
 

@@ -13,9 +13,9 @@ use trandb_sql_catalog::definitions::{
 use trandb_sql_catalog::privileges::Roles;
 use trandb_sql_exec::kv::catalog::{corrupt, key_of};
 use trandb_sql_exec::sequences;
+use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
-use trandb_sql_types::data_types::Modifier;
 
 /// The catalog entries of a copied database.
 #[derive(Debug, Default)]

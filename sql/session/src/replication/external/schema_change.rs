@@ -3,8 +3,8 @@
 use super::table_rows::TableRows;
 use serde_json::Value as Json;
 use trandb_sql_catalog::definitions::{Column, Table};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Attribute, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 /// A change of a table's columns, or of their types.
 #[derive(Debug)]

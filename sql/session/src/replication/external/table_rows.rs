@@ -13,8 +13,8 @@ use trandb_sql_catalog::stored::read_row;
 use trandb_sql_expr::functions::names::{qualified_name, type_name};
 use trandb_sql_expr::functions::to_json::to_json;
 use trandb_sql_expr::functions::{Environment, with_object_names};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Json, Value, from_text};
 
 /// The size of a row as JSON: fifteen times the largest stored row. At the limit the feed ends with `54000`.

@@ -4,8 +4,8 @@ use super::DatabaseCopy;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Column, FIRST_ID, Name, OBJECT_ID_END, ObjectId, Table};
 use trandb_sql_planner::bind::function_ids;
-use trandb_sql_types::parse::token::{Kind, Token, significant};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::token::{Kind, Token, significant};
 use trandb_sql_types::value::{Array, Cut, Range, Value, compare, from_text, to_text, typed_fields};
 
 fn has_oids(ty: Type) -> bool {

@@ -5,10 +5,10 @@ use super::exceptions::{extra_check, extra_check_level, flag_setting};
 use crate::answer::{Outcome, Typed};
 use crate::planning::demand::Demand;
 use crate::routines::record_of;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
 use trandb_sql_types::parse::plpgsql::{Command, IntoClause, Sql, Target};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Row;
 
 const NO_DATA_FOUND: &str = "P0002";

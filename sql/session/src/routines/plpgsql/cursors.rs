@@ -4,10 +4,10 @@ use super::Interpreter;
 use crate::planning::demand::Demand;
 use crate::routines::record_of;
 use crate::statement::cursors::ReturnedRows;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::FetchDirection;
 use trandb_sql_types::parse::plpgsql::{CursorSource, Direction, Slot, Target};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 impl Interpreter<'_> {

@@ -5,10 +5,10 @@ use crate::Settings;
 use crate::notices::Notices;
 use crate::routines::Location;
 use std::collections::BTreeMap;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::NamedOption;
 use trandb_sql_types::parse::plpgsql::{Block, Raise, Sql, Target, is_sqlstate, sqlstates};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Value;
 
 const ASSERT_FAILURE: &str = "P0004";

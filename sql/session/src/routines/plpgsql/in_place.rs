@@ -8,9 +8,9 @@ use std::sync::Arc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::budget::spend;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::plpgsql::{Slot, Sql};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Array, Value, size};
 
 /// One step from a value to a part of it.

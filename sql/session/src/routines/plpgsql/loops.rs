@@ -8,10 +8,10 @@ use crate::routines::{record_of, with_field_types};
 use crate::statement::cursors::ReturnedRows;
 use std::sync::Arc;
 use std::vec::IntoIter;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::FetchDirection;
 use trandb_sql_types::parse::plpgsql::{Loop, LoopKind, Slot, Sql, Target};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Array, Row, Value, weight};
 
 /// The remaining iterations of a loop.

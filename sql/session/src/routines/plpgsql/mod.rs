@@ -15,9 +15,9 @@ use crate::answer::Typed;
 use crate::planning::demand::Demand;
 use futures_util::future::BoxFuture;
 use trandb_sql_expr::functions::variables::Declared;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::plpgsql::{Program, Slot, Sql, Statement, StatementKind, Target};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 const CASE_NOT_FOUND: &str = "20000";

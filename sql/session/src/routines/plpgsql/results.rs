@@ -5,9 +5,9 @@ use crate::answer::Typed;
 use crate::routines::{check_structure, record_of};
 use std::sync::Arc;
 use trandb_sql_planner::bind::Field;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::plpgsql::{Command, Sql};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{Array, Value};
 
 const NO_RETURN_STATEMENT: &str = "2F005";

@@ -12,10 +12,10 @@ use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::routines::missing_field;
 use trandb_sql_planner::bind::{Binder, Scope};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Accessor;
 use trandb_sql_types::parse::plpgsql::{Program, Slot, Sql, Target, Variable, VariableType};
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Array, Value, natural_type};
 
 /// The deepest nesting of rows in a record variable. A loop could otherwise build a value that overflows the stack.

@@ -2,8 +2,8 @@
 
 use super::{CopyIn, Part, ROW_BYTES_MAX};
 use bytes::{Buf, Bytes};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_binary, to_binary};
 
 /// The header: a signature, flags, and the length of the header extension.

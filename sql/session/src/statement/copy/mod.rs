@@ -13,8 +13,8 @@ use text::LineEnd;
 use trandb_sql_exec::operators::dml::Written;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 /// The size limit of one row.

@@ -12,9 +12,9 @@ use trandb_sql_exec::operators::dml::run_copy_batch;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_planner::bind::{Binder, Field, Query, settle};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CopyKind};
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::Row;
 
 /// The bytes of input in one batch.

@@ -6,8 +6,8 @@ use super::{CopyIn, Format, ROW_BYTES_MAX};
 use memchr::{memchr_iter, memchr3};
 use std::borrow::Cow;
 use trandb_sql_expr::functions::{Environment, cast, fit};
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::{Modifier, Type};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
 /// How the lines of a file end.

@@ -3,8 +3,8 @@
 use crate::Shared;
 use std::collections::VecDeque;
 use trandb_memory::{Account, Charge, Kind};
-use trandb_sql_exec::operators::{out_of_memory, spill_bytes};
 use trandb_sql_exec::kv::Scratch;
+use trandb_sql_exec::operators::{out_of_memory, spill_bytes};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, pack, unpack, weight};
 

@@ -12,9 +12,9 @@ use trandb_sql_exec::operators::continuous::{ALL_TIME, Times, has_records};
 use trandb_sql_expr::functions::time::bucket::time_of;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
 use trandb_sql_expr::functions::{Environment, cast, resolve};
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ddl;
-use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
 /// How often the background job merges the invalidation logs, in microseconds.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Hypertable, ObjectId, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
-use trandb_sql_types::error::Result;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::DAY;
 
 /// A hypertable, or a continuous aggregate described as one. Such a description must not be stored.

@@ -9,8 +9,8 @@ use trandb_sql_catalog::definitions::{Hypertable, Table, TimeSpan};
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_exec::operators::chunks::{Operation, list_chunks, require_all_rows};
 use trandb_sql_exec::operators::compressed::compressed_chunks;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
 fn qualified_name(table: &Table, chunk: TimeSpan) -> String {

@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_sql_catalog::definitions::{Table, TimeSpan};
 use trandb_sql_ddl::hypertable::NewHypertable;
 use trandb_sql_exec::operators::chunks::list_chunks;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, to_text};
 
 /// The result of `by_range`, as JSON.

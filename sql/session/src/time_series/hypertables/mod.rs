@@ -13,8 +13,8 @@ use trandb_sql_ddl::hypertable::not_a_hypertable;
 use trandb_sql_exec::operators::chunks::{Operation, require_all_rows};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::relation_name;
-use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::data_types::Type::{Any, Bool, Int4, Int8, Json, Name, Regclass, Text, Void};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 const fn nullable(name: &'static str) -> Input {
     optional(name, Any, "NULL")

@@ -2,8 +2,8 @@
 
 use super::readable_hypertable;
 use crate::natives::{Call, set_of};
-use trandb_sql_catalog::definitions::TimeSpan;
 use trandb_sql_catalog::columnar::Batch;
+use trandb_sql_catalog::definitions::TimeSpan;
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_exec::operators::chunks::list_chunks;
 use trandb_sql_exec::operators::compressed::{Batches, Selection};

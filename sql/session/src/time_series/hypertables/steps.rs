@@ -5,9 +5,9 @@ use crate::Session;
 use crate::schema::table_locks::weak::lock_for_writing;
 use trandb_sql_catalog::definitions::{Table, TimeSpan};
 use trandb_sql_catalog::store::{Isolation, LockTimeout};
+use trandb_sql_exec::kv::replaced;
 use trandb_sql_exec::operators::chunks::{Operation, Task};
 use trandb_sql_exec::operators::continuous::LockedState;
-use trandb_sql_exec::kv::replaced;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -3,8 +3,8 @@
 use super::calendar::{SECOND, rounded_micros};
 use super::input::time_and_offset;
 use super::output::time_text;
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::zone::{offset_text, present};
 use crate::value::{DAY, Scalar};
 

@@ -5,8 +5,8 @@ mod parser;
 mod printer;
 
 use super::{Comparison, Json, Scalar};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 
 /// The first byte of the binary format, which the text follows.
 const VERSION: u8 = 1;

@@ -1,7 +1,7 @@
 //! Labels, patterns for one label, and the limits and the binary format that the three types share.
 
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::{Scalar, binary};
 use std::fmt;
 

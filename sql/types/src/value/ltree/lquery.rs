@@ -3,8 +3,8 @@
 use super::label::{LABELS_MAX, LabelPattern, check_count, read_versioned, syntax_error, write_versioned};
 use super::path::Ltree;
 use crate::budget::spend;
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::Scalar;
 
 /// A sequence of levels.

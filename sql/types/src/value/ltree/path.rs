@@ -1,8 +1,8 @@
 //! `ltree`.
 
 use super::label::{LABELS_MAX, check_count, check_label, read_versioned, write_versioned};
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::Scalar;
 
 /// Labels that are separated by dots. There may be none.

@@ -1,8 +1,8 @@
 //! The binary formats of ranges and multiranges.
 
 use super::{Cut, Range, union};
-use crate::error::Result;
 use crate::data_types::{RangeType, Type};
+use crate::error::Result;
 use crate::value::binary::{invalid, read_sized, write_sized};
 use crate::value::{Value, size};
 use bytes::{Buf, BufMut, Bytes};

@@ -7,8 +7,8 @@ pub(super) mod binary;
 pub(super) mod text;
 
 use super::{Value, bounds, compare};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::RangeType;
+use crate::error::{Result, SqlError, state};
 use std::cmp::Ordering;
 
 /// The SQLSTATE `data_exception`.

@@ -2,8 +2,8 @@
 
 use super::{Cut, Range, union};
 use crate::budget::{STEP, spend};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::{RangeType, Type};
+use crate::error::{Result, SqlError, state};
 use crate::value::record::{quoted, take_field};
 use crate::value::{Value, from_text, natural_type, size, to_text};
 

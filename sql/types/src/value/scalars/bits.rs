@@ -1,7 +1,7 @@
 //! `bit` and `bit varying`.
 
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::binary::invalid;
 use crate::value::{Scalar, size};
 

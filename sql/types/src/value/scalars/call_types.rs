@@ -1,7 +1,7 @@
 //! The hidden last argument of a function that needs the types of its call.
 
-use crate::error::{Result, SqlError};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError};
 use crate::value::Scalar;
 use crate::value::binary::invalid;
 

@@ -1,7 +1,7 @@
 //! `citext`: text that is compared in lower case.
 
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::Scalar;
 use crate::value::binary::utf8;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! `hstore`.
 
 use crate::budget::reserve;
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::{Json, Scalar, binary, size, write_json_string};
 use std::sync::Arc;
 

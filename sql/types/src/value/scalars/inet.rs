@@ -1,7 +1,7 @@
 //! `inet` and `cidr`.
 
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::{Scalar, binary, text};
 use std::net::{Ipv4Addr, Ipv6Addr};
 

@@ -1,7 +1,7 @@
 //! `pg_lsn`.
 
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::{Scalar, Value, binary, text};
 use std::fmt;
 

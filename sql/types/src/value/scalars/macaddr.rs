@@ -1,7 +1,7 @@
 //! `macaddr`.
 
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::{Scalar, binary, text};
 
 /// A MAC address, in the low 48 bits.

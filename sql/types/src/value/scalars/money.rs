@@ -1,7 +1,7 @@
 //! `money`, in the format of the locales `C` and `en_US`.
 
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::{Scalar, binary, text};
 
 /// An amount in cents.

@@ -1,7 +1,7 @@
 //! `point`.
 
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::{Scalar, binary, float_text::float_text, text};
 
 /// The coordinates of a point.

@@ -1,7 +1,7 @@
 //! `pg_snapshot` and `txid_snapshot`.
 
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::{Scalar, binary, text};
 
 /// The transactions that are visible at some time. The two types differ only in name.

@@ -1,7 +1,7 @@
 //! `tid`, as a plain type: rows have no physical location.
 
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::{Scalar, binary, text};
 
 /// A block number and an offset.

@@ -1,7 +1,7 @@
 //! The placeholder of a large value that a statement carries along without using it.
 
-use crate::error::{Result, SqlError};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError};
 use crate::value::{Scalar, Value};
 
 /// The encoded pointer to a value that is stored out of line. It may stand in a column of any type. Clients cannot send one.

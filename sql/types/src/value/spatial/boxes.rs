@@ -2,9 +2,9 @@
 
 use super::number::{DEFAULT_DIGITS, write_position};
 use super::{Geometry, Position, Shape, spatial_error};
-use crate::error::{Result, SqlError};
 use crate::data_types::Type;
 use crate::data_types::spatial::checked_srid;
+use crate::error::{Result, SqlError};
 use crate::value::{Scalar, binary};
 
 /// The first byte of the binary formats, which PostGIS does not have for these types.

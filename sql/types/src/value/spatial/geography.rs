@@ -1,8 +1,8 @@
 //! `geography`, and the spatial reference systems.
 
 use super::{Bounds, Geometry, Position, WGS84, spatial_error};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::Scalar;
 
 const WORLD: Bounds = Bounds { min_x: -180.0, min_y: -90.0, max_x: 180.0, max_y: 90.0 };

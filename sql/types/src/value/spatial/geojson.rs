@@ -4,8 +4,8 @@ use super::number::{POSITION_TEXT_BYTES, write_position};
 use super::shape::check_depth;
 use super::{Box3d, Geometry, Kind, Position, Shape, reference_system, spatial_error};
 use crate::budget::reserve;
-use crate::error::{Result, SqlError};
 use crate::data_types::spatial::WGS84;
+use crate::error::{Result, SqlError};
 use crate::value::{Json, JsonParts};
 
 /// The two ways to name an EPSG code.

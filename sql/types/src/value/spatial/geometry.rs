@@ -1,9 +1,9 @@
 //! `geometry`.
 
 use super::{Bounds, Geography, Kind, Position, Shape, geojson, order, spatial_error, wkb, wkt};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
 use crate::data_types::spatial::SpatialModifier;
+use crate::error::{Result, SqlError, state};
 use crate::value::{Scalar, Value};
 use std::any::Any;
 use std::sync::{Arc, OnceLock};

@@ -1,8 +1,8 @@
 //! `spheroid`, the argument of `ST_DistanceSpheroid`.
 
 use super::spatial_error;
-use crate::error::Result;
 use crate::data_types::Type;
+use crate::error::Result;
 use crate::value::{Scalar, binary};
 
 /// The first byte of the binary format. The text format follows it.

@@ -3,8 +3,8 @@
 use super::shape::check_depth;
 use super::{Geometry, Kind, Position, Shape, spatial_error};
 use crate::budget::reserve;
-use crate::error::{Result, SqlError};
 use crate::data_types::spatial::{checked_srid, measures_unsupported};
+use crate::error::{Result, SqlError};
 use crate::value::bytes;
 
 /// The flags of EWKB's type word.

@@ -4,8 +4,8 @@ use super::number::{POSITION_TEXT_BYTES, write_position};
 use super::shape::check_depth;
 use super::{Geometry, Kind, Position, Shape, spatial_error};
 use crate::budget::reserve;
-use crate::error::{Result, SqlError};
 use crate::data_types::spatial::{checked_srid, measures_unsupported, split_dimensions};
+use crate::error::{Result, SqlError};
 
 fn invalid() -> SqlError {
     spatial_error("parse error - invalid geometry")

@@ -3,8 +3,8 @@
 use super::literal::{check_lexeme, eat, take_bytes, take_lexeme, take_number};
 use super::query::{DISTANCE_MAX, Operator, Query, Term, TsQuery, check_nodes};
 use super::vector::weight_of;
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::Scalar;
 
 /// A part of a query whose stop words are removed. In a phrase they still take up positions.

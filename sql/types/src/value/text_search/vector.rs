@@ -4,8 +4,8 @@ use super::literal::{
     LEXEME_BYTES_MAX, check_lexeme, eat, take_bytes, take_lexeme, take_number, take_terminated, write_lexeme,
 };
 use crate::budget::{STEP, reserve};
-use crate::error::{Result, SqlError, state};
 use crate::data_types::Type;
+use crate::error::{Result, SqlError, state};
 use crate::value::Scalar;
 use std::borrow::Cow;
 use std::cmp::Reverse;
