@@ -13,6 +13,7 @@
 //! whether or not the transaction writes, unless all it has observed is its snapshot.
 
 mod known;
+mod locks;
 mod observed;
 mod plan;
 mod read_times;
@@ -25,7 +26,7 @@ pub use known::KNOWN_VALUES_MAX;
 pub use plan::Plan;
 pub use spill::{SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage, SpillRead};
 
-use super::{Isolation, Keep, LockMode, ReadRange, TxnId};
+use super::{Isolation, LockMode, ReadRange, TxnId};
 use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::ids::KeyspaceId;
@@ -377,73 +378,6 @@ impl Coordinator {
             self.observed.add_range(start.clone(), end.clone());
         }
         self.remember_range(start, end, at)
-    }
-
-    /// Records a lock request before it is sent, so that a rollback to a savepoint releases the lock even if the response is lost.
-    ///
-    /// # Errors
-    /// See [`Self::saw`].
-    pub fn will_lock(&mut self, key: &EncodedKey) -> Result<(), Error> {
-        if self.savepoints.is_empty() { Ok(()) } else { self.check_mut(key).map(drop) }
-    }
-
-    /// Records a lock and the read of the newest version at `at`. Writers without a lock do not wait, so the commit validates the key.
-    ///
-    /// # Errors
-    /// See [`Self::saw`].
-    pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
-        self.has_read_past_snapshot = true;
-        // A write that preceded the lock is checked from the snapshot on.
-        let keeps_snapshot =
-            !self.lets_others_write() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
-        let observes_existence = self.checks_reads() && self.own(key).is_none();
-        let check = self.check_mut(key)?;
-        check.lock = check.lock.max(Some(mode));
-        if mode == LockMode::KeyShare {
-            check.is_referred_to = true;
-            check.existed = check.existed.or(observes_existence.then_some(at));
-            return Ok(());
-        }
-        check.observe(at);
-        if !keeps_snapshot {
-            check.since.get_or_insert(at);
-        }
-        Ok(())
-    }
-
-    /// Like [`Self::locked`], if `keep` matches the presence or absence of `version`. Returns false if the lock must be released.
-    ///
-    /// # Errors
-    /// See [`Self::saw`]. Also `conflict` if a serializable transaction would observe a key that is newer than its snapshot.
-    pub fn keep_lock(
-        &mut self,
-        key: &EncodedKey,
-        (mode, keep): (LockMode, Keep),
-        version: Option<Timestamp>,
-        at: Timestamp,
-    ) -> Result<bool, Error> {
-        match (keep, version) {
-            (Keep::Absent, Some(version)) if self.checks_reads() && version > self.read_at => {
-                Err(Error::conflict(super::Conflict::Changed { key: key.clone(), version }.to_string()))
-            }
-            (Keep::Absent, Some(_)) | (Keep::Present, None) => self.saw(key, at).map(|()| false),
-            _ => self.locked(key, mode, at).map(|()| true),
-        }
-    }
-
-    /// The mode in which it holds a key's lock.
-    pub fn lock_of(&self, key: &EncodedKey) -> Option<LockMode> {
-        self.check_of(key).lock
-    }
-
-    /// See [`SqlOp::Unlock`](super::SqlOp::Unlock). Only the remaining locks count against its [`Bounds`], so it can last as long as its session.
-    pub fn unlock(&mut self, key: &EncodedKey, to: Option<LockMode>) {
-        self.known.forget(key);
-        match to {
-            Some(_) => self.checks.get_mut(key).into_iter().for_each(|check| check.lock = check.lock.min(to)),
-            None => drop(self.uncheck(key)),
-        }
-        self.ops = self.ops.min(self.checks.len());
     }
 
     /// No other transaction may commit a reference to a key after [`Self::checks_at`].
