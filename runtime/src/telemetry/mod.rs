@@ -16,6 +16,7 @@ mod https;
 mod log_control;
 mod log_export;
 mod logs;
+mod metric_types;
 mod metrics;
 mod otlp;
 mod process;
@@ -32,7 +33,8 @@ mod waits;
 
 pub use log_control::LogControl;
 pub use logs::NodeLabel;
-pub use metrics::{Buckets, METRICS, Metric, MetricKind};
+pub use metric_types::{Buckets, Metric, MetricKind};
+pub use metrics::METRICS;
 pub use otlp::{LOGS, OtlpOptions, Signal, TRACES};
 pub use process::ProcessUsage;
 pub use profile::{PROFILE_MEMORY_BYTES, take_profile};

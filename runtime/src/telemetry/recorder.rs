@@ -1,8 +1,8 @@
 //! The recorder behind `/metrics`.
 
 use super::TelemetryError;
+use super::metric_types::MetricKind::{Counter, Gauge, Histogram};
 use super::metrics::METRICS;
-use super::metrics::MetricKind::{Counter, Gauge, Histogram};
 use super::process::ProcessUsage;
 use super::request_latency::RequestLatency;
 use super::sharded::ShardedCounters;

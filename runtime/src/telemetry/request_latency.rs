@@ -2,7 +2,8 @@
 //!
 //! The exporter stores each observation with the time until it is folded into buckets, which costs 1.5 % of a pipelined get.
 
-use super::metrics::{Buckets, METRICS};
+use super::metric_types::Buckets;
+use super::metrics::METRICS;
 use super::sharded::add_local;
 use metrics::{Histogram, HistogramFn, Key};
 use std::collections::BTreeMap;
