@@ -104,7 +104,7 @@ impl Publisher<'_> {
             let histories = system.keyspace_settings.values().filter_map(|settings| settings.history_ms);
             let history_ms = histories.fold(context.live.get().storage.history_ms, u64::min);
             let active: BTreeSet<PartitionId> = system.active_partitions().map(|(id, _)| id).collect();
-            context.time.closed.tend(history_ms / 2, |partition| active.contains(&partition));
+            context.time.closed.prune(history_ms / 2, |partition| active.contains(&partition));
             // A read-only transaction takes its ID from these, and so need not ask the oracle.
             TxnIds::of(self.kv).spare_timestamp();
 

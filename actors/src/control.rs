@@ -4,7 +4,7 @@ use crate::admin::remove;
 use crate::closed_timestamps::receive_closed;
 use crate::context::{Fatal, NodeContext, propose_local};
 use crate::database::serve_node_request;
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, LocalPartition, PartitionMessage};
+use crate::mailboxes::{ControlResponse, ControlCall, ControlMessage, LocalPartition, PartitionMessage};
 use crate::replica::{deliver, hand_over, reconfigure};
 use crate::sql_peers::{notify_clients, serve_fragment, serve_sessions};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -45,84 +45,84 @@ impl Actor for NodeControl {
     }
 }
 
-async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlAnswer, String> {
+async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlResponse, String> {
     match call {
         ControlCall::Propose(command) => {
-            propose_local(&context.replicas, command).await.map(ControlAnswer::Applied)
+            propose_local(&context.replicas, command).await.map(ControlResponse::Applied)
         }
         ControlCall::Reconfigure { group, map, voters, learners } => {
             // One change at a time, because each may transfer a whole replica.
             let _turn = context.replicas.membership_turn(group)?;
             let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
-            reconfigure(context, group, map, voters, learners).await.map(|()| ControlAnswer::Done)
+            reconfigure(context, group, map, voters, learners).await.map(|()| ControlResponse::Done)
         }
         ControlCall::Checkpoint { group, within_ms } => {
             let within = Duration::from_millis(within_ms);
             crate::partition::checkpoint_now(&context.replicas, group, within)
                 .await
-                .map(ControlAnswer::Checkpointed)
+                .map(ControlResponse::Checkpointed)
         }
         ControlCall::BaseProgress(target) => {
-            crate::partition::base_progress(&context.replicas, target).await.map(ControlAnswer::BaseProgress)
+            crate::partition::base_progress(&context.replicas, target).await.map(ControlResponse::BaseProgress)
         }
         ControlCall::CopyPage(page) => {
-            Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlAnswer::Copied)
+            Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlResponse::Copied)
         }
         ControlCall::Announce(announcements) => {
             notify_clients(context, &announcements);
-            Ok(ControlAnswer::Done)
+            Ok(ControlResponse::Done)
         }
-        ControlCall::Sessions(request) => Ok(ControlAnswer::Sessions(serve_sessions(context, request).await)),
-        ControlCall::Node(request) => Ok(ControlAnswer::Node(serve_node_request(context, &request).await)),
+        ControlCall::Sessions(request) => Ok(ControlResponse::Sessions(serve_sessions(context, request).await)),
+        ControlCall::Node(request) => Ok(ControlResponse::Node(serve_node_request(context, &request).await)),
         ControlCall::Closed(from, published) => {
             receive_closed(context, from, published).await;
-            Ok(ControlAnswer::Done)
+            Ok(ControlResponse::Done)
         }
         ControlCall::WantClosed => {
             context.time.closed.want(false, context.time.uptime_ms());
-            Ok(ControlAnswer::Done)
+            Ok(ControlResponse::Done)
         }
         ControlCall::Compact(group) => {
             let actor = context.replicas.actor(group).ok_or("no replica runs here")?;
             let request = PartitionMessage::Local(LocalPartition::Compact);
-            actor.cast(request).map(|()| ControlAnswer::Done).map_err(|error| error.to_string())
+            actor.cast(request).map(|()| ControlResponse::Done).map_err(|error| error.to_string())
         }
         ControlCall::Workload => {
-            Ok(ControlAnswer::Workload(context.sql.workload(context.is_under_pressure())))
+            Ok(ControlResponse::Workload(context.sql.workload(context.is_under_pressure())))
         }
-        ControlCall::Fragment(call) => Ok(ControlAnswer::Fragment(serve_fragment(context, call).await)),
+        ControlCall::Fragment(call) => Ok(ControlResponse::Fragment(serve_fragment(context, call).await)),
         ControlCall::Transfer { group, to } => {
-            hand_over(context, group, to).await.map(|()| ControlAnswer::Done)
+            hand_over(context, group, to).await.map(|()| ControlResponse::Done)
         }
         ControlCall::RaiseFence(version) => {
             let raised = context.lifecycle.version_fence.raise(version).await;
-            raised.map(|()| ControlAnswer::Done).map_err(|error| error.to_string())
+            raised.map(|()| ControlResponse::Done).map_err(|error| error.to_string())
         }
         ControlCall::SplitPoint(group, by_load) => {
-            split_point(context, group, by_load).map(ControlAnswer::SplitPoint)
+            split_point(context, group, by_load).map(ControlResponse::SplitPoint)
         }
         ControlCall::SystemRaft(from, message) => {
             deliver(&Arc::downgrade(context), PartitionId::SYSTEM, from, &message);
-            Ok(ControlAnswer::Done)
+            Ok(ControlResponse::Done)
         }
         ControlCall::Leave => {
             context.lifecycle.fail(Fatal::decommissioned(context.node));
-            Ok(ControlAnswer::Done)
+            Ok(ControlResponse::Done)
         }
         ControlCall::Epoch => context
             .leased_epoch()
-            .map(ControlAnswer::Epoch)
+            .map(ControlResponse::Epoch)
             .ok_or_else(|| "the node holds no lease".to_owned()),
         ControlCall::FindProbe(url, name) => {
             let destination = Destination { url, key: None, credentials: None };
             match Repository::open(&destination, false, &context.random).await {
-                Ok(repository) if repository.has_probe(&name).await => Ok(ControlAnswer::Done),
+                Ok(repository) if repository.has_probe(&name).await => Ok(ControlResponse::Done),
                 _ => Err("the probe is missing".to_owned()),
             }
         }
         ControlCall::Remove { node, within_ms } => {
             let within = Duration::from_millis(within_ms);
-            Ok(ControlAnswer::Removal(remove(context, node, within).await))
+            Ok(ControlResponse::Removal(remove(context, node, within).await))
         }
     }
 }

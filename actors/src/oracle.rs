@@ -194,7 +194,7 @@ impl OracleState {
                 }
                 Grant::NotLeader => {
                     self.waiting.push_front(waiter);
-                    return self.ask_leader();
+                    return self.request_from_leader();
                 }
             }
         }
@@ -226,7 +226,7 @@ impl OracleState {
     }
 
     /// Sends all waiters' requests to the system leader, unless too many calls are unanswered.
-    fn ask_leader(&mut self) {
+    fn request_from_leader(&mut self) {
         let now = self.context.time.now();
         if self.calls >= CALLS_UNPACED && !self.pacer.admits(self.calls, now) {
             return;
@@ -240,18 +240,18 @@ impl OracleState {
         // The timestamps of one call must fit one band of a tag. Waiters beyond the last call go with the next round.
         self.pacer.sent(now);
         while self.calls < CALLS_MAX && !self.waiting.is_empty() {
-            let (mut waiters, mut room) = (Vec::new(), TAGGED_GRANT_MAX);
+            let (mut waiters, mut remaining) = (Vec::new(), TAGGED_GRANT_MAX);
             while let Some(waiter) =
-                self.waiting.pop_front_if(|next| next.count <= room || waiters.is_empty())
+                self.waiting.pop_front_if(|next| next.count <= remaining || waiters.is_empty())
             {
-                room = room.saturating_sub(waiter.count);
+                remaining = remaining.saturating_sub(waiter.count);
                 waiters.push(waiter);
             }
             self.calls += 1;
             let (context, me) = (self.context.clone(), self.me.clone());
             tokio::spawn(async move {
                 let result =
-                    ask(&context, leader, waiters).await.map(|()| context.time.now().saturating_sub(now));
+                    request_grant(&context, leader, waiters).await.map(|()| context.time.now().saturating_sub(now));
                 let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(result)));
             });
         }
@@ -287,7 +287,7 @@ impl OracleState {
 }
 
 /// Serves waiters with one call to the system leader. Returns them if it fails.
-async fn ask(context: &NodeContext, leader: NodeId, waiters: Vec<Waiter>) -> Result<(), Vec<Waiter>> {
+async fn request_grant(context: &NodeContext, leader: NodeId, waiters: Vec<Waiter>) -> Result<(), Vec<Waiter>> {
     let count = waiters.iter().map(|waiter| waiter.count).sum();
     let revocations = context.active_revocations().map(|known| known.index);
     let call = GrantCall { count, fence: context.fence_index(), revocations };

@@ -45,7 +45,7 @@ pub(crate) struct RouterState {
     me: ActorRef<RouterMessage>,
     leaders: Leaders,
     /// The last gossip of each peer, and the parts of it that are not kept elsewhere.
-    heard: BTreeMap<NodeId, (Bytes, Gossip)>,
+    peer_gossip: BTreeMap<NodeId, (Bytes, Gossip)>,
     flush_clock: AlarmClock,
     /// Leaders or members have changed since the last flush.
     is_urgent: bool,
@@ -70,7 +70,7 @@ impl Actor for RouterActor {
             usage,
             me,
             leaders,
-            heard: BTreeMap::new(),
+            peer_gossip: BTreeMap::new(),
             flush_clock: AlarmClock::default(),
             is_urgent: false,
         };
@@ -88,7 +88,7 @@ impl Actor for RouterActor {
         match message {
             RouterMessage::MapChanged => router.map_changed(),
             RouterMessage::Seen(group, lead) => router.seen(group, lead),
-            RouterMessage::Heard(heard) => router.heard(&heard),
+            RouterMessage::Heard(received) => router.handle_gossip(&received),
             RouterMessage::Publish => router.flush_soon(URGENT_PAUSE),
             RouterMessage::Flush(at) if router.flush_clock.rings(at) => router.flush(),
             RouterMessage::Flush(_) => {}
@@ -97,7 +97,7 @@ impl Actor for RouterActor {
                 router.gossip();
             }
             RouterMessage::Members(epoch, members) => {
-                router.peer_addresses.tell(epoch, members);
+                router.peer_addresses.record_members(epoch, members);
                 router.map_changed();
             }
             RouterMessage::Moved(node, to) => router.moved(node, to),
@@ -150,7 +150,7 @@ impl RouterState {
 
     fn seen(&mut self, group: PartitionId, lead: Lead) {
         // A follower's view may be older than its leader's gossip, which an idle leader does not send again.
-        let gossip = lead.leader.and_then(|leader| self.heard.get(&leader));
+        let gossip = lead.leader.and_then(|leader| self.peer_gossip.get(&leader));
         if !gossip.is_some_and(|(_, gossip)| reports_term(gossip, group, lead.term)) {
             self.learn([(group, lead)]);
         }
@@ -208,12 +208,12 @@ impl RouterState {
     }
 
     /// Decodes the gossip that has changed. Returns the leads in it, and whether any loads have changed.
-    fn decode(&mut self, heard: &BTreeMap<NodeId, Bytes>) -> (Vec<(PartitionId, Lead)>, bool) {
-        let (mut news, known) = (Vec::new(), self.heard.len());
-        self.heard.retain(|node, _| heard.contains_key(node));
-        let mut has_other_loads = self.heard.len() != known;
-        for (&node, bytes) in heard {
-            if self.heard.get(&node).is_some_and(|(known, _)| known == bytes) {
+    fn decode(&mut self, received: &BTreeMap<NodeId, Bytes>) -> (Vec<(PartitionId, Lead)>, bool) {
+        let (mut news, known) = (Vec::new(), self.peer_gossip.len());
+        self.peer_gossip.retain(|node, _| received.contains_key(node));
+        let mut has_other_loads = self.peer_gossip.len() != known;
+        for (&node, bytes) in received {
+            if self.peer_gossip.get(&node).is_some_and(|(known, _)| known == bytes) {
                 continue;
             }
             // A peer of a newer version may use another format. Its groups' leaders are then learned from the local replicas and from
@@ -226,17 +226,17 @@ impl RouterState {
                 let learners = gossip.learners.remove(&group).unwrap_or_default();
                 news.push((group, Lead { term, leader: Some(node), applied, voters, learners }));
             }
-            has_other_loads |= self.heard.get(&node).is_none_or(|(_, known)| known.loads != gossip.loads);
-            self.heard.insert(node, (bytes.clone(), gossip));
+            has_other_loads |= self.peer_gossip.get(&node).is_none_or(|(_, known)| known.loads != gossip.loads);
+            self.peer_gossip.insert(node, (bytes.clone(), gossip));
         }
         (news, has_other_loads)
     }
 
-    fn heard(&mut self, heard: &BTreeMap<NodeId, Bytes>) {
-        let (news, has_other_loads) = self.decode(heard);
+    fn handle_gossip(&mut self, received: &BTreeMap<NodeId, Bytes>) {
+        let (news, has_other_loads) = self.decode(received);
         let (mut stopping, mut full, mut impaired) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
         let (mut snapshots, mut epochs) = (BTreeMap::new(), BTreeMap::new());
-        for (&node, (_, gossip)) in &self.heard {
+        for (&node, (_, gossip)) in &self.peer_gossip {
             stopping.extend(gossip.stopping.then_some(node));
             full.extend(gossip.full.then_some(node));
             epochs.insert(node, gossip.epoch);
@@ -255,7 +255,7 @@ impl RouterState {
         }
 
         if has_other_loads {
-            let loads = self.heard.values().flat_map(|(_, gossip)| &gossip.loads);
+            let loads = self.peer_gossip.values().flat_map(|(_, gossip)| &gossip.loads);
             let loads = loads.map(|&(id, [keys, bytes, reads, writes])| {
                 (id, PartitionLoad { keys, bytes, reads, writes })
             });
@@ -328,13 +328,13 @@ impl RouterState {
 
         let (stopping, full) = (!self.context.lifecycle.may_lead(), self.context.budgets.memory.is_full());
         let epoch = self.context.system().epoch;
-        let oldest_snapshot = self.context.transactions.oldest_snapshot_here();
+        let oldest_snapshot = self.context.transactions.oldest_local_snapshot();
         let cut_off = led().map(|(&id, _)| id).filter(|&id| self.context.is_cut_off(id)).collect();
         let read_only = self.context.log_write_error().is_some();
         // Without limits, usage is neither summed nor reported.
         let usage = match self.routes.table.limits().is_empty() {
             true => UsageReport::new(),
-            false => limits::usage_report(&self.routes.table, &limits::usage_here(&self.context)),
+            false => limits::usage_report(&self.routes.table, &limits::local_usage(&self.context)),
         };
         self.usage.insert(me, usage.clone());
         self.sum_usage();

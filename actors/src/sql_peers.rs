@@ -1,7 +1,7 @@
 //! Calls between the SQL services of different nodes: notifications (`NOTIFY`), plan fragments, and requests about sessions.
 
 use crate::context::{NodeContext, Principal};
-use crate::mailboxes::{ControlAnswer, ControlCall, FragmentCall};
+use crate::mailboxes::{ControlResponse, ControlCall, FragmentCall};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) const ANNOUNCEMENTS_MAX: usize = 4096;
 const PEER_MAX: Duration = Duration::from_secs(1);
 
 /// Notifications in one message to another node.
-const AT_ONCE: usize = 256;
+const NOTIFICATIONS_PER_MESSAGE: usize = 256;
 
 /// The weight of a request in a link's budget, in bytes.
 const REQUEST_WEIGHT: usize = 64;
@@ -51,7 +51,7 @@ async fn announce_to(
     announcements: &[Announcement],
     request: &RequestContext,
 ) {
-    for announcements in announcements.chunks(AT_ONCE) {
+    for announcements in announcements.chunks(NOTIFICATIONS_PER_MESSAGE) {
         let within = PEER_MAX.min(request.deadline.saturating_duration_since(Instant::now()));
         let weight = |one: &Announcement| 64 + one.channel.len() + one.payload.len();
         let weight = announcements.iter().map(weight).sum();
@@ -91,7 +91,7 @@ pub(crate) async fn send_fragment(
         from: request.from,
     };
     match context.call_control(node, ControlCall::Fragment(call), within, weight).await {
-        Ok(Ok(ControlAnswer::Fragment(done))) => done,
+        Ok(Ok(ControlResponse::Fragment(done))) => done,
         Ok(Ok(other)) => Err(Error::internal(format!("unexpected response to a plan fragment: {other:?}"))),
         Ok(Err(error)) => Err(Error::internal(error)),
         Err(error) => Err(Error::unavailable(format!("{node} did not execute a plan fragment: {error}"))),
@@ -109,7 +109,7 @@ pub(crate) async fn serve_sessions(context: &NodeContext, request: SessionReques
 /// Asks another node for the statements that its sessions have run.
 pub(crate) async fn fetch_workload(context: &NodeContext, node: NodeId, within: Duration) -> Option<Bytes> {
     match context.call_control(node, ControlCall::Workload, within, REQUEST_WEIGHT).await {
-        Ok(Ok(ControlAnswer::Workload(workload))) => Some(workload),
+        Ok(Ok(ControlResponse::Workload(workload))) => Some(workload),
         _ => None,
     }
 }
@@ -127,7 +127,7 @@ pub(crate) async fn request_sessions(
 
     let within = request.deadline.saturating_duration_since(Instant::now());
     match context.call_control(node, ControlCall::Sessions(call), within, REQUEST_WEIGHT).await {
-        Ok(Ok(ControlAnswer::Sessions(sessions))) => Ok(sessions),
+        Ok(Ok(ControlResponse::Sessions(sessions))) => Ok(sessions),
         Ok(other) => {
             Err(Error::internal(format!("unexpected response to a request about sessions: {other:?}")))
         }

@@ -54,7 +54,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether the size of every active partition is known. It is not for a moment after a change of leader.
-    pub(crate) fn knows_sizes(&self) -> bool {
+    pub(crate) fn has_all_sizes(&self) -> bool {
         self.state.live_partitions().all(|(id, _)| self.load(id).is_some())
     }
 

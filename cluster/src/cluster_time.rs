@@ -16,7 +16,7 @@
 
 /// The interval in which a clock's current reading lies, in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reading {
+pub struct ClockReading {
     /// The clock has reached this time.
     pub earliest_ms: u64,
     /// The clock has not passed this time.
@@ -33,12 +33,12 @@ pub struct ClusterTime {
 impl ClusterTime {
     /// Corrects the estimate with current readings, at most one for each of the cluster's `members`. Fewer readings than a majority
     /// must all agree before they move the estimate.
-    pub fn observe(&mut self, uptime_ms: u64, readings: &[Reading], members: usize) {
+    pub fn observe(&mut self, uptime_ms: u64, readings: &[ClockReading], members: usize) {
         let Some(rank) = (members.max(readings.len()) / 2 + 1).min(readings.len()).checked_sub(1) else {
             return;
         };
 
-        let sorted = |bound: fn(&Reading) -> u64| {
+        let sorted = |bound: fn(&ClockReading) -> u64| {
             let mut offsets: Vec<i64> = readings
                 .iter()
                 .map(|reading| (bound(reading) as i64).saturating_sub_unsigned(uptime_ms))
@@ -66,8 +66,8 @@ mod tests {
     const DAY: u64 = 86_400_000;
 
     fn observe(time: &mut ClusterTime, uptime_ms: u64, clocks: &[u64], members: usize) -> Option<u64> {
-        let readings: Vec<Reading> =
-            clocks.iter().map(|&clock| Reading { earliest_ms: clock, latest_ms: clock }).collect();
+        let readings: Vec<ClockReading> =
+            clocks.iter().map(|&clock| ClockReading { earliest_ms: clock, latest_ms: clock }).collect();
         time.observe(uptime_ms, &readings, members);
         time.now_ms(uptime_ms)
     }
@@ -109,8 +109,8 @@ mod tests {
     fn delayed_readings_do_not_set_the_time_back() {
         let mut time = ClusterTime::default();
         observe(&mut time, 0, &[NOON; 3], 3);
-        let delayed = Reading { earliest_ms: NOON, latest_ms: NOON + 3100 };
-        let own = Reading { earliest_ms: NOON + 3000, latest_ms: NOON + 3000 };
+        let delayed = ClockReading { earliest_ms: NOON, latest_ms: NOON + 3100 };
+        let own = ClockReading { earliest_ms: NOON + 3000, latest_ms: NOON + 3000 };
         time.observe(3000, &[own, delayed, delayed], 3);
         assert_eq!(time.now_ms(3000), Some(NOON + 3000));
     }

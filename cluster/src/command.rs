@@ -2,7 +2,7 @@
 
 pub use trandb_protocol::condition::Condition;
 
-use crate::change::{Change, Misfit};
+use crate::change::{Change, ChangeError};
 use crate::key::EncodedKey;
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
@@ -131,7 +131,7 @@ pub enum WriteOutcome {
         result: i64,
     },
     /// Not applied: the change is invalid for the key's current value.
-    Misfit(Misfit),
+    Misfit(ChangeError),
     /// Not applied: the partition is retired. Only its leader sees this outcome.
     Moved,
 }

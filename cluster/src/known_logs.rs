@@ -37,7 +37,7 @@ pub struct KnownLogs {
 
 impl KnownLogs {
     /// Records a report from `node`.
-    pub fn hear(&mut self, node: NodeId, reported: LogExtent) {
+    pub fn record_report(&mut self, node: NodeId, reported: LogExtent) {
         let known = self.nodes.entry(node).or_insert(reported);
         let batch = if known.instance == reported.instance {
             known.batch.max(reported.batch)
@@ -70,7 +70,7 @@ mod tests {
 
     fn logs_after(all: &[LogExtent]) -> KnownLogs {
         let mut logs = KnownLogs::default();
-        all.iter().for_each(|&reported| logs.hear(NODE, reported));
+        all.iter().for_each(|&reported| logs.record_report(NODE, reported));
         logs
     }
 
@@ -92,7 +92,7 @@ mod tests {
     fn reordered_report_is_not_a_loss() {
         let mut logs = logs_after(&[extent(7, 1, 25)]);
         assert!(!lacks(&logs, extent(7, 1, 20)), "an earlier report that arrived late");
-        logs.hear(NODE, extent(7, 1, 20));
+        logs.record_report(NODE, extent(7, 1, 20));
         assert!(lacks(&logs, extent(7, 2, 24)), "the highest reported batch still counts");
     }
 

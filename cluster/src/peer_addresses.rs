@@ -22,12 +22,12 @@ impl PeerAddresses {
     /// Starts with these initial peers.
     pub fn new(peers: BTreeMap<NodeId, String>) -> Self {
         let mut new = Self::default();
-        new.tell(Epoch::default(), peers);
+        new.record_members(Epoch::default(), peers);
         new
     }
 
     /// Records the peer addresses of `members`, as reported by a node whose map has at least this epoch.
-    pub fn tell(&mut self, epoch: Epoch, members: BTreeMap<NodeId, String>) {
+    pub fn record_members(&mut self, epoch: Epoch, members: BTreeMap<NodeId, String>) {
         // A member's own announcement overrides only reports that still have its old address.
         self.moved.retain(|node, (from, _)| members.get(node).is_none_or(|at| at == from));
         self.reported.extend(members.into_iter().map(|(node, at)| (node, (epoch, at))));
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn newer_map_applies_until_the_state_catches_up() {
         let mut peer_addresses = PeerAddresses::default();
-        peer_addresses.tell(Epoch(7), members(&[(1, "a:2"), (4, "d:1")]));
+        peer_addresses.record_members(Epoch(7), members(&[(1, "a:2"), (4, "d:1")]));
         let reported = members(&[(1, "a:2"), (2, "b:1"), (4, "d:1")]);
         assert_eq!(peer_addresses.peers(&state(6, &["a:1", "b:1"]), ME), reported);
         let known = members(&[(1, "a:1"), (2, "b:1"), (4, "d:1")]);
@@ -138,9 +138,9 @@ mod tests {
         let before = state(5, &["a:1", "b:1"]);
         let mut peer_addresses = PeerAddresses::default();
         assert!(peer_addresses.moves(&before, NodeId(1), "a:2".into()));
-        peer_addresses.tell(Epoch(6), members(&[(1, "a:1"), (2, "b:2")]));
+        peer_addresses.record_members(Epoch(6), members(&[(1, "a:1"), (2, "b:2")]));
         assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:2"), (2, "b:2")]));
-        peer_addresses.tell(Epoch(7), members(&[(1, "a:3")]));
+        peer_addresses.record_members(Epoch(7), members(&[(1, "a:3")]));
         assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:3"), (2, "b:2")]));
         assert!(peer_addresses.moves(&before, NodeId(1), "a:1".into()), "it is back, which they do not know");
         assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:1"), (2, "b:2")]));

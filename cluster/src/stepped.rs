@@ -5,7 +5,7 @@ use crate::{Timestamp, TxnId};
 
 /// What a step of a transaction did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stepped {
+pub struct StepRecord {
     /// The entry.
     pub entry: LogId,
     /// The transaction.

@@ -279,9 +279,9 @@ impl RemoteSql for TestBackend {
         fn sole_leader(keyspaces: &mut dyn Iterator<Item = &str>, user: Option<SignedIn>) -> Option<Leader>;
         fn forward(leader: Leader, statement: ForwardedStatement)
             -> BoxFuture<'_, Result<Option<Bytes>, Error>>;
-        fn ask_sessions(node: NodeId, request: SessionRequest, context: RequestContext)
+        fn query_sessions(node: NodeId, request: SessionRequest, context: RequestContext)
             -> Reply<Vec<Activity>>;
-        fn ask_workload(node: NodeId, within: Duration) -> BoxFuture<'_, Option<Bytes>>;
+        fn query_workload(node: NodeId, within: Duration) -> BoxFuture<'_, Option<Bytes>>;
     }
 }
 

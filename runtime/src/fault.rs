@@ -1,6 +1,6 @@
 //! Fault injection for tests. It is compiled out of release builds.
 //!
-//! The code contains named injection *points*. A test chooses what [`Happens`] at a point, on one node or in the whole process:
+//! The code contains named injection *points*. A test chooses what [`InjectedFault`] at a point, on one node or in the whole process:
 //!
 //! | point | hook | possible fault |
 //! |---|---|---|
@@ -24,7 +24,7 @@ pub const ACTORS: &[&str] = &["partition", "group", "oracle", "router", "coordin
 /// partitions has learned the decision.
 pub const DEATHS: &[&str] = &["preparing", "prepared", "decided", "telling"];
 
-/// The point at which [`Happens::Death`] makes other nodes believe that a running node has exited.
+/// The point at which [`InjectedFault::Death`] makes other nodes believe that a running node has exited.
 pub const FALSE_EXIT: &str = "false-exit";
 
 /// Points at steps of a node: as a coordinator; as a partition's leader that has accepted or applied a commit step; and as the oracle's
@@ -76,7 +76,7 @@ pub const SWITCHOVER_STEPS: &[&str] = &[
 
 /// A fault that a test can inject at a point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Happens {
+pub enum InjectedFault {
     /// Each message is delayed by this duration.
     Slow(Duration),
     /// The actor panics on its next message.
@@ -90,19 +90,19 @@ pub enum Happens {
 }
 
 /// The message of an injected panic.
-pub const ASKED_TO: &str = "asked to, by a test";
+pub const INJECTED_PANIC: &str = "asked to, by a test";
 
 /// Returns the delay for the next actor message, if any.
 pub type MessageDelays = Box<dyn Fn() -> Option<Duration> + Send>;
 
 #[cfg(debug_assertions)]
 mod chosen {
-    use super::{Happens, MessageDelays};
+    use super::{InjectedFault, MessageDelays};
     use std::sync::{Mutex, MutexGuard, PoisonError};
     use trandb_cluster::NodeId;
 
     /// The node (`None` for the whole process), the point, and the fault.
-    pub(super) type Choice = (Option<NodeId>, &'static str, Happens);
+    pub(super) type Choice = (Option<NodeId>, &'static str, InjectedFault);
 
     static CHOICES: Mutex<Vec<Choice>> = Mutex::new(Vec::new());
 
@@ -118,7 +118,7 @@ mod chosen {
     }
 
     /// Removes the first matching choice, and returns its fault.
-    pub(super) fn take(fits: impl Fn(&Choice) -> bool) -> Option<Happens> {
+    pub(super) fn take(fits: impl Fn(&Choice) -> bool) -> Option<InjectedFault> {
         let mut choices = choices();
         let place = choices.iter().position(fits)?;
         Some(choices.remove(place).2)
@@ -126,14 +126,14 @@ mod chosen {
 }
 
 /// Injects a fault at a point from now on, in addition to those chosen earlier.
-pub fn choose(node: Option<NodeId>, point: &'static str, happens: Happens) {
+pub fn choose(node: Option<NodeId>, point: &'static str, happens: InjectedFault) {
     #[cfg(debug_assertions)]
     chosen::choices().push((node, point, happens));
     let _ = (node, point, happens);
 }
 
 /// Removes an injected fault.
-pub fn remove_fault(node: Option<NodeId>, point: &'static str, happens: Happens) {
+pub fn remove_fault(node: Option<NodeId>, point: &'static str, happens: InjectedFault) {
     #[cfg(debug_assertions)]
     chosen::take(|choice| *choice == (node, point, happens));
     let _ = (node, point, happens);
@@ -155,10 +155,10 @@ pub async fn pace(node: NodeId, actor: &str) {
     #[cfg(debug_assertions)]
     {
         let is_here = |choice: &chosen::Choice| choice.0 == Some(node) && choice.1 == actor;
-        let panics = chosen::take(|choice| is_here(choice) && choice.2 == Happens::Panic);
-        assert!(panics.is_none(), "{ASKED_TO}");
+        let panics = chosen::take(|choice| is_here(choice) && choice.2 == InjectedFault::Panic);
+        assert!(panics.is_none(), "{INJECTED_PANIC}");
         let slow = chosen::choices().iter().find_map(|choice| match choice.2 {
-            Happens::Slow(by) if is_here(choice) => Some(by),
+            InjectedFault::Slow(by) if is_here(choice) => Some(by),
             _ => None,
         });
         let by = slow.or_else(|| chosen::stumbles().as_ref()?());
@@ -173,7 +173,7 @@ pub async fn pace(node: NodeId, actor: &str) {
 #[allow(clippy::unused_async, reason = "it waits in debug builds")]
 pub async fn linger(step: &str) {
     #[cfg(debug_assertions)]
-    if let Some(Happens::Slow(by)) = chosen::take(|choice| choice.1 == step) {
+    if let Some(InjectedFault::Slow(by)) = chosen::take(|choice| choice.1 == step) {
         tokio::time::sleep(by).await;
     }
     let _ = step;
@@ -196,7 +196,7 @@ pub fn dies(node: NodeId, step: &str) -> bool {
     #[cfg(debug_assertions)]
     return chosen::choices()
         .iter()
-        .any(|choice| (choice.0, choice.1, choice.2) == (Some(node), step, Happens::Death));
+        .any(|choice| (choice.0, choice.1, choice.2) == (Some(node), step, InjectedFault::Death));
     #[cfg(not(debug_assertions))]
     {
         let _ = node;
@@ -208,11 +208,11 @@ pub fn dies(node: NodeId, step: &str) -> bool {
 pub fn reach(step: &str) {
     #[cfg(debug_assertions)]
     {
-        if chosen::choices().iter().any(|choice| choice.1 == step && choice.2 == Happens::End) {
+        if chosen::choices().iter().any(|choice| choice.1 == step && choice.2 == InjectedFault::End) {
             std::process::abort();
         }
-        let holds = |choice: &chosen::Choice| choice.1 == step && matches!(choice.2, Happens::Hold(_));
-        if let Some(Happens::Hold(time)) = chosen::take(holds) {
+        let holds = |choice: &chosen::Choice| choice.1 == step && matches!(choice.2, InjectedFault::Hold(_));
+        if let Some(InjectedFault::Hold(time)) = chosen::take(holds) {
             hold(time);
         }
     }
@@ -226,8 +226,8 @@ fn hold(time: Duration) {
     tokio::task::block_in_place(|| std::thread::sleep(time));
 }
 
-/// Removes all pending [`Happens::Hold`] faults.
+/// Removes all pending [`InjectedFault::Hold`] faults.
 pub fn clear_holds() {
     #[cfg(debug_assertions)]
-    chosen::choices().retain(|choice| !matches!(choice.2, Happens::Hold(_)));
+    chosen::choices().retain(|choice| !matches!(choice.2, InjectedFault::Hold(_)));
 }

@@ -71,7 +71,7 @@ pub enum Reply<T> {
 
 /// The outcome of a call from another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PeerAnswer {
+pub enum PeerResponse {
     /// The encoded response.
     Answered(Vec<u8>),
     /// The message could not be decoded.
@@ -82,12 +82,12 @@ pub enum PeerAnswer {
 
 /// Sends the single response to a call from another node.
 pub struct PeerReply {
-    send: Option<Box<dyn FnOnce(PeerAnswer) + Send + Sync>>,
+    send: Option<Box<dyn FnOnce(PeerResponse) + Send + Sync>>,
 }
 
 impl PeerReply {
     /// `send` is called with the response, or with the reason why there is none.
-    pub fn new(send: impl FnOnce(PeerAnswer) + Send + Sync + 'static) -> Self {
+    pub fn new(send: impl FnOnce(PeerResponse) + Send + Sync + 'static) -> Self {
         Self { send: Some(Box::new(send)) }
     }
 
@@ -97,7 +97,7 @@ impl PeerReply {
     }
 
     /// Sends the response.
-    pub fn send(mut self, answer: PeerAnswer) {
+    pub fn send(mut self, answer: PeerResponse) {
         if let Some(send) = self.send.take() {
             send(answer);
         }
@@ -107,7 +107,7 @@ impl PeerReply {
 impl Drop for PeerReply {
     fn drop(&mut self) {
         if let Some(send) = self.send.take() {
-            send(PeerAnswer::Dropped);
+            send(PeerResponse::Dropped);
         }
     }
 }
@@ -123,7 +123,7 @@ impl<T: Message> Reply<T> {
     pub fn send(self, value: T) {
         match self {
             Self::Local(port) => drop(port.send(value)),
-            Self::Peer(reply) => reply.send(PeerAnswer::Answered(wire::encode(&value))),
+            Self::Peer(reply) => reply.send(PeerResponse::Answered(wire::encode(&value))),
             Self::Leaving => {}
         }
     }
@@ -166,7 +166,7 @@ pub fn decode<T: Message, R>(bytes: &Bytes, reply: PeerReply) -> Option<(T, Repl
     match decode_sharing(bytes) {
         Ok(value) => Some((value, Reply::Peer(reply))),
         Err(_) => {
-            reply.send(PeerAnswer::Undecodable);
+            reply.send(PeerResponse::Undecodable);
             None
         }
     }
@@ -212,7 +212,7 @@ macro_rules! wire_message {
                         Some(Self::$variant(request, reply))
                     })*
                     _ => {
-                        reply.send($crate::rpc::PeerAnswer::Undecodable);
+                        reply.send($crate::rpc::PeerResponse::Undecodable);
                         None
                     }
                 }
@@ -234,7 +234,7 @@ mod tests {
 
     wire_message! { Sample { call Double(u32); } }
 
-    fn reply() -> (PeerReply, mpsc::Receiver<PeerAnswer>) {
+    fn reply() -> (PeerReply, mpsc::Receiver<PeerResponse>) {
         let (sender, receiver) = mpsc::channel();
         (PeerReply::new(move |answer| sender.send(answer).expect("is listened to")), receiver)
     }
@@ -247,7 +247,7 @@ mod tests {
             panic!("another variant");
         };
         reply.send(u64::from(request) * 2);
-        let PeerAnswer::Answered(bytes) = answer.recv().expect("was answered") else { panic!("no answer") };
+        let PeerResponse::Answered(bytes) = answer.recv().expect("was answered") else { panic!("no answer") };
         assert_eq!(rmp_serde::from_slice::<u64>(&bytes).expect("is a number"), 42);
         assert!(Sample::Local.into_wire().is_none());
     }
@@ -257,10 +257,10 @@ mod tests {
         for (variant, request) in [("Double", vec![0xc1]), ("Treble", vec![7])] {
             let (reply, answer) = reply();
             assert!(Sample::from_wire(variant, request.into(), reply).is_none());
-            assert_eq!(answer.recv().expect("was answered"), PeerAnswer::Undecodable);
+            assert_eq!(answer.recv().expect("was answered"), PeerResponse::Undecodable);
         }
         let (reply, answer) = reply();
         drop(reply);
-        assert_eq!(answer.recv().expect("was answered"), PeerAnswer::Dropped);
+        assert_eq!(answer.recv().expect("was answered"), PeerResponse::Dropped);
     }
 }

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use trandb_tls::{Asks, Io, NodeTls, Policy, TlsStream};
+use trandb_tls::{RequiredCertificate, Io, NodeTls, Policy, TlsStream};
 
 pub use trandb_tls::TlsError;
 
@@ -44,12 +44,12 @@ impl Nets {
             own: NodeTls::with_policy(&config.dir, policy)?,
             clients: Mutex::default(),
         });
-        let asks = match config.clients {
-            ClientCertificates::Required => Asks::Clients,
-            ClientCertificates::Optional => Asks::Nobody,
+        let required = match config.clients {
+            ClientCertificates::Required => RequiredCertificate::Clients,
+            ClientCertificates::Optional => RequiredCertificate::Optional,
         };
-        let wrap = |asks, alpn| Arc::new(TlsNet { net: net.clone(), tls: tls.clone(), asks, alpn });
-        Ok(Self { clients: wrap(asks, None), http2: wrap(asks, Some("h2")), peers: wrap(Asks::Nodes, None) })
+        let wrap = |required, alpn| Arc::new(TlsNet { net: net.clone(), tls: tls.clone(), required, alpn });
+        Ok(Self { clients: wrap(required, None), http2: wrap(required, Some("h2")), peers: wrap(RequiredCertificate::Nodes, None) })
     }
 }
 
@@ -103,7 +103,7 @@ impl Certificates {
 struct TlsNet {
     net: Arc<dyn Net>,
     tls: Arc<Certificates>,
-    asks: Asks,
+    required: RequiredCertificate,
     alpn: Option<&'static str>,
 }
 
@@ -114,8 +114,8 @@ impl Net for TlsNet {
 
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let (listener, tls, asks) = (self.net.bind(addr).await?, self.tls.clone(), self.asks);
-            Ok(Box::new(TlsListener { listener, tls, asks, alpn: self.alpn }) as Box<dyn Listener>)
+            let (listener, tls, required) = (self.net.bind(addr).await?, self.tls.clone(), self.required);
+            Ok(Box::new(TlsListener { listener, tls, required, alpn: self.alpn }) as Box<dyn Listener>)
         })
     }
 }
@@ -123,7 +123,7 @@ impl Net for TlsNet {
 struct TlsListener {
     listener: Box<dyn Listener>,
     tls: Arc<Certificates>,
-    asks: Asks,
+    required: RequiredCertificate,
     alpn: Option<&'static str>,
 }
 
@@ -153,7 +153,7 @@ impl Listener for TlsListener {
                 }
             };
             let user = CertifiedUser::default();
-            let opening = open(stream, self.tls.clone(), self.asks, self.alpn, user.clone());
+            let opening = open(stream, self.tls.clone(), self.required, self.alpn, user.clone());
             Ok((Box::new(TlsStream::new(opening)) as BoxedStream, from, Some(user)))
         })
     }
@@ -166,7 +166,7 @@ impl Listener for TlsListener {
 async fn open(
     mut stream: BoxedStream,
     tls: Arc<Certificates>,
-    asks: Asks,
+    required: RequiredCertificate,
     alpn: Option<&'static str>,
     certified: CertifiedUser,
 ) -> io::Result<Box<dyn Io>> {
@@ -188,8 +188,8 @@ async fn open(
         Some(&HANDSHAKE) => {
             let counted = Arc::new(OnceLock::new());
             let stream = Replayed { first, at: 0, stream, _counted: Some(counted.clone()) };
-            let (stream, user, expires_s) = tls.own.accept_with_alpn(stream, asks, alpn).await?;
-            if let Some(expires_s) = expires_s.filter(|_| asks != Asks::Nodes) {
+            let (stream, user, expires_s) = tls.own.accept_with_alpn(stream, required, alpn).await?;
+            if let Some(expires_s) = expires_s.filter(|_| required != RequiredCertificate::Nodes) {
                 counted.get_or_init(|| tls.add_client(expires_s));
                 tls.publish_expiry();
             }

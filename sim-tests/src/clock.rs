@@ -40,7 +40,7 @@ pub fn error_max(plan: &Plan) -> Option<Duration> {
     let mut error = Duration::from_millis(spread.unsigned_abs());
     let keeps_majority = plan.founders() >= 3 && plan.loss.is_none() && plan.removal.is_none();
     for planned in &plan.faults {
-        let lasts = planned.strike.lasts;
+        let lasts = planned.injection.lasts;
         match planned.fault.name {
             "clock-jump" | "clock-step" if !keeps_majority => return None,
             "clock-drift" => error += lasts / 16,

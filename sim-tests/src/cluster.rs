@@ -51,7 +51,7 @@ pub struct Cluster {
     hosts: Rc<Vec<Arc<Host>>>,
     /// How many nodes have clients.
     clients: usize,
-    patience: Duration,
+    client_timeout: Duration,
     /// The keyspace of all clients; `None` means `default`.
     keyspace: Option<Rc<NewKeyspace>>,
     latency_max: Duration,
@@ -63,7 +63,7 @@ pub struct Cluster {
 impl Cluster {
     /// Sets up the network and new nodes. The first node binds its unused listener to `park`, and the others to neighboring addresses
     /// ([`crate::park`]).
-    pub fn new<'a>(plan: &Plan, park: SocketAddr) -> (Sim<'a>, Self, Crew) {
+    pub fn new<'a>(plan: &Plan, park: SocketAddr) -> (Sim<'a>, Self, OrderExecutor) {
         let mut sim = turmoil::Builder::new()
             .simulation_duration(plan.limit)
             .min_message_latency(plan.latency_min)
@@ -96,14 +96,14 @@ impl Cluster {
             names: Rc::new(names),
             hosts: Rc::new(hosts),
             clients: plan.clients,
-            patience: plan.patience,
+            client_timeout: plan.client_timeout,
             keyspace: plan.keyspace.clone().map(Rc::new),
             latency_max: plan.latency_max,
             clock_error: clock::error_max(plan),
             background_faults,
             orders: Rc::default(),
         };
-        let crew = Crew {
+        let crew = OrderExecutor {
             names: cluster.names.clone(),
             hosts: cluster.hosts.clone(),
             orders: cluster.orders.clone(),
@@ -169,17 +169,17 @@ impl Cluster {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
-        Ok(client.with_timeout(self.patience))
+        Ok(client.with_timeout(self.client_timeout))
     }
 
     /// Cuts a node off from all other nodes. Its clients still reach it.
     pub fn isolate(&self, node: usize) {
-        self.for_others(node, |one, other| turmoil::partition(one, other));
+        self.for_other_nodes(node, |one, other| turmoil::partition(one, other));
     }
 
     /// Ends [`Cluster::isolate`].
     pub fn heal(&self, node: usize) {
-        self.for_others(node, |one, other| turmoil::repair(one, other));
+        self.for_other_nodes(node, |one, other| turmoil::repair(one, other));
     }
 
     /// Cuts one node off from one other.
@@ -201,12 +201,12 @@ impl Cluster {
 
     /// Holds back the messages between a node and the other nodes.
     pub fn hold(&self, node: usize) {
-        self.for_others(node, |one, other| turmoil::hold(one, other));
+        self.for_other_nodes(node, |one, other| turmoil::hold(one, other));
     }
 
     /// Ends [`Cluster::hold`] and delivers the held messages.
     pub fn release(&self, node: usize) {
-        self.for_others(node, |one, other| turmoil::release(one, other));
+        self.for_other_nodes(node, |one, other| turmoil::release(one, other));
     }
 
     /// Holds back all messages to and from a node, including those of its clients.
@@ -338,7 +338,7 @@ impl Cluster {
         self.order(Order::Bounce(node)).await;
     }
 
-    fn for_others(&self, node: usize, act: impl Fn(&str, &str)) {
+    fn for_other_nodes(&self, node: usize, act: impl Fn(&str, &str)) {
         for (index, name) in self.names.iter().enumerate() {
             if index != node {
                 act(&self.names[node], name);
@@ -373,13 +373,13 @@ pub fn client_host(node: usize) -> String {
 }
 
 /// Executes orders between two steps of the simulation.
-pub struct Crew {
+pub struct OrderExecutor {
     names: Rc<Vec<String>>,
     hosts: Rc<Vec<Arc<Host>>>,
     orders: Orders,
 }
 
-impl Crew {
+impl OrderExecutor {
     /// Runs the simulation until all its clients have ended.
     ///
     /// # Errors

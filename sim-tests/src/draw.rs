@@ -1,7 +1,7 @@
 //! Draws a storm's plan from its seed.
 
 use crate::background_faults::FaultRates;
-use crate::fault::{DISK_DELAYS, FAULTS, Fault, Strike, delays_disk};
+use crate::fault::{DISK_DELAYS, FAULTS, Fault, Injection, delays_disk};
 use crate::host::GROUP;
 use crate::plan::{DiskFate, Loss, Outage, Plan, Planned, Quiet};
 use crate::settings::{Settings, pick};
@@ -46,7 +46,7 @@ fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
         clocks_ms: (0..nodes).map(|_| random.random_range(-apart_ms..=apart_ms)).collect(),
         workloads: workloads(random),
         keyspace: keyspace(random),
-        patience: Duration::from_millis(pick(random, &[200, 500, 2_000])),
+        client_timeout: Duration::from_millis(pick(random, &[200, 500, 2_000])),
         keeps_seeds: random.random_bool(0.5),
         climate: FaultRates::draw(random),
         faults: faults(random, nodes),
@@ -177,7 +177,7 @@ fn faults(random: &mut StdRng, nodes: usize) -> Vec<Planned> {
     (0..random.random_range(1..=5))
         .map(|_| Planned {
             fault: pick(random, &possible),
-            strike: Strike {
+            injection: Injection {
                 node: random.random_range(0..nodes),
                 lasts: Duration::from_millis(random.random_range(100..3_500)),
                 random: random.random(),
@@ -192,7 +192,7 @@ fn disk_delay(seed: u64, nodes: usize) -> Option<Planned> {
     let random = &mut StdRng::seed_from_u64(seed.rotate_left(37));
     (seed % DISK_DELAY_PERIOD == DISK_DELAY_PERIOD - 1).then(|| Planned {
         fault: pick(random, &DISK_DELAYS),
-        strike: Strike {
+        injection: Injection {
             node: random.random_range(0..nodes),
             lasts: millis(random, 1_000..8_000),
             random: random.random(),

@@ -25,11 +25,11 @@ struct Operation {
     key: String,
     began: Duration,
     ended: Duration,
-    what: What,
+    what: OperationResult,
 }
 
 #[derive(Debug, Clone)]
-enum What {
+enum OperationResult {
     /// A read and its result. An absent key has version zero.
     Read { version: Timestamp, value: Option<Bytes> },
     /// A write that was acknowledged.
@@ -64,8 +64,8 @@ impl History {
     /// Records a read that started at `began` and has just ended.
     pub fn read(&mut self, key: &str, began: Duration, answer: &Result<Option<Versioned>, Error>) {
         let what = match answer {
-            Ok(None) => What::Read { version: Timestamp(0), value: None },
-            Ok(Some(found)) => What::Read { version: found.version, value: Some(abbreviate(&found.value)) },
+            Ok(None) => OperationResult::Read { version: Timestamp(0), value: None },
+            Ok(Some(found)) => OperationResult::Read { version: found.version, value: Some(abbreviate(&found.value)) },
             Err(_) => {
                 self.failed_reads += 1;
                 return;
@@ -78,14 +78,14 @@ impl History {
     pub fn wrote(&mut self, key: &str, value: Bytes, began: Duration, answer: &Result<Written, Error>) {
         let value = abbreviate(&value);
         let what = match answer {
-            Ok(written) => What::Wrote { version: written.version, value },
-            Err(error) if had_no_effect(error) => What::Refused,
-            Err(_) => What::Unknown { value },
+            Ok(written) => OperationResult::Wrote { version: written.version, value },
+            Err(error) if had_no_effect(error) => OperationResult::Refused,
+            Err(_) => OperationResult::Unknown { value },
         };
         self.record(key, began, what);
     }
 
-    fn record(&mut self, key: &str, began: Duration, what: What) {
+    fn record(&mut self, key: &str, began: Duration, what: OperationResult) {
         self.operations.push(Operation { key: key.to_owned(), began, ended: now(), what });
     }
 
@@ -97,7 +97,7 @@ impl History {
     /// The acknowledged writes: key, version, start time and end time.
     pub fn written(&self) -> impl Iterator<Item = (&str, Timestamp, Duration, Duration)> {
         self.operations.iter().filter_map(|operation| match operation.what {
-            What::Wrote { version, .. } => Some((&*operation.key, version, operation.began, operation.ended)),
+            OperationResult::Wrote { version, .. } => Some((&*operation.key, version, operation.began, operation.ended)),
             _ => None,
         })
     }
@@ -107,10 +107,10 @@ impl History {
         let mut counts = Counts { refused: self.failed_reads, ..Counts::default() };
         for operation in &self.operations {
             match operation.what {
-                What::Read { .. } => counts.read += 1,
-                What::Wrote { .. } => counts.wrote += 1,
-                What::Unknown { .. } => counts.unknown += 1,
-                What::Refused => counts.refused += 1,
+                OperationResult::Read { .. } => counts.read += 1,
+                OperationResult::Wrote { .. } => counts.wrote += 1,
+                OperationResult::Unknown { .. } => counts.unknown += 1,
+                OperationResult::Refused => counts.refused += 1,
             }
         }
         counts
@@ -159,7 +159,7 @@ fn check(operations: Vec<&Operation>) -> Vec<String> {
     let mut violations = Vec::new();
     let mut written: BTreeMap<Timestamp, &Bytes> = BTreeMap::new();
     for operation in &operations {
-        if let What::Wrote { version, value } = &operation.what
+        if let OperationResult::Wrote { version, value } = &operation.what
             && let Some(other) = written.insert(*version, value)
         {
             violations.push(format!("{}: {other:?} has the same version: {operation:?}", operation.key));
@@ -168,12 +168,12 @@ fn check(operations: Vec<&Operation>) -> Vec<String> {
     let unknown: Vec<&Bytes> = operations
         .iter()
         .filter_map(|operation| match &operation.what {
-            What::Unknown { value } => Some(value),
+            OperationResult::Unknown { value } => Some(value),
             _ => None,
         })
         .collect();
     for operation in &operations {
-        if let What::Read { version, value: Some(value) } = &operation.what {
+        if let OperationResult::Read { version, value: Some(value) } = &operation.what {
             let right = match written.get(version) {
                 Some(wrote) => *wrote == value,
                 None => unknown.contains(&value),
@@ -190,9 +190,9 @@ fn check(operations: Vec<&Operation>) -> Vec<String> {
 /// Checks rule 3. Visits operations in start order, and tracks the highest version among those that have already ended.
 fn check_time(operations: &[&Operation]) -> Vec<String> {
     let version = |operation: &Operation| match operation.what {
-        What::Read { version, .. } => Some((version, false)),
-        What::Wrote { version, .. } => Some((version, true)),
-        What::Unknown { .. } | What::Refused => None,
+        OperationResult::Read { version, .. } => Some((version, false)),
+        OperationResult::Wrote { version, .. } => Some((version, true)),
+        OperationResult::Unknown { .. } | OperationResult::Refused => None,
     };
     let mut begins: Vec<&Operation> = operations.to_vec();
     begins.sort_by_key(|operation| operation.began);
@@ -223,7 +223,7 @@ fn check_time(operations: &[&Operation]) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn history(operations: &[(u64, u64, What)]) -> Vec<String> {
+    fn history(operations: &[(u64, u64, OperationResult)]) -> Vec<String> {
         let operations = operations
             .iter()
             .map(|(began, ended, what)| Operation {
@@ -236,12 +236,12 @@ mod tests {
         History { operations, failed_reads: 0 }.violations()
     }
 
-    fn wrote(version: u64, value: &'static str) -> What {
-        What::Wrote { version: Timestamp(version), value: value.into() }
+    fn wrote(version: u64, value: &'static str) -> OperationResult {
+        OperationResult::Wrote { version: Timestamp(version), value: value.into() }
     }
 
-    fn read(version: u64, value: &'static str) -> What {
-        What::Read { version: Timestamp(version), value: Some(value.into()) }
+    fn read(version: u64, value: &'static str) -> OperationResult {
+        OperationResult::Read { version: Timestamp(version), value: Some(value.into()) }
     }
 
     #[test]
@@ -258,20 +258,20 @@ mod tests {
 
     #[test]
     fn a_lost_write_is_found() {
-        let absent = What::Read { version: Timestamp(0), value: None };
+        let absent = OperationResult::Read { version: Timestamp(0), value: None };
         assert_eq!(history(&[(0, 1, wrote(1, "a")), (4, 5, absent)]).len(), 1);
     }
 
     #[test]
     fn detects_non_monotonic_reads() {
-        let unknown = What::Unknown { value: "b".into() };
+        let unknown = OperationResult::Unknown { value: "b".into() };
         let back = [(0, 1, wrote(1, "a")), (0, 9, unknown), (2, 3, read(2, "b")), (4, 5, read(1, "a"))];
         assert_eq!(history(&back).len(), 1);
     }
 
     #[test]
     fn values_that_were_refused_or_never_written_are_found() {
-        assert_eq!(history(&[(0, 1, What::Refused), (2, 3, read(3, "x"))]).len(), 1);
+        assert_eq!(history(&[(0, 1, OperationResult::Refused), (2, 3, read(3, "x"))]).len(), 1);
         assert_eq!(history(&[(0, 1, wrote(1, "a")), (2, 3, read(1, "z"))]).len(), 1);
         assert_eq!(history(&[(0, 1, wrote(1, "a")), (0, 1, wrote(1, "b"))]).len(), 1);
     }

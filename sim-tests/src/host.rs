@@ -224,7 +224,7 @@ impl Host {
             failed: AtomicBool::new(false),
             there: watch::Sender::new(index < plan.founders() || is_of_second),
             is_killed: watch::Sender::new(false),
-            invited: AtomicBool::new(index < plan.nodes - plan.strangers),
+            invited: AtomicBool::new(index < plan.nodes - plan.uninvited),
             leaps: watch::Sender::new(Duration::ZERO),
         }
     }

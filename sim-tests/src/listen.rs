@@ -130,7 +130,7 @@ impl Subscriber for Listeners {
             self.observer.event(event);
         }
         if self.is_shown(of) {
-            let mut line = Shown::default();
+            let mut line = FormattedFields::default();
             event.record(&mut line);
             eprintln!("{:>5} {}:{}", of.level(), of.target(), line.0);
         }
@@ -151,9 +151,9 @@ impl Subscriber for Listeners {
 
 /// An event's fields in human-readable form.
 #[derive(Default)]
-struct Shown(String);
+struct FormattedFields(String);
 
-impl Visit for Shown {
+impl Visit for FormattedFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         // Writing to a string does not fail.
         let _ = match field.name() {

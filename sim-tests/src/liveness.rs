@@ -45,7 +45,7 @@ impl Liveness {
     /// None in practice: addresses are well-formed.
     pub fn new(cluster: &Cluster, plan: &Plan, board: Board) -> Result<Self, Error> {
         let client = |node| cluster.client(node, plan.seed.wrapping_add(100 + node as u64));
-        let clients = (0..cluster.nodes() - plan.strangers).map(client).collect::<Result<_, _>>()?;
+        let clients = (0..cluster.nodes() - plan.uninvited).map(client).collect::<Result<_, _>>()?;
         let spills = plan.settings.iter().any(|settings| settings.spills());
         let held_max =
             Duration::from_millis(if spills { TXN_STAGED_LEASE_MS } else { TXN_LEASE_MS }) + RELEASE_MAX;

@@ -1,7 +1,7 @@
 //! The parameters of a run, which the seed determines before the simulation starts.
 
 use crate::background_faults::FaultRates;
-use crate::fault::{Fault, Lane, Strike, delays_disk};
+use crate::fault::{Fault, Lane, Injection, delays_disk};
 use crate::settings::Settings;
 use crate::steps::Step;
 use crate::workload::{Kind, WORKLOADS};
@@ -54,12 +54,12 @@ pub struct Plan {
     /// How many nodes have a client of each workload: the first ones.
     pub clients: usize,
     /// The request timeout of these clients.
-    pub patience: Duration,
+    pub client_timeout: Duration,
     /// The last nodes join the cluster one after the other. Each entry is the delay after the previous node has become a member. Empty if
     /// no node joins.
     pub joins: Vec<Duration>,
     /// The number of uninvited nodes, which come last and do not become members.
-    pub strangers: usize,
+    pub uninvited: usize,
     /// Whether the uninvited nodes form a second cluster.
     pub has_second_cluster: bool,
     /// The permanent loss of a machine's disk, if any.
@@ -164,7 +164,7 @@ pub struct Planned {
     /// The kind of fault.
     pub fault: Fault,
     /// Its target and duration.
-    pub strike: Strike,
+    pub injection: Injection,
     /// The idle time in its lane before it starts.
     pub after: Duration,
 }
@@ -191,9 +191,9 @@ impl Plan {
             workloads: vec![0],
             keyspace: None,
             clients: nodes,
-            patience: Duration::from_secs(2),
+            client_timeout: Duration::from_secs(2),
             joins: Vec::new(),
-            strangers: 0,
+            uninvited: 0,
             has_second_cluster: false,
             loss: None,
             awaits_votes: false,
@@ -263,12 +263,12 @@ impl Plan {
 
     /// The number of initial members, which are the first nodes.
     pub fn founders(&self) -> usize {
-        self.nodes - self.joins.len() - self.strangers
+        self.nodes - self.joins.len() - self.uninvited
     }
 
     /// The number of members at the end, which are the first nodes.
     pub fn members(&self) -> usize {
-        self.nodes - self.strangers - usize::from(self.removal.is_some())
+        self.nodes - self.uninvited - usize::from(self.removal.is_some())
     }
 
     /// The plan's workloads.
@@ -319,7 +319,7 @@ impl fmt::Display for Plan {
             "workloads  {}, through {} nodes, by clients that wait for {:?}",
             workloads.join(", "),
             self.clients,
-            self.patience
+            self.client_timeout
         )?;
         if let Some(keyspace) = &self.keyspace {
             let own = if keyspace.settings.replicas.is_some() { ", partitions of its own" } else { "" };
@@ -336,8 +336,8 @@ impl fmt::Display for Plan {
                 self.joins
             )?;
         }
-        if self.strangers > 0 {
-            write!(f, "\nstrangers  {} nodes that nobody has invited", self.strangers)?;
+        if self.uninvited > 0 {
+            write!(f, "\nstrangers  {} nodes that nobody has invited", self.uninvited)?;
         }
         if self.keeps_seeds {
             write!(f, "\nseeds      are those of the first day")?;
@@ -376,7 +376,7 @@ impl fmt::Display for Plan {
 
 impl fmt::Debug for Planned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { fault, strike, after } = self;
-        write!(f, "{} at n{} for {:?}, after {after:?}", fault.name, strike.node + 1, strike.lasts)
+        let Self { fault, injection, after } = self;
+        write!(f, "{} at n{} for {:?}, after {after:?}", fault.name, injection.node + 1, injection.lasts)
     }
 }

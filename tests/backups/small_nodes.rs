@@ -13,7 +13,7 @@ use std::time::Duration;
 use trandb_client::{Batch, ScanRequest};
 
 /// The longest wait for a write or for the standby, which only ends a test that hangs.
-const PATIENCE: Duration = Duration::from_secs(1800);
+const TEST_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// The value sizes of successive megabytes.
 const VALUE_BYTES: [usize; 8] = [1000, 16_000, 4000, 1_000_000, 250, 100_000, 16_000, 4000];
@@ -36,7 +36,7 @@ fn write(cluster: &Cluster, megabytes: Range<u64>) {
         for part in entries.chunks(500) {
             let batch =
                 || part.iter().fold(Batch::new(), |batch, (key, value)| batch.put(key, value.clone()));
-            within(PATIENCE, || client.batch(batch())).expect("is written");
+            within(TEST_TIMEOUT, || client.batch(batch())).expect("is written");
         }
     }
 }
@@ -46,7 +46,7 @@ fn digest(cluster: &Cluster) -> (u64, u64) {
     let (client, mut scan) = (cluster.client(), ScanRequest { limit: 10_000, ..ScanRequest::default() });
     let (mut count, mut hasher) = (0, DefaultHasher::new());
     loop {
-        let page = within(PATIENCE, || client.scan(scan.clone())).expect("is read");
+        let page = within(TEST_TIMEOUT, || client.scan(scan.clone())).expect("is read");
         for entry in page.entries {
             (entry.key, entry.value).hash(&mut hasher);
             count += 1;
@@ -59,8 +59,8 @@ fn digest(cluster: &Cluster) -> (u64, u64) {
 }
 
 fn catch_up(primary: &Cluster, standby: &Cluster) {
-    let written = within(PATIENCE, || primary.client().put("clock", "tick")).expect("is written").version;
-    let caught_up = within(PATIENCE, || {
+    let written = within(TEST_TIMEOUT, || primary.client().put("clock", "tick")).expect("is written").version;
+    let caught_up = within(TEST_TIMEOUT, || {
         let status: Value = serde_json::from_str(&cli(standby, "standby status -o json")).expect("is JSON");
         assert_ne!(status["state"], "stopped", "{status}");
         let cursor = status["cursor"].as_str().and_then(|cursor| cursor.parse().ok());

@@ -22,7 +22,7 @@ const FAILOVER_MAX: Duration = Duration::from_secs(1);
 const ISOLATION_TIME: Duration = Duration::from_secs(5);
 
 /// The test fails if the node still does not reject requests after this time.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The interval between two requests for the same partition.
 const GAP: Duration = Duration::from_millis(20);
@@ -131,7 +131,7 @@ fn refusals(http: &str, keys: &BTreeMap<PartitionId, String>, since: Instant) ->
 fn until_refused(http: &str, method: &str, key: &str, since: Instant) -> Refusals {
     let mut refusals = Refusals::default();
     let path = format!("/keys/{}", key.replace('/', "%2F"));
-    while since.elapsed() < PATIENCE {
+    while since.elapsed() < TEST_TIMEOUT {
         let answer = request(http, method, &path, &[], b"alone").expect("it answers clients");
         refusals.took = since.elapsed();
         match answer.status {

@@ -17,7 +17,7 @@ const TRY_MS: u32 = 400;
 const TRY_GAP: Duration = Duration::from_millis(2);
 
 /// The time after which a partition counts as permanently unavailable.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -115,14 +115,14 @@ impl Probe {
         for (id, key, mut line) in self.lines {
             tasks.spawn(async move {
                 let mut last = String::new();
-                while since.elapsed() < PATIENCE {
+                while since.elapsed() < TEST_TIMEOUT {
                     match line.ask(TRY_MS, put(&key, "probe")).await {
                         Ok(_) => return (id, since.elapsed()),
                         Err(error) => last = error,
                     }
                     tokio::time::sleep(TRY_GAP).await;
                 }
-                panic!("{id} takes no writes for {PATIENCE:?}: {last}");
+                panic!("{id} takes no writes for {TEST_TIMEOUT:?}: {last}");
             });
         }
         tasks.join_all().await.into_iter().collect()

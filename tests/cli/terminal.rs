@@ -1,6 +1,6 @@
 //! Runs a program on a pseudo-terminal.
 
-use crate::harness::{PATIENCE, within};
+use crate::harness::{TEST_TIMEOUT, within};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
@@ -67,12 +67,12 @@ impl Terminal {
 
     /// Waits until `text` appears in the output after the previous match.
     pub(crate) fn wait_for(&mut self, text: &str) {
-        let found = within(PATIENCE, || {
+        let found = within(TEST_TIMEOUT, || {
             let shown = self.shown.lock().expect("no panic");
             shown[self.seen..].find(text).map(|at| self.seen + at + text.len()).ok_or(())
         });
         self.seen = found.unwrap_or_else(|()| {
-            panic!("{text:?} is not shown within {PATIENCE:?}: {}", self.shown.lock().expect("no panic"))
+            panic!("{text:?} is not shown within {TEST_TIMEOUT:?}: {}", self.shown.lock().expect("no panic"))
         });
     }
 
@@ -92,7 +92,7 @@ impl Terminal {
 
     /// Waits until the program exits, and returns its exit code.
     pub(crate) fn wait(mut self) -> Option<i32> {
-        let ended = within(PATIENCE, || self.child.try_wait().expect("is a child").ok_or(()));
+        let ended = within(TEST_TIMEOUT, || self.child.try_wait().expect("is a child").ok_or(()));
         ended.unwrap_or_else(|()| panic!("it has not ended: {}", self.shown())).code()
     }
 }

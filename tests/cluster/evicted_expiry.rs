@@ -1,7 +1,7 @@
 //! Values with a TTL that do not stay in memory, with both compaction strategies.
 
 use super::storage::checkpoint;
-use crate::harness::{Cluster, Node, PATIENCE, eventually, within};
+use crate::harness::{Cluster, Node, TEST_TIMEOUT, eventually, within};
 use crate::sql::states::{evict, evicting_cluster};
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -46,12 +46,12 @@ fn count(client: &Client) -> usize {
     }
 }
 
-fn wait_for_keys(cluster: &Cluster, keys: usize, patience: Duration) {
+fn wait_for_keys(cluster: &Cluster, keys: usize, wait_max: Duration) {
     let live = || match cluster.wait_identical(cluster.nodes.len()) as usize {
         live if live == keys => Ok(()),
         live => Err(live),
     };
-    within(patience, live).unwrap_or_else(|live| panic!("{live} keys instead of {keys}"));
+    within(wait_max, live).unwrap_or_else(|live| panic!("{live} keys instead of {keys}"));
 }
 
 fn tier_bytes(node: &Node, tier: &str) -> u64 {
@@ -82,7 +82,7 @@ fn evicted_values_expire_on_all_replicas_and_fail_the_transactions_that_read_the
     cluster.nodes[2].kill9();
     cluster.nodes[2].restart();
 
-    wait_for_keys(&cluster, KEYS / 3, PATIENCE);
+    wait_for_keys(&cluster, KEYS / 3, TEST_TIMEOUT);
     assert_eq!(count(&client), KEYS / 3);
     let read = |number| eventually("a read", || client.get(key(number))).map(|found| found.value);
     assert_eq!([read(3), read(4)], [Some(value(3, 2000)), None]);
@@ -137,7 +137,7 @@ fn holds_and_expires(value_bytes: usize, strategies: [&str; 2]) {
 
     std::thread::sleep((ttl + filled).saturating_sub(began.elapsed()));
     assert_eq!(count(&client), lasting);
-    wait_for_keys(&cluster, lasting, 4 * PATIENCE);
+    wait_for_keys(&cluster, lasting, 4 * TEST_TIMEOUT);
     println!("the key count was exact {:?} after the last expiry", began.elapsed() - ttl - filled);
     assert_eq!(client.get(key(0)).expect("is read").expect("has an hour").value, value(0, value_bytes));
     let freed = || {
@@ -145,7 +145,7 @@ fn holds_and_expires(value_bytes: usize, strategies: [&str; 2]) {
             .filter(|&stored| stored > bytes as u64 / 3)
             .map_or(Ok(()), Err)
     };
-    within(4 * PATIENCE, freed).unwrap_or_else(|stored| panic!("{stored} bytes remain of {bytes}"));
+    within(4 * TEST_TIMEOUT, freed).unwrap_or_else(|stored| panic!("{stored} bytes remain of {bytes}"));
     check_memory(&cluster.nodes[0], "restarted and expired");
 }
 

@@ -1,6 +1,6 @@
 //! One of three nodes is killed, frozen or shut down while clients keep running.
 
-use crate::harness::{Cluster, Node, PATIENCE, StopOnDrop, eventually, trandb};
+use crate::harness::{Cluster, Node, TEST_TIMEOUT, StopOnDrop, eventually, trandb};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -290,7 +290,7 @@ fn without_a_majority_writes_are_refused_in_time_and_work_again_with_one() {
     let asked = Instant::now();
     let answer = cluster.nodes[alone].http_once("PUT", "/keys/k", &[], b"alone");
     assert!([503, 504].contains(&answer.status), "{}", answer.text());
-    assert!(asked.elapsed() < PATIENCE / 2, "refused after {:?}", asked.elapsed());
+    assert!(asked.elapsed() < TEST_TIMEOUT / 2, "refused after {:?}", asked.elapsed());
     eventually("a node that knows that it is alone", || {
         match cluster.nodes[alone].http_once("GET", "/readyz", &[], b"").status {
             503 => Ok(()),

@@ -1,6 +1,6 @@
 //! A snapshot transfer resumes after its link breaks.
 
-use crate::harness::{Cluster, Node, PATIENCE, eventually, within};
+use crate::harness::{Cluster, Node, TEST_TIMEOUT, eventually, within};
 use std::time::Duration;
 
 const PARTITIONS: usize = 4;
@@ -54,7 +54,7 @@ fn a_snapshot_transfer_resumes_after_its_link_breaks() {
     assert!(cluster.nodes.iter().all(has_first_segment), "logs begin with {FIRST_SEGMENT}");
     // The logs are purged while all nodes are up to date, so that no lagging follower delays the purge.
     let mut round = 0_u8;
-    let begin_is_gone = within(3 * PATIENCE, || {
+    let begin_is_gone = within(3 * TEST_TIMEOUT, || {
         for at in 0..KEYS {
             // Most entries are small, so that even a slow machine soon has enough of them.
             for bytes in [1, 2, 3, VALUE_BYTES] {

@@ -1,6 +1,6 @@
 //! Drives headless Chromium over the two pipes of its DevTools protocol, which carry zero-terminated JSON messages.
 
-use crate::harness::{PATIENCE, within};
+use crate::harness::{TEST_TIMEOUT, within};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, ErrorKind, Write};
@@ -10,7 +10,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The timeout for any response from Chromium.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Reads commands from file descriptor 3 and answers on 4.
 const PIPES: &str = r#"exec chromium "$@" 3<&0 4>&1 </dev/null >/dev/null"#;
@@ -124,10 +124,10 @@ impl Browser {
             Ok(value) if value == true => Ok(()),
             Ok(value) | Err(value) => Err(value),
         };
-        if let Err(found) = within(PATIENCE, || is_so(self.try_run(expression))) {
+        if let Err(found) = within(TEST_TIMEOUT, || is_so(self.try_run(expression))) {
             let text = self.run("document.body.innerText");
             let text = text.as_str().unwrap_or_default();
-            panic!("not so within {PATIENCE:?}: {expression}: {found}\n{text}");
+            panic!("not so within {TEST_TIMEOUT:?}: {expression}: {found}\n{text}");
         }
     }
 
@@ -170,7 +170,7 @@ impl Browser {
         }
         write!(self.commands, "{message}\0").expect("Chromium runs");
         loop {
-            let message = self.messages.recv_timeout(ANSWER_MAX);
+            let message = self.messages.recv_timeout(RESPONSE_TIMEOUT);
             let mut message = message.unwrap_or_else(|_| panic!("{method}: Chromium does not answer"));
             if message["id"] == self.sent {
                 return match message.get("error") {

@@ -1,6 +1,6 @@
 //! The checks after a crash: other clients proceed, all keys are released, and the transaction is atomic.
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TEST_TIMEOUT};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use trandb_client::{Client, TxnId, TxnOutcome};
@@ -24,7 +24,7 @@ impl Limits {
     };
 
     /// For tests that run concurrently with others: the same conditions, with generous deadlines.
-    pub(crate) const RELAXED: Self = Self { blocked: PATIENCE, held: PATIENCE };
+    pub(crate) const RELAXED: Self = Self { blocked: TEST_TIMEOUT, held: TEST_TIMEOUT };
 }
 
 /// The number of transactions that hold keys on these nodes.

@@ -2,7 +2,7 @@
 
 use super::after::{self, Limits};
 use super::{MEANWHILE, PARTITIONS, hold, release};
-use crate::harness::{Cluster, PATIENCE, program};
+use crate::harness::{Cluster, TEST_TIMEOUT, program};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::time::Instant;
@@ -50,7 +50,7 @@ fn dies(cluster: &Cluster, runtime: &Runtime, limits: Limits, case: usize, step:
     let at = format!("client at {step}");
     let all: Vec<usize> = (0..cluster.nodes.len()).collect();
     let client =
-        runtime.block_on(Client::builder().timeout(PATIENCE).connect(cluster.addrs())).expect("connects");
+        runtime.block_on(Client::builder().timeout(TEST_TIMEOUT).connect(cluster.addrs())).expect("connects");
     let keys = [0, 1, 2, 3].map(|key| format!("deaths/client/{case}/{key}"));
     for key in &keys {
         runtime.block_on(client.put(key, "old")).expect("is written");

@@ -3,7 +3,7 @@
 use super::after::{self, Limits};
 use super::cast::{Cast, cast};
 use super::{MEANWHILE, Role, hold, release};
-use crate::harness::{Cluster, PATIENCE, request};
+use crate::harness::{Cluster, TEST_TIMEOUT, request};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use trandb_client::{Client, TxnId, TxnOutcome};
@@ -20,7 +20,7 @@ pub(crate) fn dies(
     step: &str,
 ) {
     let at = format!("{role:?} at {step}");
-    let everyone = runtime.block_on(Client::builder().timeout(PATIENCE).connect(cluster.addrs()));
+    let everyone = runtime.block_on(Client::builder().timeout(TEST_TIMEOUT).connect(cluster.addrs()));
     let Cast { coordinator, anchor, participant, oracle, keys } =
         cast(cluster, &everyone.expect("connects"), runtime, case, role, step.starts_with("commit"));
     let victim = match role {
@@ -32,7 +32,7 @@ pub(crate) fn dies(
     let living: Vec<usize> = (0..cluster.nodes.len()).filter(|node| *node != victim).collect();
     let addrs: Vec<String> = living.iter().map(|&node| cluster.nodes[node].ports.native.clone()).collect();
     let client =
-        runtime.block_on(Client::builder().timeout(PATIENCE).connect(addrs.join(","))).expect("connects");
+        runtime.block_on(Client::builder().timeout(TEST_TIMEOUT).connect(addrs.join(","))).expect("connects");
     for key in &keys {
         runtime.block_on(client.put(key, "old")).expect("is written");
     }
@@ -59,7 +59,7 @@ pub(crate) fn dies(
         cluster.nodes[victim].kill9();
     } else {
         // An oracle reserves timestamps only on a request that finds few left, so requests are sent until it reaches the step.
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TEST_TIMEOUT;
         while role == Role::Oracle && cluster.nodes[victim].is_running() && Instant::now() < until {
             let _ = request(&cluster.nodes[living[0]].ports.http, "GET", "/keys?limit=1", &[], b"");
             std::thread::sleep(REQUEST_INTERVAL);

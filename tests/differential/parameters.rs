@@ -10,7 +10,7 @@ use super::templates::Generator;
 use super::wire::{Connection, Reply, Request};
 use super::workload::{FOREIGN_KEYS, foreign_key_options};
 use super::{documents, setting};
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TEST_TIMEOUT};
 use crate::sql::recorded_scripts::statements;
 use std::net::TcpStream;
 use std::ops::Range;
@@ -122,7 +122,7 @@ impl Comparison {
     /// Connects to PostgreSQL and to TranDB.
     fn connect(&self, databases: [&str; 2]) -> [Connection; 2] {
         let node = TcpStream::connect(&self.cluster.nodes[0].ports.postgres).expect("the node listens");
-        node.set_nodelay(true).and_then(|()| node.set_read_timeout(Some(PATIENCE))).expect("sets options");
+        node.set_nodelay(true).and_then(|()| node.set_read_timeout(Some(TEST_TIMEOUT))).expect("sets options");
         [
             Connection::open(Box::new(self.postgres.socket()), "trandb", databases[0]),
             Connection::open(Box::new(node), "trandb", databases[1]),

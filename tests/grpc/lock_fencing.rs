@@ -2,7 +2,7 @@
 
 use super::{Channel, run};
 use crate::backups::single_node;
-use crate::harness::PATIENCE;
+use crate::harness::TEST_TIMEOUT;
 use std::time::Duration;
 use trandb_client::{Client, ErrorCode, Isolation, TxnOptions};
 use trandb_proto::PutRequest;
@@ -15,7 +15,7 @@ const TTL: Duration = Duration::from_secs(3600);
 fn a_checked_lock_fences_at_every_isolation_level() {
     let cluster = single_node();
     run(async {
-        let client = Client::builder().timeout(PATIENCE).connect(cluster.addrs()).await.unwrap();
+        let client = Client::builder().timeout(TEST_TIMEOUT).connect(cluster.addrs()).await.unwrap();
         let mut kv = Channel::to(&cluster.nodes[0]).await.kv();
         for isolation in
             [Isolation::Serializable, Isolation::Snapshot, Isolation::Statements, Isolation::ReadCommitted]

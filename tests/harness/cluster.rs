@@ -1,6 +1,6 @@
 //! A test cluster of one or more nodes.
 
-use super::{DEFAULT_TIMEOUTS, HOOKS, Node, PATIENCE, Ports, eventually, wait_ready};
+use super::{DEFAULT_TIMEOUTS, HOOKS, Node, TEST_TIMEOUT, Ports, eventually, wait_ready};
 use tempfile::TempDir;
 use trandb_client::blocking::Client;
 
@@ -150,7 +150,7 @@ impl Cluster {
 
     /// A client with the addresses of all nodes.
     pub(crate) fn client(&self) -> Client {
-        let builder = trandb_client::Client::builder().timeout(PATIENCE);
+        let builder = trandb_client::Client::builder().timeout(TEST_TIMEOUT);
         Client::connect_with(builder, self.addrs()).expect("a node answers")
     }
 

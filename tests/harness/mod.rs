@@ -27,7 +27,7 @@ use trandb_client::ClusterView;
 use trandb_client::blocking::Client;
 
 /// The timeout for operations that take about a second on an idle machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval between two checks of an awaited condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -64,9 +64,9 @@ pub(crate) fn timeouts() -> impl Iterator<Item = (&'static str, &'static str)> {
 /// Calls `poll` until it succeeds, and returns its value.
 ///
 /// # Panics
-/// If it does not succeed within [`PATIENCE`]. The message starts with `what`.
+/// If it does not succeed within [`TEST_TIMEOUT`]. The message starts with `what`.
 pub(crate) fn eventually<T, E: Display>(what: &str, poll: impl FnMut() -> Result<T, E>) -> T {
-    within(PATIENCE, poll).unwrap_or_else(|why| panic!("{what}: not within {PATIENCE:?}: {why}"))
+    within(TEST_TIMEOUT, poll).unwrap_or_else(|why| panic!("{what}: not within {TEST_TIMEOUT:?}: {why}"))
 }
 
 /// Calls `poll` until it succeeds or `time_limit` has passed, and returns its last result.
@@ -135,7 +135,7 @@ pub(crate) fn refused(arguments: &[&str]) -> (i32, String) {
         .stderr(File::create(&log).expect("is created"))
         .spawn()
         .expect("the program runs");
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TEST_TIMEOUT;
     let status = loop {
         if let Some(status) = child.try_wait().expect("is a child") {
             break status;
@@ -307,7 +307,7 @@ impl Node {
             stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with(['R', 'S']))
         };
         let (threads, until) =
-            (format!("/proc/{}/task", self.pid().as_raw_nonzero()), Instant::now() + PATIENCE);
+            (format!("/proc/{}/task", self.pid().as_raw_nonzero()), Instant::now() + TEST_TIMEOUT);
         while std::fs::read_dir(&threads).into_iter().flatten().flatten().any(is_running) {
             assert!(Instant::now() < until, "the node has not stopped");
             std::thread::sleep(Duration::from_millis(1));
@@ -345,7 +345,7 @@ impl Node {
 
     /// Waits until the process exits. Returns its exit code, or `None` if a signal ended it.
     pub(crate) fn wait_exit(&mut self) -> Option<i32> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TEST_TIMEOUT;
         loop {
             if let Some(status) = self.exited() {
                 return status.code();
@@ -357,7 +357,7 @@ impl Node {
 
     /// Restarts the node and waits until it is ready. Retries while another process holds one of its ports.
     pub(crate) fn restart(&mut self) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TEST_TIMEOUT;
         loop {
             self.restart_with(&[]);
             let Err(why) = wait_ready(std::slice::from_mut(self)) else { return };
@@ -384,7 +384,7 @@ impl Node {
 
     /// Sends an HTTP request, and retries it while the status is 503, which means that it had no effect and may succeed later.
     pub(crate) fn http(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpAnswer {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TEST_TIMEOUT;
         loop {
             let answer = self.http_once(method, path, headers, body);
             if answer.status != 503 || Instant::now() >= until {
@@ -418,14 +418,14 @@ impl Node {
 
     /// Like [`Self::client`], but returns an error if the connection fails.
     pub(crate) fn try_client(&self) -> Result<Client, trandb_client::Error> {
-        let builder = trandb_client::Client::builder().leader_hints(false).timeout(PATIENCE);
+        let builder = trandb_client::Client::builder().leader_hints(false).timeout(TEST_TIMEOUT);
         Client::connect_with(builder, &self.ports.native)
     }
 }
 
 /// Waits until all nodes are ready. Fails immediately if one exits.
 fn wait_ready(nodes: &mut [Node]) -> Result<(), String> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TEST_TIMEOUT;
     loop {
         let mut waiting = None;
         for node in &mut *nodes {
@@ -441,7 +441,7 @@ fn wait_ready(nodes: &mut [Node]) -> Result<(), String> {
         match waiting {
             None => return Ok(()),
             Some((why, log)) if Instant::now() >= until => {
-                return Err(format!("a node is not ready within {PATIENCE:?}: {why}\n{log}"));
+                return Err(format!("a node is not ready within {TEST_TIMEOUT:?}: {why}\n{log}"));
             }
             Some(_) => std::thread::sleep(POLL_INTERVAL),
         }

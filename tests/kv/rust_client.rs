@@ -1,7 +1,7 @@
 //! The Rust client's SQL, locks, elections, typed values and range deletes.
 
 use crate::backups::single_node;
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TEST_TIMEOUT};
 use futures_util::future::try_join_all;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -9,7 +9,7 @@ use trandb_client::sql::SqlError;
 use trandb_client::{Client, ErrorCode, ScanRequest};
 
 async fn connect(cluster: &Cluster) -> Client {
-    Client::builder().timeout(PATIENCE).sql_sessions(3).connect(cluster.addrs()).await.expect("connects")
+    Client::builder().timeout(TEST_TIMEOUT).sql_sessions(3).connect(cluster.addrs()).await.expect("connects")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,7 +76,7 @@ async fn locks_exclude_renew_expire_and_fence() {
     let cluster = single_node();
     let client = connect(&cluster).await;
     let enter = |client: Client| async move {
-        let lock = client.lock("mutex", PATIENCE).await.unwrap();
+        let lock = client.lock("mutex", TEST_TIMEOUT).await.unwrap();
         assert_eq!(client.increment("inside", 1).await.unwrap(), 1);
         assert!(client.get_as("token").await.unwrap() < Some(lock.token()));
         client.set("token", lock.token()).await.unwrap();
@@ -99,7 +99,7 @@ async fn locks_exclude_renew_expire_and_fence() {
     cluster.nodes[0].sigstop();
     timeout(TTL, first.lost()).await.expect("gives up before the TTL ends");
     cluster.nodes[0].sigcont();
-    let second = timeout(PATIENCE, election.campaign("second", PATIENCE)).await.unwrap().unwrap();
+    let second = timeout(TEST_TIMEOUT, election.campaign("second", TEST_TIMEOUT)).await.unwrap().unwrap();
     assert!(second.token() > first.token());
     assert_eq!(txn.commit().await.unwrap_err().code, ErrorCode::Conflict);
     assert_eq!(first.release().await.unwrap_err().code, ErrorCode::ConditionFailed);

@@ -8,7 +8,7 @@ use trandb_client::{Client, ScanRequest};
 use trandb_server::{NodeOptions, start};
 
 /// The time limit for starting and reading a node. Exceeding it counts as a failure to start.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The key and value that are written to every checked node. The load never writes this key.
 const AFTER: (&str, &str) = ("after", "the cut");
@@ -24,9 +24,9 @@ const KEYS_MAX: usize = 100_000;
 /// # Errors
 /// The first violation.
 pub(crate) async fn judge(options: NodeOptions, history: &History, cut: u64) -> Result<Found, String> {
-    tokio::time::timeout(PATIENCE, start_and_check(options, history, cut))
+    tokio::time::timeout(TEST_TIMEOUT, start_and_check(options, history, cut))
         .await
-        .unwrap_or_else(|_| Err(format!("the node does not answer within {PATIENCE:?}")))
+        .unwrap_or_else(|_| Err(format!("the node does not answer within {TEST_TIMEOUT:?}")))
 }
 
 async fn start_and_check(options: NodeOptions, history: &History, cut: u64) -> Result<Found, String> {
@@ -49,7 +49,7 @@ async fn start_and_check(options: NodeOptions, history: &History, cut: u64) -> R
 /// Reads all contents of the node, and checks that it accepts writes again.
 async fn read(addr: &str, postgres: Option<String>) -> Result<Found, String> {
     let fail = |error: trandb_client::Error| format!("the node refuses: {error}");
-    let client = Client::builder().timeout(PATIENCE).connect(addr.to_owned()).await.map_err(fail)?;
+    let client = Client::builder().timeout(TEST_TIMEOUT).connect(addr.to_owned()).await.map_err(fail)?;
     let (entries, more) = client.pages(ScanRequest::default()).collect(KEYS_MAX).await.map_err(fail)?;
     assert!(!more, "the load writes fewer keys");
     client.put(AFTER.0, AFTER.1).await.map_err(fail)?;

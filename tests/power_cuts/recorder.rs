@@ -9,7 +9,7 @@ use trandb_client::{PartitionId, Timestamp};
 use trandb_cluster::EncodedKey;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_disk_trace::image::store_run;
-use trandb_disk_trace::recording::{Clock, FileId, Recording, Step, What};
+use trandb_disk_trace::recording::{Clock, FileId, Recording, Step, DiskOperation};
 use trandb_runtime::disk::{Disk, DiskFile, DiskLock, SimDisk};
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine, RunReader, RunStorage, RunWriter};
 
@@ -36,7 +36,7 @@ impl Recorder {
     }
 
     /// Records the start and end of an operation. If the operation fails, its event never ends.
-    fn event<T, E>(&self, what: What, act: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    fn event<T, E>(&self, what: DiskOperation, act: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
         let event = self.lock().begin(what);
         let done = act();
         if done.is_ok() {
@@ -73,7 +73,7 @@ impl Disk for RecordingDisk {
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let id = self.recorder.lock().name(path);
-        let file = self.recorder.event(What::Create(id, path.to_owned()), || self.disk.create(path))?;
+        let file = self.recorder.event(DiskOperation::Create(id, path.to_owned()), || self.disk.create(path))?;
         Ok(Arc::new(RecordingFile { file, id, recorder: self.recorder.clone() }))
     }
 
@@ -92,20 +92,20 @@ impl Disk for RecordingDisk {
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             self.create_dir_all(parent)?;
         }
-        self.recorder.event(What::MakeDir(path.to_owned()), || self.disk.create_dir_all(path))
+        self.recorder.event(DiskOperation::MakeDir(path.to_owned()), || self.disk.create_dir_all(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let what = What::Rename(from.to_owned(), to.to_owned());
+        let what = DiskOperation::Rename(from.to_owned(), to.to_owned());
         self.recorder.event(what, || self.disk.rename(from, to))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.recorder.event(What::Remove(path.to_owned()), || self.disk.remove(path))
+        self.recorder.event(DiskOperation::Remove(path.to_owned()), || self.disk.remove(path))
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.recorder.event(What::SyncDir(path.to_owned()), || self.disk.sync_dir(path))
+        self.recorder.event(DiskOperation::SyncDir(path.to_owned()), || self.disk.sync_dir(path))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
@@ -119,7 +119,7 @@ impl DiskFile for RecordingFile {
     }
 
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()> {
-        let what = What::Write { file: self.id, offset, data: Bytes::copy_from_slice(data) };
+        let what = DiskOperation::Write { file: self.id, offset, data: Bytes::copy_from_slice(data) };
         self.recorder.event(what, || self.file.write_at(data, offset))
     }
 
@@ -128,15 +128,15 @@ impl DiskFile for RecordingFile {
     }
 
     fn set_len(&self, bytes: u64) -> io::Result<()> {
-        self.recorder.event(What::Length { file: self.id, bytes }, || self.file.set_len(bytes))
+        self.recorder.event(DiskOperation::Length { file: self.id, bytes }, || self.file.set_len(bytes))
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<()> {
-        self.recorder.event(What::Allocate { file: self.id, bytes }, || self.file.allocate(bytes))
+        self.recorder.event(DiskOperation::Allocate { file: self.id, bytes }, || self.file.allocate(bytes))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.recorder.event(What::Sync(self.id), || {
+        self.recorder.event(DiskOperation::Sync(self.id), || {
             std::thread::sleep(SYNC);
             self.file.sync_data()
         })
@@ -164,7 +164,7 @@ impl RecordingEngine {
         step: Step,
         act: impl FnOnce() -> Result<(), EngineError>,
     ) -> Result<(), EngineError> {
-        self.recorder.event(What::Engine(partition, step), act)
+        self.recorder.event(DiskOperation::Engine(partition, step), act)
     }
 }
 

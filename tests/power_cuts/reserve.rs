@@ -3,7 +3,7 @@
 use super::broken::assert_present;
 use super::full::{Mount, VALUE_BYTES, impatient_client, noise};
 use super::settings;
-use crate::harness::{Node, PATIENCE, Ports, eventually};
+use crate::harness::{Node, TEST_TIMEOUT, Ports, eventually};
 use std::time::Instant;
 use trandb_client::Batch;
 use trandb_runtime::config::EngineKind;
@@ -17,7 +17,7 @@ const DISK_MIB: usize = 200;
 fn fill(node: &Node, writer: usize) -> Vec<String> {
     let (client, mut acknowledged) = (impatient_client(node), Vec::new());
     let mut value = noise(VALUE_BYTES, writer);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TEST_TIMEOUT;
     for number in (0..).take_while(|_| Instant::now() < until) {
         let key = format!("{writer}/{number}");
         value.rotate_left(1);

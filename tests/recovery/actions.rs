@@ -4,7 +4,7 @@ use super::drill::Drill;
 use super::site::{DISK_MIB, Site};
 use super::workload::set_all;
 use crate::backups::{file, try_cli};
-use crate::harness::{PATIENCE, eventually, within};
+use crate::harness::{TEST_TIMEOUT, eventually, within};
 use crate::power_cuts::Mount;
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
@@ -297,7 +297,7 @@ fn switchover(drill: &mut Drill) {
         });
         println!("  {first:?}");
         if first.is_err() {
-            within(2 * PATIENCE, || try_cli(&addrs, &command)).expect("is resumed");
+            within(2 * TEST_TIMEOUT, || try_cli(&addrs, &command)).expect("is resumed");
         }
     });
     std::mem::swap(&mut drill.primary, &mut drill.standby);

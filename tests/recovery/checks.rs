@@ -3,7 +3,7 @@
 use super::drill::{Drill, Excused};
 use super::site::{Endpoint, Site};
 use super::workload::{Contents, Model, Source};
-use crate::harness::{PATIENCE, eventually, within};
+use crate::harness::{TEST_TIMEOUT, eventually, within};
 use rand::RngExt;
 use serde_json::Value;
 use trandb_client::{Error, Timestamp, WatchEvent};
@@ -27,7 +27,7 @@ fn read_feed(
     (cursor, contents): &mut (Timestamp, Contents),
     end: Timestamp,
 ) -> Result<(), Error> {
-    let mut client = eventually("a client", || site.client(token, PATIENCE));
+    let mut client = eventually("a client", || site.client(token, TEST_TIMEOUT));
     let mut events: Box<dyn Iterator<Item = Result<WatchEvent, Error>> + '_> = match source {
         Source::Keyspace(name) => {
             client.set_keyspace(*name);
@@ -93,7 +93,7 @@ impl Drill {
         let stamp = self.mark().to_string();
         eventually("a write", || self.at_primary(&format!("put stamp {stamp}")));
         let mut remedies = 0;
-        let followed = within(3 * PATIENCE, || {
+        let followed = within(3 * TEST_TIMEOUT, || {
             if self.at_standby("get stamp").is_ok_and(|found| found.trim() == stamp) {
                 return Ok(());
             }

@@ -3,7 +3,7 @@
 use super::site::{DISK_MIB, PASSWORD, Site};
 use super::workload::{Contents, Model, Slot, Source, Writer, create_schema, empty_model};
 use crate::backups::file;
-use crate::harness::{PATIENCE, StopOnDrop, eventually};
+use crate::harness::{TEST_TIMEOUT, StopOnDrop, eventually};
 use crate::power_cuts::Mount;
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt, SeedableRng};
@@ -122,7 +122,7 @@ impl Drill {
     /// Writes a key outside the model, and returns its version, which is after all acknowledged writes.
     pub(super) fn mark(&self) -> Timestamp {
         eventually("a write to the primary", || {
-            let client = self.primary.endpoint().client(&self.token, PATIENCE)?;
+            let client = self.primary.endpoint().client(&self.token, TEST_TIMEOUT)?;
             client.put("mark", "").map(|written| written.version).map_err(|error| error.to_string())
         })
     }

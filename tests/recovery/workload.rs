@@ -2,7 +2,7 @@
 
 use super::site::Endpoint;
 use crate::backups::entries;
-use crate::harness::{PATIENCE, within};
+use crate::harness::{TEST_TIMEOUT, within};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
@@ -68,7 +68,7 @@ impl Source {
     pub(super) fn read(&self, site: &Endpoint, token: &str, sql: &mut postgres::Client) -> Contents {
         match self {
             Self::Keyspace(name) => {
-                let mut client = site.client(token, PATIENCE).expect("a node answers");
+                let mut client = site.client(token, TEST_TIMEOUT).expect("a node answers");
                 client.set_keyspace(*name);
                 entries(&client, None).iter().map(|(key, value)| (key.to_vec(), digest(value))).collect()
             }
@@ -193,7 +193,7 @@ impl Writer<'_> {
         let stamp = format!("{:016x}", self.random.next_u64());
         let value = size.map(|size| stamp.repeat(size.div_ceil(16))[..size].to_owned());
         let failures = self.failures;
-        let written = within(4 * PATIENCE, || {
+        let written = within(4 * TEST_TIMEOUT, || {
             self.attempt(slot, value.as_deref()).inspect_err(|_| {
                 self.failures += 1;
                 self.sessions = (None, None);

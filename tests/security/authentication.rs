@@ -46,7 +46,7 @@ fn passwords_use_scram_and_only_failures_are_reported() {
     }
 
     let builder =
-        trandb_client::Client::builder().timeout(crate::harness::PATIENCE).user("ada", "cafe\u{301}");
+        trandb_client::Client::builder().timeout(crate::harness::TEST_TIMEOUT).user("ada", "cafe\u{301}");
     let native =
         trandb_client::blocking::Client::connect_with(builder, &node.ports.native).expect("signs in");
     let made = native.access(AccessRequest::MakeToken { user: "ada".to_owned(), lasts_ms: 0 });

@@ -136,7 +136,7 @@ fn certificates_are_renewed_under_load_without_a_failed_request() {
                 while !stop.load(Ordering::Relaxed) {
                     // Reconnects each time, with the current certificates.
                     let dialer = TlsDialer::from_directory(&cluster.certificates).expect("certificates");
-                    let builder = Client::builder().dialer(dialer).timeout(crate::harness::PATIENCE);
+                    let builder = Client::builder().dialer(dialer).timeout(crate::harness::TEST_TIMEOUT);
                     let client = builder.connect(addrs.as_slice()).await.expect("a node answers");
                     client.put("key", "value").await.expect("is written");
                     done.fetch_add(1, Ordering::Relaxed);

@@ -105,7 +105,7 @@ fn permissions_are_enforced_over_http() {
 }
 
 fn sign_in(cluster: &Cluster, user: &str, keyspace: &str) -> Client {
-    let builder = trandb_client::Client::builder().timeout(crate::harness::PATIENCE).user(user, PASSWORD);
+    let builder = trandb_client::Client::builder().timeout(crate::harness::TEST_TIMEOUT).user(user, PASSWORD);
     let mut client = Client::connect_with(builder, cluster.addrs()).expect("it signs in");
     client.set_keyspace(keyspace);
     client
@@ -174,7 +174,7 @@ fn permissions_are_enforced_over_the_native_protocol() {
         other => Err(format!("{other:?}")),
     });
 
-    let builder = trandb_client::Client::builder().timeout(crate::harness::PATIENCE);
+    let builder = trandb_client::Client::builder().timeout(crate::harness::TEST_TIMEOUT);
     let anonymous = Client::connect_with(builder.clone(), cluster.addrs()).expect("connects anonymously");
     assert_eq!(anonymous.get("a").expect_err("no user").code, ErrorCode::Unauthenticated);
     let wrong = Client::connect_with(builder.user("ada", "wrong horse"), cluster.addrs());
@@ -224,7 +224,7 @@ fn revoking_a_credential_invalidates_its_open_connections() {
     let node = &cluster.nodes[0];
     let answer = node.http("POST", "/admin/tokens", &[("authorization", &ada)], br#"{"user": "will"}"#);
     let (id, token) = (answer.json()["id"].clone(), answer.json()["token"].clone());
-    let builder = trandb_client::Client::builder().timeout(crate::harness::PATIENCE);
+    let builder = trandb_client::Client::builder().timeout(crate::harness::TEST_TIMEOUT);
     let by_token = builder.token(token.as_str().expect("a token"));
     let by_token = Client::connect_with(by_token, cluster.addrs()).expect("it signs in");
     let by_password = sign_in(&cluster, "rita", "default");
@@ -321,7 +321,7 @@ fn rate_limit_returns_retry_delay() {
 
     let connect = || {
         let builder =
-            trandb_client::Client::builder().timeout(crate::harness::PATIENCE).user("rita", PASSWORD);
+            trandb_client::Client::builder().timeout(crate::harness::TEST_TIMEOUT).user("rita", PASSWORD);
         Client::connect_with(builder, node.ports.native.clone())
     };
     let _first = connect().expect("one is allowed");

@@ -1,7 +1,7 @@
 //! A node with little memory and a pinned keyspace. It rejects puts but not reads and deletes, stays within its limit, and accepts puts
 //! again once memory is free.
 
-use crate::harness::{HttpAnswer, Node, PATIENCE, Ports, eventually};
+use crate::harness::{HttpAnswer, Node, TEST_TIMEOUT, Ports, eventually};
 use std::time::Instant;
 use tempfile::TempDir;
 
@@ -104,7 +104,7 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
     for key in 4..=keys {
         assert_eq!(node.http("DELETE", &format!("/keys/k{key}"), &[], b"").status, 204);
     }
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TEST_TIMEOUT;
     while node.metric("trandb_memory_full", &[]) != 0.0 {
         assert!(Instant::now() < until, "{}", node.http("GET", "/metrics", &[], b"").text());
         std::thread::sleep(std::time::Duration::from_millis(100));

@@ -1,7 +1,7 @@
 //! PostgreSQL's protocol, message by message. The expected replies are those of PostgreSQL 15: to check them, set
 //! `WIRE_POSTGRES` to the address of a server that trusts the user `trandb` and has a database of that name.
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TEST_TIMEOUT};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -47,7 +47,7 @@ impl Raw {
     /// Sends the startup message.
     pub(crate) fn open(addr: &str, minor: u8, parameters: &[(&str, &str)]) -> Self {
         let mut stream = TcpStream::connect(addr).expect("the server listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("a timeout");
         let text: String = parameters.iter().map(|(name, value)| format!("{name}\0{value}\0")).collect();
         stream.write_all(&message(b"", &[&[0, 3, 0, minor], text.as_bytes(), b"\0"].concat())).expect("sent");
         Self { stream, key: Vec::new() }

@@ -17,7 +17,7 @@ fn ten_thousand_writes_commit_and_one_more_is_refused() {
     let addrs = cluster.addrs();
     runtime.block_on(async {
         let client =
-            Client::builder().timeout(crate::harness::PATIENCE).connect(&addrs).await.expect("connects");
+            Client::builder().timeout(crate::harness::TEST_TIMEOUT).connect(&addrs).await.expect("connects");
         let txn = client.begin().await.expect("opened");
         for first in (0..OPERATIONS_MAX).step_by(500) {
             let writes = (first..first + 500).map(|at| txn.put(format!("many/{at:05}"), at.to_string()));
@@ -53,7 +53,7 @@ fn a_transaction_under_a_raised_limit_is_atomic_across_a_node_crash() {
     let addrs = cluster.addrs();
     let at = runtime.block_on(async {
         let client =
-            Client::builder().timeout(crate::harness::PATIENCE).connect(&addrs).await.expect("connects");
+            Client::builder().timeout(crate::harness::TEST_TIMEOUT).connect(&addrs).await.expect("connects");
         let txn = client.begin().await.expect("opened");
         for first in (0..WRITES).step_by(500) {
             let writes = (first..first + 500).map(|at| txn.put(format!("many/{at:05}"), at.to_string()));

@@ -1,7 +1,7 @@
 //! Responses are dropped deliberately, and the client must determine the outcomes of their requests.
 
 use super::lossy::Lossy;
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TEST_TIMEOUT};
 use trandb_client::{Batch, BatchResult, Client, Condition, Txn, Versioned};
 use trandb_cluster::txn::TxnRequest;
 
@@ -31,7 +31,7 @@ fn count(picks: fn(&TxnRequest) -> bool) -> u64 {
     let lossy = Lossy::new(10, picks);
     let addrs = cluster.addrs();
     runtime.block_on(async {
-        let client = Client::builder().timeout(PATIENCE).dialer(lossy.clone()).connect(&addrs).await;
+        let client = Client::builder().timeout(TEST_TIMEOUT).dialer(lossy.clone()).connect(&addrs).await;
         let client = client.expect("connects");
         let counters = (0..COUNTERS).map(|_| {
             let client = client.clone();
@@ -91,7 +91,7 @@ fn batches_are_applied_once_though_every_tenth_answer_is_lost() {
     let lossy = Lossy::new(10, |request| matches!(request, TxnRequest::Batch(_)));
     let addrs = cluster.addrs();
     runtime.block_on(async {
-        let client = Client::builder().timeout(PATIENCE).dialer(lossy.clone()).connect(&addrs).await;
+        let client = Client::builder().timeout(TEST_TIMEOUT).dialer(lossy.clone()).connect(&addrs).await;
         let client = client.expect("connects");
         let chains = (0..COUNTERS).map(|chain| {
             let client = client.clone();

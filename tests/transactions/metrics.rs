@@ -21,7 +21,7 @@ fn commits_aborts_and_lock_waits_are_counted() {
     assert_eq!(before("trandb_txn_conflicts_total", &[]), 0.0, "nothing was done");
     runtime.block_on(async {
         let client =
-            Client::builder().timeout(crate::harness::PATIENCE).connect(&addrs).await.expect("connects");
+            Client::builder().timeout(crate::harness::TEST_TIMEOUT).connect(&addrs).await.expect("connects");
         // One batch spans all partitions, and the other only one.
         let all = (0..20).fold(Batch::new(), |batch, at| batch.put(format!("all/{at}"), "v"));
         client.batch(all).await.expect("is done");

@@ -357,7 +357,7 @@ impl RemoteSql for Startup {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    fn ask_sessions(
+    fn query_sessions(
         &self,
         _node: NodeId,
         _request: SessionRequest,
@@ -366,7 +366,7 @@ impl RemoteSql for Startup {
         Box::pin(async { Err(Error::unavailable("the node has not joined its cluster yet")) })
     }
 
-    fn ask_workload(&self, _node: NodeId, _within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
+    fn query_workload(&self, _node: NodeId, _within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
         Box::pin(std::future::ready(None))
     }
 }

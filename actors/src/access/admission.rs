@@ -1,7 +1,7 @@
 //! Authorizes and rate-limits client requests, and audits those on keyspaces that have auditing enabled.
 
 use super::{Admission, Auditor, Authorizer};
-use crate::context::Whose;
+use crate::context::LimitSubject;
 use crate::kv::{pause_after, refuse_all};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -500,12 +500,12 @@ impl Admission<'_> {
         }
         for (id, cost) in of_keyspaces {
             let Some(keyspace) = rules.keyspace(id) else { continue };
-            let taken = self.context.auth.meters.take(Whose::Keyspace(id), keyspace.rate, now, cost);
+            let taken = self.context.auth.meters.take(LimitSubject::Keyspace(id), keyspace.rate, now, cost);
             taken.map_err(|wait| limited(format!("the keyspace {}", keyspace.name), wait))?;
         }
         if let Some((id, (name, limits))) = user.and_then(|user| Some((user, rules.about(user)?))) {
             let cost = (requested.len() as u64, requested.iter().map(|one| one.bytes as u64).sum());
-            let taken = self.context.auth.meters.take(Whose::User(id), limits.rate(), now, cost);
+            let taken = self.context.auth.meters.take(LimitSubject::User(id), limits.rate(), now, cost);
             taken.map_err(|wait| limited(format!("the user {name}"), wait))?;
         }
         Ok(())
@@ -514,10 +514,10 @@ impl Admission<'_> {
     fn charge_response(self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId, bytes: usize) {
         let (now, bytes) = (self.context.time.now(), bytes as u64);
         if let Some(rules) = rules.keyspace(keyspace) {
-            self.context.auth.meters.charge(Whose::Keyspace(keyspace), rules.rate, now, bytes);
+            self.context.auth.meters.charge(LimitSubject::Keyspace(keyspace), rules.rate, now, bytes);
         }
         if let Some((id, (_, limits))) = user.and_then(|user| Some((user, rules.about(user)?))) {
-            self.context.auth.meters.charge(Whose::User(id), limits.rate(), now, bytes);
+            self.context.auth.meters.charge(LimitSubject::User(id), limits.rate(), now, bytes);
         }
     }
 

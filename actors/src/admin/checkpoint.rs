@@ -2,7 +2,7 @@
 
 use super::ClusterAdmin;
 use crate::kv::no_map;
-use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::mailboxes::{ControlResponse, ControlCall};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
@@ -61,7 +61,7 @@ impl ClusterAdmin<'_> {
         let within_ms = within.as_millis() as u64;
         let call = ControlCall::Checkpoint { group, within_ms };
         match self.context.call_control(node, call, within, CALL_BYTES).await {
-            Ok(Ok(ControlAnswer::Checkpointed(index))) => Ok(index),
+            Ok(Ok(ControlResponse::Checkpointed(index))) => Ok(index),
             Ok(Ok(_)) => Err("unexpected response".to_owned()),
             Ok(Err(why)) => Err(why),
             Err(error) => Err(error.to_string()),

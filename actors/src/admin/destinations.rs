@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use std::time::Duration;
 use trandb_cluster::jobs::{BackupView, Destination, JobResponse, JobSpec, RestorePoint};
 use trandb_cluster::{Error, NodeId};
-use trandb_runtime::backup::{MANIFESTS_AT_ONCE, Repository, StoreClient};
+use trandb_runtime::backup::{CONCURRENT_MANIFESTS, Repository, StoreClient};
 
 /// Backups that a listing shows.
 const LISTED_MAX: u64 = 1000;
@@ -33,7 +33,7 @@ impl JobAdmin<'_> {
 
         let (numbers, mut views) = (Vec::from_iter(first..=latest), Vec::new());
         let mut damage = extent.damage.into_iter().next();
-        for chunk in numbers.chunks(MANIFESTS_AT_ONCE) {
+        for chunk in numbers.chunks(CONCURRENT_MANIFESTS) {
             for manifest in repository.manifests(chunk).await? {
                 match manifest {
                     Ok(manifest) => views.push(BackupView {

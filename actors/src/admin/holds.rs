@@ -17,7 +17,7 @@ use trandb_cluster::system::SystemState;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 
 /// Whether an operator has given up a group without a majority, by removing or decommissioning its nodes. `removing` counts as leaving.
-pub(super) fn is_given_up(
+pub(super) fn is_abandoned_group(
     context: &NodeContext,
     state: &SystemState,
     partition: PartitionId,

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use trandb_backend::RequestContext;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse, InvitationView, MadeInvitation};
 use trandb_cluster::limits::INVITATIONS_MAX;
-use trandb_cluster::system::{Guest, Invitation, SystemApplied, SystemCommand, SystemState};
+use trandb_cluster::system::{Invitee, Invitation, SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::{Error, InstanceId, NodeId};
 use trandb_runtime::config::Config;
 use trandb_runtime::peer::Token;
@@ -61,7 +61,7 @@ impl ClusterAdmin<'_> {
         let token = Token::random(&self.context.random);
         let now_ms = self.context.time.clock.now_ms();
         let invitation = Invitation {
-            guest: directory.map_or_else(|| Guest::Token(token.digest()), Guest::Directory),
+            guest: directory.map_or_else(|| Invitee::Token(token.digest()), Invitee::Directory),
             uses_left: (uses > 0).then_some(uses),
             ends_ms: (lasts_ms > 0).then(|| now_ms.saturating_add(lasts_ms)),
         };
@@ -89,8 +89,8 @@ fn view(id: u64, invitation: &Invitation, now_ms: u64) -> InvitationView {
         id,
         state: invitation.spent(now_ms).unwrap_or("open").to_owned(),
         directory: match invitation.guest {
-            Guest::Directory(directory) => Some(directory.to_string()),
-            Guest::Token(_) => None,
+            Invitee::Directory(directory) => Some(directory.to_string()),
+            Invitee::Token(_) => None,
         },
         uses_left: invitation.uses_left,
         ends_ms: invitation.ends_ms,

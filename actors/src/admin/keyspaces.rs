@@ -1,6 +1,6 @@
 //! Operator requests to manage keyspaces.
 
-use super::holds::is_given_up;
+use super::holds::is_abandoned_group;
 use super::{KeyspaceAdmin, PlacementAdmin};
 use crate::kv::lost_for;
 use crate::system::{SystemClient, unexpected_response};
@@ -189,7 +189,7 @@ impl KeyspaceAdmin<'_> {
     /// Executes one step of a dropped keyspace's removal in all partitions.
     ///
     /// Partitions of its own are removed as a whole, once the commits that they decided are resolved. One without a majority is not
-    /// waited for, since it accepts no writes. It stays until it is [given up](is_given_up): other partitions may need its decisions.
+    /// waited for, since it accepts no writes. It stays until it is [given up](is_abandoned_group): other partitions may need its decisions.
     async fn drop_keys(
         self,
         id: KeyspaceId,
@@ -221,7 +221,7 @@ impl KeyspaceAdmin<'_> {
             let (step, system) = (&step, &*system);
             async move {
                 if is_removed() && lost_for(self.context, system, partition).is_some() {
-                    let is_abandoned = is_given_up(self.context, system, partition, removing);
+                    let is_abandoned = is_abandoned_group(self.context, system, partition, removing);
                     return Ok(if is_abandoned { Remaining::Nothing } else { Remaining::LostPartition });
                 }
                 if keeps_history {

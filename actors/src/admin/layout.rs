@@ -1,7 +1,7 @@
 //! The requests of operators about placement and settings. They are checked here against the nodes that are up.
 
 use super::PlacementAdmin;
-use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::mailboxes::{ControlResponse, ControlCall};
 use crate::survey::Survey;
 use crate::system::SystemClient;
 use bytes::Bytes;
@@ -116,7 +116,7 @@ impl<'a> PlacementAdmin<'a> {
             .ok_or_else(|| Error::unavailable(format!("{partition} has no leader")))?;
         let call = ControlCall::SplitPoint(partition, by_load);
         match self.context.call_control(leader, call, SAMPLE_MAX, 64).await {
-            Ok(Ok(ControlAnswer::SplitPoint(at))) => Ok(at),
+            Ok(Ok(ControlResponse::SplitPoint(at))) => Ok(at),
             _ => Err(Error::unavailable(format!(
                 "{leader}, which leads {partition}, did not return a split point"
             ))),

@@ -167,7 +167,7 @@ impl JobAdmin<'_> {
             let within = ADVANCE_MAX.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
             let (responses, advanced) = tokio::join!(
                 biased;
-                self.context.answers_at(&primary.addresses, within),
+                self.context.is_reachable_at(&primary.addresses, within),
                 timeout(within, self.until_advanced(context)),
             );
             if responses && !matches!(advanced, Ok(Ok(()))) {

@@ -4,7 +4,7 @@ use super::{ClusterAdmin, KeyspaceAdmin};
 use crate::context::{NodeContext, propose};
 use crate::group_health::GroupHealth;
 use crate::kv::KvClient;
-use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::mailboxes::{ControlResponse, ControlCall};
 use crate::system::unexpected_response;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ impl ClusterAdmin<'_> {
         }
         let call = ControlCall::Remove { node, within_ms: within.as_millis() as u64 };
         match self.context.call_control(leader, call, within, 64).await {
-            Ok(Ok(ControlAnswer::Removal(result))) => result,
+            Ok(Ok(ControlResponse::Removal(result))) => result,
             Ok(Ok(_)) => Err(Error::internal(format!("unexpected response from {leader}"))),
             Ok(Err(why)) => Err(Error::unavailable(why)),
             Err(error) => Err(Error::unavailable(format!("{leader}, which leads the system group: {error}"))),

@@ -59,7 +59,7 @@ impl ClosedTimestamps {
     }
 
     /// Removes the partitions that no longer serve keys, and sets the maximum age of a snapshot.
-    pub(crate) fn tend(&self, age_ms_max: u64, is_active: impl Fn(PartitionId) -> bool) {
+    pub(crate) fn prune(&self, age_ms_max: u64, is_active: impl Fn(PartitionId) -> bool) {
         self.age_ms_max.store(age_ms_max, Ordering::Relaxed);
         let table = &mut *self.table();
         for (_, at) in table.partitions.extract_if(.., |partition, _| !is_active(*partition)) {
@@ -121,7 +121,7 @@ mod tests {
 
     fn closed(seconds: &[u64]) -> ClosedTimestamps {
         let closed = ClosedTimestamps::default();
-        closed.tend(60_000, |_| true);
+        closed.prune(60_000, |_| true);
         for (partition, second) in (1..).map(PartitionId).zip(seconds) {
             closed.note(Timestamp::from_millis(second * 1000), second * 1000, [partition].into_iter());
         }
@@ -140,9 +140,9 @@ mod tests {
             [0, 1, 3, 5, 50].map(|it| snapshot(&closed, it)),
             [None, None, Some(98), Some(96), Some(96)]
         );
-        closed.tend(60_000, |partition| partition != PartitionId(2));
+        closed.prune(60_000, |partition| partition != PartitionId(2));
         assert_eq!(snapshot(&closed, 5), Some(98));
-        closed.tend(1000, |_| true);
+        closed.prune(1000, |_| true);
         assert_eq!(snapshot(&closed, 5), None, "its history may be gone");
     }
 

@@ -4,7 +4,7 @@ use super::NodeContext;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::cluster_time::{ClusterTime, Reading};
+use trandb_cluster::cluster_time::{ClusterTime, ClockReading};
 
 /// The interval between corrections of the estimate.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -52,8 +52,8 @@ impl NodeContext {
         }
 
         let own_ms = self.time.clock.now_ms();
-        let own = Reading { earliest_ms: own_ms, latest_ms: own_ms + 1 };
-        let readings: Vec<Reading> = peers.into_values().chain([own]).collect();
+        let own = ClockReading { earliest_ms: own_ms, latest_ms: own_ms + 1 };
+        let readings: Vec<ClockReading> = peers.into_values().chain([own]).collect();
         let members = self.system_to_reach().members().count().max(voters.len());
         let mut time = **self.time.cluster_clock.0.load();
         time.observe(self.time.uptime_ms(), &readings, members);

@@ -35,7 +35,7 @@ const READING_INTERVAL: Duration = Duration::from_millis(5);
 const MERGES_PART: u64 = 8;
 
 #[derive(Debug, Clone, Copy)]
-struct Reading {
+struct MemorySample {
     at: Duration,
     allocated: u64,
     resident: u64,
@@ -50,7 +50,7 @@ enum Caller {
     Patient,
 }
 
-impl Reading {
+impl MemorySample {
     fn used(&self, caller: Caller, limit: u64) -> u64 {
         let part = if caller == Caller::Statement { STATEMENT_EXCESS_PART } else { RESIDENT_EXCESS_PART };
         self.allocated.max(self.resident.saturating_sub(limit / part))
@@ -61,7 +61,7 @@ impl Reading {
 pub(crate) struct Headroom {
     limit: Limit,
     meter: Arc<dyn Meter>,
-    last: Mutex<Option<Reading>>,
+    last: Mutex<Option<MemorySample>>,
     /// The sum of the reservations of requests, and of loads.
     reserved: Arc<AtomicU64>,
     loading: Arc<AtomicU64>,
@@ -143,8 +143,8 @@ impl Headroom {
     fn admit(&self, bytes: u64, others: u64, caller: Caller, now: Duration) -> Result<(), Error> {
         let Some(limit) = self.limit.get() else { return Ok(()) };
         let needed = bytes.saturating_add(others);
-        let free = |reading: &Reading| limit.saturating_sub(reading.used(caller, limit));
-        let is_current = |reading: &Reading| {
+        let free = |reading: &MemorySample| limit.saturating_sub(reading.used(caller, limit));
+        let is_current = |reading: &MemorySample| {
             let age = now.saturating_sub(reading.at);
             let may_be_filled = (age.as_secs_f64() * FILLED_PER_SECOND as f64) as u64;
             needed.saturating_add(reading.taken).saturating_add(may_be_filled) < free(reading)
@@ -160,7 +160,7 @@ impl Headroom {
                     return Ok(());
                 };
                 let allocated = usage.allocated.unwrap_or(usage.resident);
-                Reading { at: now, allocated, resident: usage.resident, taken: 0 }
+                MemorySample { at: now, allocated, resident: usage.resident, taken: 0 }
             }
         };
         let fits = needed < free(&reading);

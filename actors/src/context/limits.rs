@@ -21,7 +21,7 @@ const GAUGES_MAX: usize = 1000;
 pub(crate) type UsageReport = Vec<(KeyspaceId, [u64; 2])>;
 
 /// Keys and bytes of each keyspace, in the partitions that this node leads.
-pub(crate) fn usage_here(context: &NodeContext) -> BTreeMap<KeyspaceId, Usage> {
+pub(crate) fn local_usage(context: &NodeContext) -> BTreeMap<KeyspaceId, Usage> {
     let mut sums: BTreeMap<KeyspaceId, Usage> = BTreeMap::new();
     let local = context.replicas.local.load();
     let led = local.iter().filter(|(id, _)| context.leader(**id) == Some(context.node));
@@ -63,7 +63,7 @@ pub(crate) struct UsageGauges(BTreeMap<KeyspaceId, String>);
 
 impl UsageGauges {
     pub(crate) fn export(&mut self, context: &NodeContext) {
-        let usage = usage_here(context);
+        let usage = local_usage(context);
         let table = context.routing_table();
         let named = usage.keys().filter_map(|id| Some((*id, table.keyspace_name(*id)?)));
         // A keyspace that is being restored gets its name at the end.

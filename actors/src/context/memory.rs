@@ -198,8 +198,8 @@ impl Memory {
         let count_down = |left: u32| left.checked_sub(1);
         let has_refused = self.refused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok();
         // The allowance is a quarter of the free memory.
-        let (room, limit) = (reading.allowance.saturating_mul(4), budget.limit());
-        self.short.store(room < limit / 32 || has_refused && room < limit / 4, Ordering::Relaxed);
+        let (free_bytes, limit) = (reading.allowance.saturating_mul(4), budget.limit());
+        self.short.store(free_bytes < limit / 32 || has_refused && free_bytes < limit / 4, Ordering::Relaxed);
 
         self.full.swap(reading.full, Ordering::Relaxed) != reading.full
     }
@@ -380,8 +380,8 @@ fn lacks_progress(context: &NodeContext) -> bool {
 
 /// The delay until the next reading: less than the time that the node needs to fill its free memory.
 fn pause(limit: u64, usage: Usage) -> Duration {
-    let room = limit.saturating_sub(usage.resident.max(usage.allocated.unwrap_or_default()));
-    Duration::from_secs_f64(room as f64 / FILLED_PER_SECOND as f64).clamp(INTERVAL_MIN, INTERVAL_MAX)
+    let free_bytes = limit.saturating_sub(usage.resident.max(usage.allocated.unwrap_or_default()));
+    Duration::from_secs_f64(free_bytes as f64 / FILLED_PER_SECOND as f64).clamp(INTERVAL_MIN, INTERVAL_MAX)
 }
 
 /// Reads the meter periodically until the node stops. Returns immediately if memory is unlimited.

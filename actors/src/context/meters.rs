@@ -11,7 +11,7 @@ const METERS_KEPT: usize = 1024;
 
 /// A user or a keyspace with a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Whose {
+pub(crate) enum LimitSubject {
     User(UserId),
     Keyspace(KeyspaceId),
 }
@@ -19,7 +19,7 @@ pub(crate) enum Whose {
 /// See the [module](self).
 #[derive(Default)]
 pub(crate) struct Meters {
-    meters: Mutex<BTreeMap<Whose, Meter>>,
+    meters: Mutex<BTreeMap<LimitSubject, Meter>>,
     connections: Arc<Mutex<BTreeMap<UserId, u32>>>,
 }
 
@@ -40,7 +40,7 @@ impl Meters {
     /// The delay after which to retry.
     pub(crate) fn take(
         &self,
-        whose: Whose,
+        whose: LimitSubject,
         rate: Rate,
         now: Duration,
         (requests, bytes): (u64, u64),
@@ -56,7 +56,7 @@ impl Meters {
     }
 
     /// Counts the bytes of a response.
-    pub(crate) fn charge(&self, whose: Whose, rate: Rate, now: Duration, bytes: u64) {
+    pub(crate) fn charge(&self, whose: LimitSubject, rate: Rate, now: Duration, bytes: u64) {
         if rate.bytes.is_some() {
             lock(&self.meters).entry(whose).or_default().charge(rate, now, 0, bytes);
         }

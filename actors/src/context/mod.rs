@@ -62,7 +62,7 @@ pub(crate) use large_responses::LargeResponses;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use load::{Load, publish_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
-pub(crate) use meters::{Meters, Whose};
+pub(crate) use meters::{Meters, LimitSubject};
 pub(crate) use observed::Observed;
 pub(crate) use principal::Principal;
 pub(crate) use replica_health::ReplicaHealth;
@@ -171,7 +171,7 @@ impl NodeContext {
             time,
             clock_ms: self.time.cluster_clock.at(time).unwrap_or_else(|| self.time.clock.now_ms()),
             lease: self.granted_lease(),
-            no_room: self.log_write_error(),
+            write_rejection: self.log_write_error(),
             lacks_memory: self.lacks_memory(partition) && !self.is_freeing_memory(),
             steps_aside: self.steps_aside(self.node, partition),
             is_stalled: self.lifecycle.unfit() == Some(Unfit::DiskStalled),

@@ -1,7 +1,7 @@
 //! Sends a `NodeRequest` to another member.
 
 use super::NodeContext;
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use crate::mailboxes::{ControlResponse, ControlCall, ControlMessage};
 use bytes::Bytes;
 use std::time::Duration;
 use trandb_cluster::{Error, NodeId};
@@ -15,12 +15,12 @@ impl NodeContext {
         call: ControlCall,
         within: Duration,
         weight: usize,
-    ) -> impl Future<Output = Result<Result<ControlAnswer, String>, RpcError>> {
+    ) -> impl Future<Output = Result<Result<ControlResponse, String>, RpcError>> {
         self.hub.call(node, "control", within, weight, |reply| ControlMessage::Control(call, reply))
     }
 
     /// Both the request and the response are encoded. The other node checks no rights.
-    pub(crate) async fn ask_other_node(
+    pub(crate) async fn query_other_node(
         &self,
         node: NodeId,
         request: Bytes,
@@ -32,7 +32,7 @@ impl NodeContext {
 
         let weight = request.len();
         match self.call_control(node, ControlCall::Node(request), within, weight).await {
-            Ok(Ok(ControlAnswer::Node(response))) => response,
+            Ok(Ok(ControlResponse::Node(response))) => response,
             Ok(other) => Err(Error::internal(format!("unexpected response from {node}: {other:?}"))),
             Err(error) => Err(Error::unavailable(format!("{node} did not respond: {error}"))),
         }

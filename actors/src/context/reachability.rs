@@ -42,7 +42,7 @@ impl Dialer for ProbeDialer {
 impl NodeContext {
     /// Whether any of these addresses sends anything in time, be it a TLS alert. A connection alone proves nothing: the kernel accepts
     /// one for a frozen process, and so does a proxy. The probe carries no credentials.
-    pub(crate) async fn answers_at(&self, addresses: &str, within: Duration) -> bool {
+    pub(crate) async fn is_reachable_at(&self, addresses: &str, within: Duration) -> bool {
         let answered = Arc::new(Notify::new());
         let client = |address: &str| {
             let dialer = ProbeDialer { net: self.jobs.net.clone(), answered: answered.clone(), within };

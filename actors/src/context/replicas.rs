@@ -25,7 +25,7 @@ pub(crate) struct LocalReplicas {
     /// Replicas that are behind or stalled.
     pub(crate) health: ReplicaHealth,
     /// How long after its start the node refuses to vote, because it may have granted a lease before.
-    pub(crate) owed_lease: Duration,
+    pub(crate) vote_delay: Duration,
     /// Limits the rate at which snapshots are sent to other nodes.
     pub(crate) snapshot_throttle: SnapshotThrottle,
     /// Held while a snapshot is fetched from another node.

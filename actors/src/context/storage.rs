@@ -115,9 +115,9 @@ impl StorageLoad {
     }
 
     /// The size up to which another merge fits beside the running ones.
-    pub(crate) fn merge_room(&self) -> u64 {
-        let room = if self.is_short() { self.free_bytes() / 8 * 7 } else { self.free_bytes() / 4 * 3 };
-        room.saturating_sub(self.merging_bytes.load(Ordering::Relaxed))
+    pub(crate) fn merge_space_bytes(&self) -> u64 {
+        let usable = if self.is_short() { self.free_bytes() / 8 * 7 } else { self.free_bytes() / 4 * 3 };
+        usable.saturating_sub(self.merging_bytes.load(Ordering::Relaxed))
     }
 
     /// Sets space aside for a merge.

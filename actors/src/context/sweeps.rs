@@ -36,7 +36,7 @@ impl Sweep {
     }
 
     /// Counts as a change.
-    pub(crate) fn hurry(&mut self) {
+    pub(crate) fn expedite(&mut self) {
         self.changed_at = Instant::now();
     }
 
@@ -47,7 +47,7 @@ impl Sweep {
         let has_other_peers = self.peers.has_changed().unwrap_or(false);
         self.peers.mark_unchanged();
         if std::mem::replace(&mut self.seen, latest) != latest || has_other_peers {
-            self.hurry();
+            self.expedite();
         }
 
         let pause = PAUSE_MAX.min(PAUSE_PER_PARTITION * context.system().partitions.len() as u32);

@@ -1,7 +1,7 @@
 //! Access to the system group from the rest of the node: the status of the local replica, and command proposals.
 
 use super::{LocalReplicas, NodeContext};
-use crate::mailboxes::{ControlAnswer, ControlCall, SystemMessage};
+use crate::mailboxes::{ControlResponse, ControlCall, SystemMessage};
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::sync::{Mutex, PoisonError};
@@ -76,7 +76,7 @@ pub(crate) async fn propose_anywhere(
             .map_err(|_| "timed out waiting for the system group".to_owned())?;
     }
     match context.call_control(leader, ControlCall::Propose(command), deadline, 1024).await {
-        Ok(Ok(ControlAnswer::Applied(applied))) => Ok(applied),
+        Ok(Ok(ControlResponse::Applied(applied))) => Ok(applied),
         Ok(Ok(_)) => Err("unexpected response".into()),
         Ok(Err(refusal)) => Err(refusal),
         Err(error) => Err(format!("{leader}: {error}")),

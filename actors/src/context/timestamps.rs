@@ -67,7 +67,7 @@ impl NodeContext {
         let mut issuing = self.time.timestamps.lock();
         let (now, lease) = (self.time.now(), self.granted_lease());
         let leads = self.replicas.system_group.core(|group| {
-            let is_confirmed = || asked_at.is_some() && group.heard_majority(now) >= asked_at;
+            let is_confirmed = || asked_at.is_some() && group.majority_acked_at(now) >= asked_at;
             group.is_ready_leader().then(|| (group.term(), group.has_lease(now, lease) || is_confirmed()))
         });
         let Some((term, may_issue)) = leads.flatten() else {
@@ -142,7 +142,7 @@ impl NodeContext {
     pub(crate) fn confirm_system_leadership(&self) {
         let (now, lease) = (self.time.now(), self.granted_lease());
         let asked = self.replicas.system_group.core(|group| {
-            (group.leads() && !group.has_lease(now, lease)).then(|| group.ask_majority()).is_some()
+            (group.leads() && !group.has_lease(now, lease)).then(|| group.confirm_leadership()).is_some()
         });
         if let Some(actor) = self.replicas.system_group.actor().filter(|_| asked == Some(true)) {
             // The actor sends what the group has queued. If it has died, its successor does not lead.

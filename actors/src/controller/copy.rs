@@ -5,7 +5,7 @@
 
 use crate::context::NodeContext;
 use crate::kv::KvClient;
-use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::mailboxes::{ControlResponse, ControlCall};
 use futures_util::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
 const PAGE_BYTES: usize = 256 << 10;
 
 /// How long a read is repeated, or a write waits for memory or disk space.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_millis(50);
 
 /// How long a source's leader may take for a page.
@@ -103,7 +103,7 @@ impl Copier<'_> {
             let page = CopyPage { reshape: self.id, source, start, window, is_throttled, is_relocated_only };
             let answer = self.delegate(&page).await;
             next = match answer {
-                Some(ControlAnswer::Copied(next)) => next,
+                Some(ControlResponse::Copied(next)) => next,
                 _ => self.copy_page(page).await?,
             };
         }
@@ -111,7 +111,7 @@ impl Copier<'_> {
     }
 
     /// Asks the source's leader to copy a page. None if that is this node, or if it fails.
-    async fn delegate(&self, page: &CopyPage) -> Option<ControlAnswer> {
+    async fn delegate(&self, page: &CopyPage) -> Option<ControlResponse> {
         let context = &self.kv.context;
         let leader = context.leader(page.source).filter(|leader| *leader != context.node)?;
         let call = ControlCall::CopyPage(page.clone());
@@ -186,7 +186,7 @@ impl Copier<'_> {
         (since, upto): Window,
     ) -> Result<HistoryPage, Error> {
         let scan = HistoryScan { start, end: end.clone(), since, upto, bytes_max: PAGE_BYTES as u32 };
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + RETRY_TIMEOUT;
         loop {
             match self.kv.stored_history(source, &scan, &request()).await {
                 Err(error) if error.is_retryable() && !is_moved(&error) && Instant::now() < until => {
@@ -234,7 +234,7 @@ impl Copier<'_> {
                 bytes <= 2 * PAGE_BYTES
             };
             let count = versions.iter().take(BATCH_WRITES_MAX).take_while(fits).count().max(1);
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + RETRY_TIMEOUT;
             while is_throttled
                 && let Err(rejection) = self.kv.context.admit(target, None, count, bytes.min(2 * PAGE_BYTES))
             {

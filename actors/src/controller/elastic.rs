@@ -86,7 +86,7 @@ impl Elastic {
         let may_balance = is_due
             && (layout.is_rebalancing || layout.settings.is_on(BALANCE))
             && survey.check_all_up().is_ok()
-            && survey.knows_sizes();
+            && survey.has_all_sizes();
         let may_balance = is_over(&mut self.reshaped_at, !layout.reshapes.is_empty()) && may_balance;
         // A founder whose replica is moved before it has started it counts as a voter, but never votes.
         let newest = survey.state.partitions.keys().next_back().copied();
@@ -171,9 +171,9 @@ impl Elastic {
             is_stuck: is_balanced && planner.is_uneven(),
         };
         // Part of the partition limit is reserved for new keyspaces.
-        let has_room = survey.state.partitions.len() < survey.state.partitions_max() * 7 / 8;
+        let is_below_limit = survey.state.partitions.len() < survey.state.partitions_max() * 7 / 8;
         let resize =
-            policy.next(&partitions).filter(|resize| has_room || matches!(resize, Resize::Merge(_)))?;
+            policy.next(&partitions).filter(|resize| is_below_limit || matches!(resize, Resize::Merge(_)))?;
         let (Resize::SplitBySize(id) | Resize::SplitByLoad(id) | Resize::Merge(id)) = resize;
         self.tried.insert(id, Instant::now());
         Some(resize)

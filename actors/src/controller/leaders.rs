@@ -26,7 +26,7 @@ impl Controller {
         if self.placing {
             return;
         }
-        let matters = (state.colocates() || !colocation.groups.is_empty()) && survey.knows_sizes();
+        let matters = (state.colocates() || !colocation.groups.is_empty()) && survey.has_all_sizes();
         let (now_ms, settings) = (self.context.time.uptime_ms(), &state.layout.settings);
         let spread = matters
             .then(|| self.gathering.next(now_ms, colocation.spread, survey.cluster_load(), settings))
@@ -71,7 +71,7 @@ impl Controller {
                 && self.busy.len() < self.changing.len() + GATHERED_MAX
                 && self.gathering.try_transfer(self.context.time.uptime_ms(), group)
             {
-                self.ask(group, leader, ControlCall::Transfer { group, to });
+                self.send_control(group, leader, ControlCall::Transfer { group, to });
             }
         }
     }
@@ -101,7 +101,7 @@ impl Controller {
                 && self.busy.len() < self.changing.len() + GATHERED_MAX
                 && self.gathering.try_transfer(self.context.time.uptime_ms(), group)
             {
-                self.ask(group, leader, ControlCall::Transfer { group, to: me });
+                self.send_control(group, leader, ControlCall::Transfer { group, to: me });
             }
         }
     }
@@ -163,7 +163,7 @@ impl Controller {
             false => rebalance_leaders(&leaders, &replicas, &up),
         };
         for (group, from, to) in transfers {
-            self.ask(group, from, ControlCall::Transfer { group, to });
+            self.send_control(group, from, ControlCall::Transfer { group, to });
         }
     }
 
@@ -184,7 +184,7 @@ impl Controller {
             if let Some(&to) =
                 successors.get(self.context.random.next_u64() as usize % successors.len().max(1))
             {
-                self.ask(group, leader, ControlCall::Transfer { group, to });
+                self.send_control(group, leader, ControlCall::Transfer { group, to });
             }
         }
     }

@@ -51,7 +51,7 @@ const RECONFIGURE_MAX: usize = 4;
 const EMPTIED_MAX: usize = 1024;
 
 /// The number of dropped keyspaces that are emptied concurrently, so that their log entries share syncs.
-const EMPTIED_AT_ONCE: usize = 16;
+const CONCURRENT_KEYSPACES: usize = 16;
 
 /// The controller's messages.
 #[derive(Debug)]
@@ -154,7 +154,7 @@ impl Controller {
         }
         let awaits_newcomer = now - self.calm_since < Duration::from_millis(STAY_MS);
         if !self.busy.is_empty() || self.emptying || awaits_newcomer {
-            self.sweep.hurry();
+            self.sweep.expedite();
         }
         if self.context.leader(PartitionId::SYSTEM) == Some(self.context.node) {
             self.policies.reconcile(&self.context);
@@ -227,7 +227,7 @@ impl Controller {
                     Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
                 }
             };
-            stream::iter(keyspaces).for_each_concurrent(EMPTIED_AT_ONCE, empty).await;
+            stream::iter(keyspaces).for_each_concurrent(CONCURRENT_KEYSPACES, empty).await;
             let _ = me.cast(ControllerMessage::Emptied);
         });
     }
@@ -246,7 +246,7 @@ impl Controller {
                 state.layout.leaving.get(&node) != Some(&Departure::Decommission)
             });
         if let Some(next) = shape_system_among(&system, &candidates, &nodes, &presence) {
-            self.ask_for(PartitionId::SYSTEM, self.context.node, state.epoch, next);
+            self.request_members(PartitionId::SYSTEM, self.context.node, state.epoch, next);
         }
         let routes = self.context.routes.borrow().clone();
         for (&id, info) in &state.partitions {
@@ -266,16 +266,16 @@ impl Controller {
                 return;
             }
             self.changing.insert(id);
-            self.ask_for(id, leader, state.epoch, next);
+            self.request_members(id, leader, state.epoch, next);
         }
     }
 
-    fn ask_for(&mut self, group: PartitionId, leader: NodeId, map: Epoch, next: Members) {
+    fn request_members(&mut self, group: PartitionId, leader: NodeId, map: Epoch, next: Members) {
         let (voters, learners) = (next.voters.into_iter().collect(), next.learners.into_iter().collect());
-        self.ask(group, leader, ControlCall::Reconfigure { group, map, voters, learners });
+        self.send_control(group, leader, ControlCall::Reconfigure { group, map, voters, learners });
     }
 
-    fn ask(&mut self, group: PartitionId, leader: NodeId, call: ControlCall) {
+    fn send_control(&mut self, group: PartitionId, leader: NodeId, call: ControlCall) {
         if !self.busy.insert(group) {
             return;
         }

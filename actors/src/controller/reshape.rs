@@ -35,7 +35,7 @@ const DRAIN_COMMITS: u32 = 8;
 const DRAIN_MAX: Duration = Duration::from_secs(8);
 
 /// The sources whose newest writes are copied concurrently.
-const SOURCES_AT_ONCE: usize = 8;
+const CONCURRENT_SOURCES: usize = 8;
 
 /// The interval between checks whether the sources have drained.
 const POLL: Duration = Duration::from_millis(2);
@@ -138,11 +138,11 @@ impl Driver<'_> {
                 }
             }
 
-            let patience =
+            let wait_max =
                 ((DRAIN + commit_time * DRAIN_COMMITS) * (1 << attempt)).min(DRAIN_MAX.max(commit_time * 4));
-            let (until, mut busy) = (Instant::now() + patience, Vec::new());
+            let (until, mut busy) = (Instant::now() + wait_max, Vec::new());
             while Instant::now() < until {
-                let closed = self.all(sources, ReshapeStep::Close(patience.as_millis() as u64)).await?;
+                let closed = self.all(sources, ReshapeStep::Close(wait_max.as_millis() as u64)).await?;
                 busy = sources
                     .iter()
                     .zip(closed)
@@ -160,11 +160,11 @@ impl Driver<'_> {
             tracing::info!(
                 reshape,
                 partitions,
-                ?patience,
+                patience = ?wait_max,
                 ?commit_time,
                 "a split or merge waits for prepared transactions"
             );
-            sleep((patience * 4).min(DRAIN_MAX)).await;
+            sleep((wait_max * 4).min(DRAIN_MAX)).await;
         }
         Ok(None)
     }
@@ -180,7 +180,7 @@ impl Driver<'_> {
             .sources
             .iter()
             .map(|(source, _)| self.copier.copy(*source, (since, upto), is_throttled));
-        let at_once = if is_throttled { 1 } else { SOURCES_AT_ONCE };
+        let at_once = if is_throttled { 1 } else { CONCURRENT_SOURCES };
         stream::iter(Vec::from_iter(copies))
             .buffer_unordered(at_once)
             .try_for_each(|_| std::future::ready(Ok(())))

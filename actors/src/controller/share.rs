@@ -2,7 +2,7 @@
 
 use super::copy::{Copier, request};
 use crate::context::NodeContext;
-use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::mailboxes::{ControlResponse, ControlCall};
 use crate::system::SystemClient;
 use futures_util::future::{join_all, try_join_all};
 use std::time::Duration;
@@ -22,7 +22,7 @@ const START_MAX: Duration = Duration::from_secs(5);
 const GRACE: Duration = Duration::from_secs(1);
 
 /// How long a node may take for one answer.
-const ASK_MAX: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The interval between checks of the replicas' progress.
 const POLL: Duration = Duration::from_millis(50);
@@ -105,8 +105,8 @@ impl Copier<'_> {
 
 async fn progress(context: &NodeContext, node: NodeId, target: PartitionId) -> Option<BaseProgress> {
     let call = ControlCall::BaseProgress(target);
-    match context.call_control(node, call, ASK_MAX, 64).await {
-        Ok(Ok(ControlAnswer::BaseProgress(progress))) => Some(progress),
+    match context.call_control(node, call, RESPONSE_TIMEOUT, 64).await {
+        Ok(Ok(ControlResponse::BaseProgress(progress))) => Some(progress),
         _ => None,
     }
 }

@@ -103,6 +103,6 @@ impl Database {
             return serve_node_request(&self.kv.context, &request).await;
         }
         let within = context.deadline.saturating_duration_since(Instant::now());
-        self.kv.context.ask_other_node(node, request, within).await
+        self.kv.context.query_other_node(node, request, within).await
     }
 }

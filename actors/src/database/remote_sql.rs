@@ -66,7 +66,7 @@ impl RemoteSql for Database {
         Box::pin(Forwarder::of(&self.kv).forward_statement(leader, statement))
     }
 
-    fn ask_sessions(
+    fn query_sessions(
         &self,
         node: NodeId,
         request: SessionRequest,
@@ -81,7 +81,7 @@ impl RemoteSql for Database {
     }
 
     /// Needs no right: SQL decides which statements it shows.
-    fn ask_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
+    fn query_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
         Box::pin(sql_peers::fetch_workload(&self.kv.context, node, within))
     }
 }

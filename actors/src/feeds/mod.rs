@@ -50,7 +50,7 @@ pub(crate) const FEED_PAGE_BYTES: usize = 2 << 20;
 const LARGE_WINDOW_BYTES: usize = 16 << 20;
 
 /// Partitions that one feed reads concurrently.
-const PARTITIONS_AT_ONCE: usize = 8;
+const CONCURRENT_PARTITIONS: usize = 8;
 
 /// The result of one read of a feed.
 struct Step {
@@ -322,7 +322,7 @@ impl ChangeFeeds<'_> {
 
                 let fills = stream::iter(partitions)
                     .map(|partition| self.fill(&window, partition, &range, &|_| true, context));
-                fills.buffer_unordered(PARTITIONS_AT_ONCE).try_collect::<()>().await?;
+                fills.buffer_unordered(CONCURRENT_PARTITIONS).try_collect::<()>().await?;
                 SortedWindow {
                     range,
                     window: window.into_inner().unwrap_or_else(PoisonError::into_inner),

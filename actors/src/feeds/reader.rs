@@ -34,7 +34,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 const GAP_HALF_LIFE: Duration = Duration::from_secs(10);
 
 /// The scans of a round that run concurrently.
-const SCANS_AT_ONCE: usize = 32;
+const CONCURRENT_SCANS: usize = 32;
 
 struct Reader {
     kv: KvClient,
@@ -143,7 +143,7 @@ impl Reader {
         let crosses_keyspaces = scans.iter().any(|(_, (start, end))| start.keyspace() != end.keyspace());
         let reads = stream::iter(scans)
             .map(|(partition, range)| this.scan_or_cancel(partition, range, (since, upto), context));
-        reads.buffer_unordered(SCANS_AT_ONCE).collect::<()>().await;
+        reads.buffer_unordered(CONCURRENT_SCANS).collect::<()>().await;
 
         // A scan of several keyspaces skips those that were dropped, without an error.
         let subscriptions = || this.kv.context.feeds.subscriptions();

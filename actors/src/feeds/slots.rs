@@ -1,6 +1,6 @@
 //! The feed of a replication slot: the rows of many tables in one commit order, including those of dropped keyspaces.
 
-use super::{ChangeFeeds, PARTITIONS_AT_ONCE};
+use super::{ChangeFeeds, CONCURRENT_PARTITIONS};
 use crate::kv::{PAGE_BYTES, history_is_gone, value_of};
 use crate::system::SystemClient;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Time
 const WINDOW_BYTES: usize = 4 << 20;
 
 /// Keys of dropped keyspaces that are read at once, each by a history scan.
-const SCANS_AT_ONCE: usize = 16;
+const CONCURRENT_SCANS: usize = 16;
 
 /// The end of a table's rows and legacy records (`trandb_sql::legacy_record`). Its large values follow.
 const RECORDS_END: &[u8] = &[u8::MAX, 1];
@@ -74,7 +74,7 @@ impl ChangeFeeds<'_> {
         let _pass = pass.map_err(|_| Error::overloaded("too many change feeds are being read"))?;
 
         let window = Mutex::new(Window::new(from, upto, WINDOW_BYTES));
-        for scans in scans.chunks(PARTITIONS_AT_ONCE) {
+        for scans in scans.chunks(CONCURRENT_PARTITIONS) {
             let fills: Vec<_> = scans
                 .iter()
                 .map(|(partition, range)| self.fill(&window, *partition, range, is_wanted, context))
@@ -139,7 +139,7 @@ impl ChangeFeeds<'_> {
         let mut scan = HistoryScan { start, end: range.1, since, upto, bytes_max: PAGE_BYTES };
         loop {
             let mut page = HistoryPage::default();
-            for partitions in partitions.chunks(PARTITIONS_AT_ONCE) {
+            for partitions in partitions.chunks(CONCURRENT_PARTITIONS) {
                 let reads: Vec<_> =
                     partitions.iter().map(|id| self.kv.history_page(*id, &scan, context)).collect();
                 let mut pages = try_join_all(reads).await?;
@@ -187,7 +187,7 @@ impl ChangeFeeds<'_> {
     ) -> Result<Vec<Option<Bytes>>, Error> {
         let reads: Vec<_> = keys
             .iter()
-            .take(SCANS_AT_ONCE)
+            .take(CONCURRENT_SCANS)
             .map(|(key, at)| self.read_versions_at((key.clone(), key.successor()), (None, *at), context))
             .collect();
         let pages = try_join_all(reads).await?;

@@ -6,7 +6,7 @@
 //! The attempts of a restore share their keyspaces. Its deadlines therefore count from a timestamp after which the system group has confirmed
 //! the attempt, so that the writes of a superseded one end within a lease of the takeover.
 
-use super::run::{PATIENCE, PAUSE, Run, is_transient, request};
+use super::run::{RETRY_TIMEOUT, PAUSE, Run, is_transient, request};
 use crate::admin::KeyspaceAdmin;
 use crate::kv::{Ingestion, may_repeat_ingest};
 use std::collections::BTreeMap;
@@ -25,13 +25,13 @@ use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 
 /// Keyspaces that one log entry creates.
-const STAGED_AT_ONCE: usize = 64;
+const KEYSPACES_PER_ENTRY: usize = 64;
 
 /// Writes that are sent together.
-const WRITES_AT_ONCE: usize = 4096;
+const WRITES_PER_REQUEST: usize = 4096;
 
 /// Sorted batches are sent together until they reach this total size or this count.
-const INGESTED_AT_ONCE: (usize, usize) = (2 << 20, 256);
+const INGEST_REQUEST_MAX: (usize, usize) = (2 << 20, 256);
 
 /// How long after it is sent a write may still be applied.
 const WRITE_LEASE_MS: u64 = 5000;
@@ -95,7 +95,7 @@ impl<'a> Loader<'a> {
             policies: BTreeMap::new(),
         };
         let keyspaces: Vec<_> = keyspaces.into_iter().collect();
-        for chunk in keyspaces.chunks(STAGED_AT_ONCE) {
+        for chunk in keyspaces.chunks(KEYSPACES_PER_ENTRY) {
             chunk.iter().try_for_each(|(_, new)| KeyspaceAdmin::of(&run.kv).can_audit(&new.settings))?;
             let before = run.context.system();
             let hidden = |(source, new): &(KeyspaceId, NewKeyspace)| {
@@ -148,7 +148,7 @@ impl<'a> Loader<'a> {
             Some(Write { lifetime, ..Write::new(key, value, Condition::Any) })
         });
         loop {
-            let batch: Vec<Write> = writes.by_ref().take(WRITES_AT_ONCE).collect();
+            let batch: Vec<Write> = writes.by_ref().take(WRITES_PER_REQUEST).collect();
             if batch.is_empty() {
                 return Ok(());
             }
@@ -171,7 +171,7 @@ impl<'a> Loader<'a> {
         while let Some(batch) = batches.next() {
             bytes += batch.weight();
             together.push(batch);
-            if bytes >= INGESTED_AT_ONCE.0 || together.len() == INGESTED_AT_ONCE.1 || batches.len() == 0 {
+            if bytes >= INGEST_REQUEST_MAX.0 || together.len() == INGEST_REQUEST_MAX.1 || batches.len() == 0 {
                 self.ingest_batches(std::mem::take(&mut together)).await?;
                 bytes = 0;
             }
@@ -180,7 +180,7 @@ impl<'a> Loader<'a> {
     }
 
     async fn ingest_batches(&self, batches: Vec<SortedBatch>) -> Result<(), Error> {
-        let (kv, until) = (&self.run.kv, Instant::now() + PATIENCE);
+        let (kv, until) = (&self.run.kv, Instant::now() + RETRY_TIMEOUT);
         let mut ingestion = Ingestion::new(batches, self.run.now().await?);
         loop {
             let mut result = kv.route_ingest(&mut ingestion, &request()).await;
@@ -199,7 +199,7 @@ impl<'a> Loader<'a> {
     }
 
     async fn write_batch(&self, mut pending: Vec<Write>) -> Result<(), Error> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + RETRY_TIMEOUT;
         loop {
             let now = self.run.now().await?;
             let before = self.lease_start(now).await?.plus_millis(WRITE_LEASE_MS);

@@ -1,6 +1,6 @@
 //! Restores one SQL database under a new name. Its keyspaces are published first; no session can use them before the catalog commits.
 
-use super::run::{PATIENCE, PAUSE, Run, is_transient, persist, request};
+use super::run::{RETRY_TIMEOUT, PAUSE, Run, is_transient, persist, request};
 use super::source::Source;
 use super::transaction::{Transaction, put};
 use crate::admin::{KeyspaceAdmin, UserAdmin};
@@ -192,7 +192,7 @@ fn grants(source: &Access, own: &Access, copy: &DatabaseCopy) -> Vec<AclChange> 
 
 /// If this fails, SQL drops the published keyspaces as orphans.
 async fn commit_catalog(run: &Run, name: &str, copy: &DatabaseCopy) -> Result<(), Error> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + RETRY_TIMEOUT;
     loop {
         match try_commit(run, name, copy).await {
             Err(error)

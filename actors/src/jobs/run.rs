@@ -22,7 +22,7 @@ use trandb_runtime::backup::{Repository, StoreClient};
 const REQUEST_MAX: Duration = Duration::from_secs(10);
 
 /// How long requests are repeated before the job fails.
-pub(super) const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The pause between retries.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
@@ -45,12 +45,12 @@ pub(super) fn is_transient(error: &Error) -> bool {
 
 /// Repeats a request while the cluster is unavailable, and for as long as the commit of a spilled transaction takes.
 pub(super) async fn persist<'a, T>(
-    mut ask: impl FnMut(RequestContext) -> BoxFuture<'a, Result<T, Error>>,
+    mut send_request: impl FnMut(RequestContext) -> BoxFuture<'a, Result<T, Error>>,
 ) -> Result<T, Error> {
-    let mut until = Instant::now() + PATIENCE;
+    let mut until = Instant::now() + RETRY_TIMEOUT;
     loop {
-        match ask(request()).await {
-            Err(error) if error.is(Reason::BehindStagedCommit) => until = Instant::now() + PATIENCE,
+        match send_request(request()).await {
+            Err(error) if error.is(Reason::BehindStagedCommit) => until = Instant::now() + RETRY_TIMEOUT,
             Err(error) if is_transient(&error) && Instant::now() < until => {}
             result => return result,
         }

@@ -20,7 +20,7 @@ use trandb_runtime::backup::Repository;
 use trandb_runtime::calendar::format_time;
 
 /// Data files that are loaded concurrently.
-const FILES_AT_ONCE: usize = 3;
+const CONCURRENT_FILES: usize = 3;
 
 /// A checkpoint follows each file of this stored size, and smaller files once they add up to this many records.
 const CHECKPOINT_RECORDS: u64 = 200;
@@ -156,7 +156,7 @@ impl Source {
                     run.advance(file.bytes);
                     Ok::<_, Error>(())
                 });
-            loads.buffered(run.context.streams(FILES_AT_ONCE)).try_collect::<()>().await?;
+            loads.buffered(run.context.streams(CONCURRENT_FILES)).try_collect::<()>().await?;
             // An earlier attempt's late writes matter only once this one writes.
             if number >= start.backup {
                 loader.settle().await?;

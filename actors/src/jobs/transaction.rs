@@ -31,8 +31,8 @@ fn unexpected(response: &TxnResponse) -> Error {
     Error::internal(format!("unexpected response in a transaction: {response:?}"))
 }
 
-async fn send(kv: &KvClient, ask: TxnRequest) -> Result<TxnResponse, Error> {
-    Box::pin(Txns::of(kv).txn(ask, &request())).await
+async fn send(kv: &KvClient, txn_request: TxnRequest) -> Result<TxnResponse, Error> {
+    Box::pin(Txns::of(kv).txn(txn_request, &request())).await
 }
 
 impl Transaction {

@@ -27,7 +27,7 @@ impl KvClient {
             let at = core.state().last_timestamp();
             let get = [KeyOp::Get { key: key.clone(), at: Some(at) }];
             let found = if leads {
-                core.read_at_once(&get, context.time.now(), context.granted_lease())
+                core.read_inline(&get, context.time.now(), context.granted_lease())
             } else {
                 core.past_keys(&get)
             };

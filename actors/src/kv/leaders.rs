@@ -2,7 +2,7 @@
 
 use super::memory::{MEMORY_MARGIN, last_start};
 use super::{KvClient, RETRY};
-use crate::mailboxes::{Answer, PartitionMessage};
+use crate::mailboxes::{LeaderResponse, PartitionMessage};
 use crate::partition::deliver;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -27,11 +27,11 @@ impl KvClient {
         &self,
         call: &Call,
         context: &RequestContext,
-        make: impl Fn(Reply<Answer<T>>) -> PartitionMessage,
+        make: impl Fn(Reply<LeaderResponse<T>>) -> PartitionMessage,
     ) -> Result<(T, bool), Error>
     where
         T: Send + 'static,
-        Answer<T>: Message,
+        LeaderResponse<T>: Message,
     {
         let wait_until = context
             .deadline
@@ -51,18 +51,18 @@ impl KvClient {
             let why = match leader {
                 None => Error::unavailable(format!("{partition} has no leader")),
                 Some(leader) => match self.call(leader, call, context.deadline, &make).await {
-                    Ok(Answer::Done(value)) => return Ok((value, leader != self.context.node)),
-                    Ok(Answer::NotLeader { leader: other }) => {
+                    Ok(LeaderResponse::Done(value)) => return Ok((value, leader != self.context.node)),
+                    Ok(LeaderResponse::NotLeader { leader: other }) => {
                         hint = other.filter(|&other| other != leader);
                         Error::unavailable(format!("{leader} does not lead {partition}"))
                     }
                     // This node is cut off from its peers, so it will not learn of another leader either.
-                    Ok(Answer::CutOff(error)) if leader == self.context.node => return Err(error),
-                    Ok(Answer::CutOff(error)) => error,
+                    Ok(LeaderResponse::CutOff(error)) if leader == self.context.node => return Err(error),
+                    Ok(LeaderResponse::CutOff(error)) => error,
                     // The caller must first free the results that it has read from other partitions.
-                    Ok(Answer::Failed(error)) if error.out_of_memory && !call.writes => return Err(error),
-                    Ok(Answer::Failed(error)) if error.is_retryable() => error,
-                    Ok(Answer::Failed(error) | Answer::Elsewhere(error)) => return Err(error),
+                    Ok(LeaderResponse::Failed(error)) if error.out_of_memory && !call.writes => return Err(error),
+                    Ok(LeaderResponse::Failed(error)) if error.is_retryable() => error,
+                    Ok(LeaderResponse::Failed(error) | LeaderResponse::Elsewhere(error)) => return Err(error),
                     Err(error) => {
                         self.context.wake_replicas(partition, &mut woke_at);
                         self.classify_rpc_error(error, leader, call)?
@@ -115,11 +115,11 @@ impl KvClient {
         leader: NodeId,
         call: &Call,
         deadline: Instant,
-        make: &impl Fn(Reply<Answer<T>>) -> PartitionMessage,
-    ) -> Result<Answer<T>, RpcError>
+        make: &impl Fn(Reply<LeaderResponse<T>>) -> PartitionMessage,
+    ) -> Result<LeaderResponse<T>, RpcError>
     where
         T: Send + 'static,
-        Answer<T>: Message,
+        LeaderResponse<T>: Message,
     {
         let timeout = deadline.saturating_duration_since(Instant::now());
         if leader != self.context.node {

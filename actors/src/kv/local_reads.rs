@@ -4,7 +4,7 @@
 use super::leaders::Call;
 use super::memory::value_bytes;
 use super::{KvClient, restore};
-use crate::mailboxes::{Answer, PartitionMessage, WaitingCaller};
+use crate::mailboxes::{LeaderResponse, PartitionMessage, WaitingCaller};
 use crate::partition::step;
 use std::slice::from_ref;
 use trandb_backend::RequestContext;
@@ -48,7 +48,7 @@ impl KvClient {
         let leads = context.leader(partition) == Some(context.node);
         let (now, lease) = (context.time.now(), context.granted_lease());
         let found = replica.core_now(|core| match leads {
-            true => core.read_at_once(ops, now, lease),
+            true => core.read_inline(ops, now, lease),
             false => core.past_keys(ops),
         })??;
         drop(step("partition read", trace, context.node, partition));
@@ -68,11 +68,11 @@ impl KvClient {
         at: Timestamp,
         context: &RequestContext,
         holds_past: impl FnOnce(&Replica<WaitingCaller>) -> bool,
-        make: &impl Fn(Reply<Answer<T>>) -> PartitionMessage,
+        make: &impl Fn(Reply<LeaderResponse<T>>) -> PartitionMessage,
     ) -> Option<T>
     where
         T: Send + 'static,
-        Answer<T>: Message,
+        LeaderResponse<T>: Message,
     {
         let own =
             || self.context.replicas.get(call.partition)?.core_now(holds_past)?.then_some(self.context.node);
@@ -80,7 +80,7 @@ impl KvClient {
         if self.context.leader(call.partition) == Some(node) {
             return None;
         }
-        let Ok(Answer::Done(found)) = self.call(node, call, context.deadline, make).await else {
+        let Ok(LeaderResponse::Done(found)) = self.call(node, call, context.deadline, make).await else {
             return None;
         };
         metrics::counter!("trandb_follower_reads_total").increment(1);
@@ -97,7 +97,7 @@ impl KvClient {
         let context = &self.context;
         let replica = context.replicas.get(partition)?;
         let (now, lease) = (context.time.now(), context.granted_lease());
-        let found = replica.core_now(|core| core.scan_at_once(scan, now, lease))??;
+        let found = replica.core_now(|core| core.scan_inline(scan, now, lease))??;
         drop(step("partition scan", trace, context.node, partition));
         replica.load().read(1, Some(&scan.start));
         Some(found)

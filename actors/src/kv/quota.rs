@@ -14,7 +14,7 @@ use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, compression};
 
 /// Existing values that are read at once to compute the growth of a keyspace.
-const READ_AT_ONCE: usize = 256;
+const READ_BATCH_KEYS: usize = 256;
 
 /// The usage of one key.
 fn usage_of(key: &EncodedKey, value: Option<&Bytes>) -> Usage {
@@ -103,7 +103,7 @@ impl KvClient {
     /// The current usage of some keys.
     async fn read_usage(&self, keys: &[&EncodedKey], request: &RequestContext) -> Result<Usage, Error> {
         let mut usage = Usage::default();
-        for keys in keys.chunks(READ_AT_ONCE) {
+        for keys in keys.chunks(READ_BATCH_KEYS) {
             let gets = keys.iter().map(|&key| KeyOp::Get { key: key.clone(), at: None }).collect();
             for (key, reply) in keys.iter().zip(self.execute_settled(gets, request).await) {
                 if let KeyResult::Value(found) = reply.result? {

@@ -2,7 +2,7 @@
 
 use super::KvClient;
 use super::leaders::Call;
-use crate::mailboxes::{LockAnswer, LockAsk, LockCall, PartitionMessage, TxnCall};
+use crate::mailboxes::{LockResponse, LockOperation, LockCall, PartitionMessage, TxnCall};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -93,17 +93,17 @@ impl KvClient {
         &self,
         partition: PartitionId,
         txn: TxnId,
-        message: &LockAsk,
+        message: &LockOperation,
         context: &RequestContext,
-    ) -> Result<LockAnswer, Error> {
+    ) -> Result<LockResponse, Error> {
         let weight = match message {
-            LockAsk::Lower(keys) => keys.iter().map(|(key, _)| key.as_bytes().len() + 32).sum(),
-            LockAsk::Spans(all) => all
+            LockOperation::Lower(keys) => keys.iter().map(|(key, _)| key.as_bytes().len() + 32).sum(),
+            LockOperation::Spans(all) => all
                 .spans
                 .iter()
                 .map(|(span, _)| span.first.as_bytes().len() + span.last.as_bytes().len() + 32)
                 .sum(),
-            LockAsk::Free { keys, .. } => keys.iter().map(|key| key.as_bytes().len() + 16).sum(),
+            LockOperation::Free { keys, .. } => keys.iter().map(|key| key.as_bytes().len() + 16).sum(),
             _ => 256,
         };
         let call = Call { partition, writes: false, weight };

@@ -1,13 +1,13 @@
 //! The mailbox for control requests from other nodes.
 
-use trandb_cluster::calls::{ControlAnswer, ControlCall};
+use trandb_cluster::calls::{ControlResponse, ControlCall};
 use trandb_runtime::rpc::Reply;
 
 /// A message to a node's control actor.
 #[derive(Debug)]
 pub(crate) enum ControlMessage {
     /// Executes a control request.
-    Control(ControlCall, Reply<Result<ControlAnswer, String>>),
+    Control(ControlCall, Reply<Result<ControlResponse, String>>),
 }
 
 trandb_runtime::wire_message! {

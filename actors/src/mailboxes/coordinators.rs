@@ -5,7 +5,7 @@ use trandb_backend::RequestContext;
 use trandb_cluster::access::UserId;
 use trandb_cluster::calls::{
     ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, HoldersAnswer, HoldersCall,
-    LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall, TxnAsk,
+    LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall, ForwardedTxnRequest,
 };
 use trandb_cluster::txn::{Claim, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
@@ -20,7 +20,7 @@ pub(crate) const COORDINATORS: &str = "txn";
 #[derive(Debug)]
 pub(crate) enum CoordinatorsMessage {
     /// A request about a transaction that began on this node.
-    Ask(TxnAsk, Reply<Result<TxnResponse, Error>>),
+    Ask(ForwardedTxnRequest, Reply<Result<TxnResponse, Error>>),
     /// Locks keys that this node leads, and reads them. Needs cluster version 9.
     LockAndRead(LockAndReadCall, Reply<Result<LockReply, Error>>),
     /// Takes a snapshot, and reads keys that this node leads. Needs cluster version 9.
@@ -53,7 +53,7 @@ pub(crate) enum CoordinatorsMessage {
 
 trandb_runtime::wire_message! {
     CoordinatorsMessage {
-        call Ask(TxnAsk) as forwarded;
+        call Ask(ForwardedTxnRequest) as forwarded;
         call LockAndRead(LockAndReadCall) as forwarded;
         call SnapshotRead(SnapshotReadCall) as forwarded;
         call Left((Vec<TxnId>, Option<UserId>));

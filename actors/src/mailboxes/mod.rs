@@ -18,9 +18,9 @@ pub(crate) use root::RootMessage;
 pub(crate) use router::{Lead, RouterMessage};
 pub(crate) use system::{Proposer, SystemMessage};
 pub(crate) use trandb_cluster::calls::{
-    ControlAnswer, ControlCall, DeadlockCall, DigestCall, DigestReply, Execute, FragmentCall, GrantCall,
-    LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferAnswer, TransferCall, TxnAsk, TxnCall,
+    ControlResponse, ControlCall, DeadlockCall, DigestCall, DigestReply, Execute, FragmentCall, GrantCall,
+    LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferResponse, TransferCall, ForwardedTxnRequest, TxnCall,
 };
-pub(crate) use trandb_replica::{Answer, LockAnswer, LockAsk};
+pub(crate) use trandb_replica::{LeaderResponse, LockResponse, LockOperation};
 pub(crate) use turns::{InputQueue, Turns};
 pub(crate) use waiting_caller::{Port, WaitingCaller, ends_at};

@@ -1,13 +1,13 @@
 //! The mailbox of a partition's actor.
 
 use super::turns::Turn;
-use super::{Answer, LockAnswer};
+use super::{LeaderResponse, LockResponse};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::audit::Report;
 use trandb_cluster::calls::{
     BaseProgress, DigestCall, DigestReply, Execute, LockCall, PeerCall, ScanCall, SuspectCall,
-    TransferAnswer, TransferCall, TxnCall,
+    TransferResponse, TransferCall, TxnCall,
 };
 use trandb_cluster::history::{HistoryPage, HistoryScan};
 use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState};
@@ -24,17 +24,17 @@ use trandb_runtime::runs::StoredRun;
 #[derive(Debug)]
 pub(crate) enum PartitionMessage {
     /// Operations on keys of this partition; answered when all are done.
-    Execute(Execute, Reply<Answer<Vec<Result<KeyResult, Error>>>>),
+    Execute(Execute, Reply<LeaderResponse<Vec<Result<KeyResult, Error>>>>),
     /// This partition's part of a scan.
-    Scan(ScanCall, Reply<Answer<RangePage>>),
+    Scan(ScanCall, Reply<LeaderResponse<RangePage>>),
     /// A page of this partition's history. Needs cluster version 4.
-    History(HistoryScan, Reply<Answer<HistoryPage>>),
+    History(HistoryScan, Reply<LeaderResponse<HistoryPage>>),
     /// The leader's applied index and timestamp, if it holds a lease. Needs cluster version 5.
     ReadIndex((), Reply<Option<(u64, Timestamp)>>),
     /// A step of a transaction; answered when it is applied.
-    Txn(TxnCall, Reply<Answer<TxnApplied>>),
+    Txn(TxnCall, Reply<LeaderResponse<TxnApplied>>),
     /// A transaction's request about key locks.
-    Lock(LockCall, Reply<Answer<LockAnswer>>),
+    Lock(LockCall, Reply<LeaderResponse<LockResponse>>),
     /// A message from another replica that is too large to be posted.
     Peer(PeerCall, Reply<()>),
     /// The state's digest, at any replica.
@@ -44,7 +44,7 @@ pub(crate) enum PartitionMessage {
     /// The leader has found that this replica's state is incorrect.
     Suspect(SuspectCall, Reply<()>),
     /// A snapshot transfer: another replica fetches the state of this one.
-    Lend(TransferCall, Reply<Result<TransferAnswer, String>>),
+    Lend(TransferCall, Reply<Result<TransferResponse, String>>),
     /// From this node only.
     Local(LocalPartition),
 }

@@ -228,9 +228,9 @@ mod tests {
     use trandb_runtime::wal::RecordKind;
 
     /// Forwards its turns to the test.
-    struct Taker;
+    struct TurnForwarder;
 
-    impl Actor for Taker {
+    impl Actor for TurnForwarder {
         type Msg = PartitionMessage;
         type State = UnboundedSender<Turn>;
         type Arguments = UnboundedSender<Turn>;
@@ -258,7 +258,7 @@ mod tests {
 
     async fn input_queue() -> (Arc<InputQueue>, UnboundedReceiver<Turn>) {
         let (give, taken) = unbounded_channel();
-        let (actor, _task) = Actor::spawn(None, Taker, give).await.expect("starts");
+        let (actor, _task) = Actor::spawn(None, TurnForwarder, give).await.expect("starts");
         (InputQueue::new(actor), taken)
     }
 

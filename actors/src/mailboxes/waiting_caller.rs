@@ -1,13 +1,13 @@
 //! A caller that waits for a partition: its reply port, and its tracing spans.
 
-use crate::mailboxes::Answer;
+use crate::mailboxes::LeaderResponse;
 use ractor::RpcReplyPort;
 use tracing::Span;
 use trandb_cluster::Error;
 use trandb_cluster::history::HistoryPage;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::wire::{KeyResult, RangePage};
-use trandb_replica::{Caller, LockAnswer, Reply as Answered};
+use trandb_replica::{Caller, LockResponse, Reply as Answered};
 use trandb_runtime::fault::reach;
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::telemetry::child_span;
@@ -27,12 +27,12 @@ pub(crate) struct WaitingCaller {
 
 #[derive(Debug)]
 pub(crate) enum Port {
-    Keys(Reply<Answer<Vec<Result<KeyResult, Error>>>>),
-    Page(Reply<Answer<RangePage>>),
-    History(Reply<Answer<HistoryPage>>),
+    Keys(Reply<LeaderResponse<Vec<Result<KeyResult, Error>>>>),
+    Page(Reply<LeaderResponse<RangePage>>),
+    History(Reply<LeaderResponse<HistoryPage>>),
     /// With the name of the point at which a debug build can crash after applying the step.
-    Step(Reply<Answer<TxnApplied>>, &'static str),
-    Lock(Reply<Answer<LockAnswer>>),
+    Step(Reply<LeaderResponse<TxnApplied>>, &'static str),
+    Lock(Reply<LeaderResponse<LockResponse>>),
     Group(RpcReplyPort<Result<(), String>>),
 }
 
@@ -58,7 +58,7 @@ impl WaitingCaller {
             (Port::Page(reply), Answered::Page(answer)) => reply.send(answer),
             (Port::History(reply), Answered::History(answer)) => reply.send(answer),
             (Port::Step(reply, applied), Answered::Step(answer)) => {
-                if matches!(answer, Answer::Done(_)) {
+                if matches!(answer, LeaderResponse::Done(_)) {
                     reach(applied);
                 }
                 reply.send(answer);
@@ -80,8 +80,8 @@ impl Drop for WaitingCaller {
             "the partition's actor died during the write, which may or may not have been applied",
         );
         match port {
-            Port::Keys(reply) => reply.send(Answer::Failed(why)),
-            Port::Step(reply, _) => reply.send(Answer::Failed(why)),
+            Port::Keys(reply) => reply.send(LeaderResponse::Failed(why)),
+            Port::Step(reply, _) => reply.send(LeaderResponse::Failed(why)),
             Port::Page(_) | Port::History(_) | Port::Lock(_) | Port::Group(_) => {}
         }
     }

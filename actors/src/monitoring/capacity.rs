@@ -29,7 +29,7 @@ pub(super) async fn forecast(context: &NodeContext, days: u32) -> Result<Forecas
     let others: Vec<NodeId> = members.map(|(node, _)| *node).filter(is_other).collect();
     let request = NodeRequest::Monitoring(MonitoringRequest::History(usage_query())).encoded();
     let asked: Vec<_> =
-        others.iter().map(|node| context.ask_other_node(*node, request.clone(), NODE_WAIT)).collect();
+        others.iter().map(|node| context.query_other_node(*node, request.clone(), NODE_WAIT)).collect();
 
     let (mut histories, mut unreachable) =
         (vec![context.stats.metric_history.query(&usage_query(), time)?], Vec::new());

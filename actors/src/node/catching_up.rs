@@ -24,7 +24,7 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
-    super::upgrade::finalize_if_alone(&context).await;
+    super::upgrade::finalize_single_node(&context).await;
     super::first_admin::create(&context).await;
     context.lifecycle.caught_up.set(()).expect("only this task sets it");
     super::upgrade::warn_about_logins(&context).await;
@@ -32,8 +32,8 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
 
 /// Keeps the listeners closed for a moment, so that the first clients of a healthy cluster are not refused.
 pub(super) async fn wait(context: &NodeContext) {
-    let patience = Duration::from_millis(context.live.get().limits.leader_wait_ms);
-    if tokio::time::timeout(patience, context.lifecycle.caught_up.wait()).await.is_err() {
+    let wait_max = Duration::from_millis(context.live.get().limits.leader_wait_ms);
+    if tokio::time::timeout(wait_max, context.lifecycle.caught_up.wait()).await.is_err() {
         tracing::info!("data is unavailable until the node has caught up with the system group");
     }
 }

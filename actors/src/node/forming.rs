@@ -9,11 +9,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::Startup;
 use trandb_cluster::forming::{Bootstrap, Decision, SeedState, decide, decide_again, normalize};
-use trandb_cluster::system::{NodeAddresses, NodeInfo, Shown};
+use trandb_cluster::system::{NodeAddresses, NodeInfo, JoinCredentials};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::fault::{Planted, is_planted};
-use trandb_runtime::peer::{Answer, Ask, HandshakeError, PeerError, PeerHub, Refusal, Token};
+use trandb_runtime::peer::{BootstrapResponse, BootstrapRequest, HandshakeError, PeerError, PeerHub, Refusal, Token};
 
 /// The pause between rounds of queries.
 const ROUND: Duration = Duration::from_millis(100);
@@ -76,7 +76,7 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
     let seeds = normalize(seeds);
     let mut logged_at: Option<Instant> = None;
     loop {
-        let replies = join_all(seeds.iter().map(|seed| hub.ask(seed, Ask::Discover))).await;
+        let replies = join_all(seeds.iter().map(|seed| hub.bootstrap_call(seed, BootstrapRequest::Discover))).await;
         let answers: Vec<SeedState> = replies.iter().map(seed_state).collect();
         let decision = match belongs_to {
             Some(cluster) => decide_again(*cluster, &seeds, &answers),
@@ -171,8 +171,8 @@ enum Seen {
 
 async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
     /// How long a restart may be held up by seeds that do not answer.
-    const ANSWER_MAX: Duration = Duration::from_millis(500);
-    match tokio::time::timeout(ANSWER_MAX, hub.ask(seed, Ask::Discover)).await {
+    const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+    match tokio::time::timeout(RESPONSE_TIMEOUT, hub.bootstrap_call(seed, BootstrapRequest::Discover)).await {
         Ok(Err(PeerError::Handshake {
             reason:
                 HandshakeError::Refused(Refusal::OtherCluster)
@@ -180,7 +180,7 @@ async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
             ..
         })) => Seen::OtherCluster,
         // A member of another cluster would have refused the handshake.
-        Ok(Ok(Answer::Discovered { instance, cluster, rejoins, .. }))
+        Ok(Ok(BootstrapResponse::Discovered { instance, cluster, rejoins, .. }))
             if instance != me && cluster.or(rejoins).is_some() =>
         {
             Seen::SameCluster
@@ -189,11 +189,11 @@ async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
     }
 }
 
-fn seed_state(reply: &Result<Answer, PeerError>) -> SeedState {
+fn seed_state(reply: &Result<BootstrapResponse, PeerError>) -> SeedState {
     match reply {
-        &Ok(Answer::Discovered { cluster: Some(cluster), .. }) => SeedState::Member { cluster },
-        &Ok(Answer::Discovered { rejoins: Some(cluster), .. }) => SeedState::Rejoins { cluster },
-        Ok(Answer::Discovered { instance, seeds, .. }) => {
+        &Ok(BootstrapResponse::Discovered { cluster: Some(cluster), .. }) => SeedState::Member { cluster },
+        &Ok(BootstrapResponse::Discovered { rejoins: Some(cluster), .. }) => SeedState::Rejoins { cluster },
+        Ok(BootstrapResponse::Discovered { instance, seeds, .. }) => {
             SeedState::Fresh { instance: *instance, seeds: seeds.clone() }
         }
         Ok(_) | Err(_) => SeedState::Silent,
@@ -219,15 +219,15 @@ fn explain(error: &PeerError) -> String {
 /// added beside the founder or lost member that it is meant to be, which would remain a voter. So it contacts the members'
 /// addresses to see whether one of them leads back to it. It reports its advertised address once it is a member.
 async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Result<Option<String>, Delay> {
-    let reply = hub.ask(seed, Ask::Discover).await.map_err(|error| Delay::Soon(error.to_string()))?;
-    let Answer::Discovered { members, .. } = reply else { return Ok(None) };
+    let reply = hub.bootstrap_call(seed, BootstrapRequest::Discover).await.map_err(|error| Delay::Soon(error.to_string()))?;
+    let BootstrapResponse::Discovered { members, .. } = reply else { return Ok(None) };
     let listed: Vec<String> = members.into_values().map(|addresses| addresses.peer).collect();
     if listed.contains(&newcomer.addresses.peer) {
         return Ok(None);
     }
 
-    let replies = join_all(listed.iter().map(|address| hub.ask(address, Ask::Discover))).await;
-    let is_this_node = |reply: &Result<Answer, PeerError>| matches!(reply, Ok(Answer::Discovered { instance, .. }) if *instance == newcomer.instance);
+    let replies = join_all(listed.iter().map(|address| hub.bootstrap_call(address, BootstrapRequest::Discover))).await;
+    let is_this_node = |reply: &Result<BootstrapResponse, PeerError>| matches!(reply, Ok(BootstrapResponse::Discovered { instance, .. }) if *instance == newcomer.instance);
     Ok(listed.into_iter().zip(&replies).find(|(_, reply)| is_this_node(reply)).map(|(address, _)| address))
 }
 
@@ -242,27 +242,27 @@ async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed
 
     let mut at = seed;
     for _ in 0..HOPS_MAX {
-        let ask = Ask::Join {
+        let request = BootstrapRequest::Join {
             instance: newcomer.instance,
             node: NodeId(0),
             addresses: addresses.clone(),
             token: newcomer.token.clone(),
             was: newcomer.was,
         };
-        let why = match hub.ask(&at, ask).await.map_err(|error| Delay::Soon(error.to_string()))? {
-            Answer::Joined { node, cluster, members } => {
+        let why = match hub.bootstrap_call(&at, request).await.map_err(|error| Delay::Soon(error.to_string()))? {
+            BootstrapResponse::Joined { node, cluster, members } => {
                 return Ok(Formed::Member { me: node, cluster, members });
             }
-            Answer::NotLeader { leader_addr: Some(leader) } => {
+            BootstrapResponse::NotLeader { leader_addr: Some(leader) } => {
                 at = leader;
                 continue;
             }
-            Answer::Uninvited(why) => return Err(Delay::Uninvited(why)),
-            Answer::NotLeader { leader_addr: None } => format!("{at} knows no leader"),
-            Answer::NotFormed => format!("{at} has no cluster yet"),
-            Answer::Refused(why) => format!("{at} refuses: {why}"),
-            Answer::Removed => format!("{at} says that this node was removed"),
-            Answer::Discovered { .. } => format!("unexpected response from {at}"),
+            BootstrapResponse::Uninvited(why) => return Err(Delay::Uninvited(why)),
+            BootstrapResponse::NotLeader { leader_addr: None } => format!("{at} knows no leader"),
+            BootstrapResponse::NotFormed => format!("{at} has no cluster yet"),
+            BootstrapResponse::Refused(why) => format!("{at} refuses: {why}"),
+            BootstrapResponse::Removed => format!("{at} says that this node was removed"),
+            BootstrapResponse::Discovered { .. } => format!("unexpected response from {at}"),
         };
         return Err(Delay::Soon(why));
     }
@@ -283,12 +283,12 @@ impl JoinHandler {
     }
 
     /// Answers a discovery or join request.
-    pub(super) async fn answer(&self, identity: Identity, seeds: Vec<String>, ask: Ask) -> Answer {
+    pub(super) async fn answer(&self, identity: Identity, seeds: Vec<String>, request: BootstrapRequest) -> BootstrapResponse {
         let running = self.running.get().and_then(Weak::upgrade);
-        match (ask, running) {
-            (Ask::Discover, running) => {
+        match (request, running) {
+            (BootstrapRequest::Discover, running) => {
                 let system = running.as_ref().map(|context| context.system());
-                Answer::Discovered {
+                BootstrapResponse::Discovered {
                     instance: identity.instance,
                     node: running.as_ref().map(|context| context.node),
                     cluster: system.as_ref().and_then(|system| system.cluster_id),
@@ -304,9 +304,9 @@ impl JoinHandler {
                         .and_then(|context| context.leader(trandb_cluster::PartitionId::SYSTEM)),
                 }
             }
-            (Ask::Join { .. }, None) => Answer::NotFormed,
-            (Ask::Join { instance, node, addresses, token, was }, Some(context)) => {
-                let shown = Shown { token: token.map(|token| token.digest()), was };
+            (BootstrapRequest::Join { .. }, None) => BootstrapResponse::NotFormed,
+            (BootstrapRequest::Join { instance, node, addresses, token, was }, Some(context)) => {
+                let shown = JoinCredentials { token: token.map(|token| token.digest()), was };
                 super::members::admit(&context, instance, node, addresses, shown).await
             }
         }
@@ -327,8 +327,8 @@ mod tests {
         let identity =
             |node, cluster, rejoins| Identity { node, cluster, rejoins, ..Identity::fresh(InstanceId(7)) };
         let seen =
-            async |identity| match JoinHandler::default().answer(identity, Vec::new(), Ask::Discover).await {
-                Answer::Discovered { cluster, rejoins, .. } => (cluster, rejoins),
+            async |identity| match JoinHandler::default().answer(identity, Vec::new(), BootstrapRequest::Discover).await {
+                BootstrapResponse::Discovered { cluster, rejoins, .. } => (cluster, rejoins),
                 other => panic!("{other:?}"),
             };
         let (node, cluster) = (Some(NodeId(1)), Some(ClusterId(5)));

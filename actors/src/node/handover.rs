@@ -69,7 +69,7 @@ async fn transfer_groups(context: &NodeContext, scope: Scope) {
             in_flight.push(transfer(context, group, to));
         }
         // The next leader may still need this node's vote.
-        if scope == Scope::Led && in_flight.is_empty() && !handover.goes_on(&led, &fit) {
+        if scope == Scope::Led && in_flight.is_empty() && !handover.is_active(&led, &fit) {
             return;
         }
         tokio::select! {

@@ -11,12 +11,12 @@ use trandb_cluster::forming::normalize;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::regions::RegionCommand;
 use trandb_cluster::system::{
-    Admission, NodeAddresses, NodeInfo, Shown, SystemApplied, SystemCommand, SystemState,
+    Admission, NodeAddresses, NodeInfo, JoinCredentials, SystemApplied, SystemCommand, SystemState,
 };
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId, NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted};
-use trandb_runtime::peer::{Answer, Ask, Token};
+use trandb_runtime::peer::{BootstrapResponse, BootstrapRequest, Token};
 
 /// How long the system group may take to apply a command.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -30,12 +30,12 @@ pub(super) async fn admit(
     instance: InstanceId,
     node: NodeId,
     addresses: NodeAddresses,
-    shown: Shown,
-) -> Answer {
+    shown: JoinCredentials,
+) -> BootstrapResponse {
     let system = context.system();
-    let Some(cluster) = system.cluster_id else { return Answer::NotFormed };
+    let Some(cluster) = system.cluster_id else { return BootstrapResponse::NotFormed };
     if system.nodes.get(&node).is_some_and(|info| info.removed && info.instance == instance) {
-        return Answer::Removed;
+        return BootstrapResponse::Removed;
     }
     if system.instances().get(&node) == Some(&instance) {
         context.actors.notify_router(RouterMessage::Moved(node, addresses.peer.clone()));
@@ -45,19 +45,19 @@ pub(super) async fn admit(
         && let Some(known) = system.nodes.get(&node)
         && (known.instance, &known.addresses, known.removed) == (instance, &addresses, false)
     {
-        return Answer::Joined { node, cluster, members: super::forming::peers(&system) };
+        return BootstrapResponse::Joined { node, cluster, members: super::forming::peers(&system) };
     }
     if leader != Some(context.node) {
         let leader_addr = leader
             .and_then(|leader| system.nodes.get(&leader))
             .map(|info| info.addresses.peer.clone())
             .filter(|peer| !peer.is_empty());
-        return Answer::NotLeader { leader_addr };
+        return BootstrapResponse::NotLeader { leader_addr };
     }
     let peer = addresses.peer.clone();
     let command = if node != NodeId(0) {
         if let Err(why) = system.claim(instance, node) {
-            return Answer::Refused(why);
+            return BootstrapResponse::Refused(why);
         }
         SystemCommand::Join { instance, node, addresses }
     } else if is_planted(Planted::TakesInAnybody) {
@@ -65,9 +65,9 @@ pub(super) async fn admit(
     } else {
         let now_ms = context.time.clock.now_ms();
         match system.admission(instance, &peer, &shown, now_ms) {
-            Err(why) => return Answer::Uninvited(how_to_invite(context, &system, instance, &why)),
+            Err(why) => return BootstrapResponse::Uninvited(how_to_invite(context, &system, instance, &why)),
             Ok(Admission::Successor(id) | Admission::Invited(_, Some(id))) if is_up(context, id) => {
-                return Answer::Refused(format!("it would replace {id}, which is up"));
+                return BootstrapResponse::Refused(format!("it would replace {id}, which is up"));
             }
             Ok(_) => SystemCommand::Admit { instance, addresses, shown, now_ms },
         }
@@ -75,11 +75,11 @@ pub(super) async fn admit(
     match tokio::time::timeout(DEADLINE, propose(context, command)).await {
         Ok(Ok(SystemApplied::Joined(node))) => {
             tracing::info!(%node, peer, "node admitted to the cluster");
-            Answer::Joined { node, cluster, members: super::forming::peers(&context.system()) }
+            BootstrapResponse::Joined { node, cluster, members: super::forming::peers(&context.system()) }
         }
-        Ok(Ok(other)) => Answer::Refused(format!("unexpected response from the system group: {other:?}")),
-        Ok(Err(why)) => Answer::Refused(why),
-        Err(_) => Answer::Refused(format!("the system group did not respond within {DEADLINE:?}")),
+        Ok(Ok(other)) => BootstrapResponse::Refused(format!("unexpected response from the system group: {other:?}")),
+        Ok(Err(why)) => BootstrapResponse::Refused(why),
+        Err(_) => BootstrapResponse::Refused(format!("the system group did not respond within {DEADLINE:?}")),
     }
 }
 
@@ -162,13 +162,13 @@ pub(super) async fn handle_rollback(context: Arc<NodeContext>) {
 pub(super) async fn catch_up(context: Arc<NodeContext>) {
     /// The interval between checks. A node that is behind at two consecutive checks is not merely waiting for an update in flight.
     const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-    let heard = context.hub.heard();
+    let peer_gossip = context.hub.peer_gossip();
     let mut behind = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let epoch = context.system().epoch;
         let states = context.hub.states().borrow().clone();
-        let ahead = heard.borrow().iter().find_map(|(&node, gossip)| {
+        let ahead = peer_gossip.borrow().iter().find_map(|(&node, gossip)| {
             // Gossip remains after its node goes down, and that node would not answer.
             states.get(&node).filter(|state| state.is_up())?;
             // Gossip from an incompatible version is ignored.
@@ -178,8 +178,8 @@ pub(super) async fn catch_up(context: Arc<NodeContext>) {
         let waits = std::mem::replace(&mut behind, ahead.map(|_| epoch)) == Some(epoch);
         let Some((node, epoch)) = ahead.filter(|_| waits) else { continue };
         let Some(at) = context.hub.peers().remove(&node) else { continue };
-        match context.hub.ask(&at, Ask::Discover).await {
-            Ok(Answer::Discovered { members, .. }) => {
+        match context.hub.bootstrap_call(&at, BootstrapRequest::Discover).await {
+            Ok(BootstrapResponse::Discovered { members, .. }) => {
                 let peers = members.into_iter().map(|(node, addresses)| (node, addresses.peer));
                 let peers = peers.filter(|(node, peer)| *node != context.node && !peer.is_empty()).collect();
                 context.actors.notify_router(RouterMessage::Members(epoch, peers));
@@ -284,15 +284,15 @@ pub(super) async fn announce(context: Arc<NodeContext>, addresses: NodeAddresses
 
 /// Sends this node's addresses to one peer listener.
 async fn announce_to(context: &NodeContext, door: &str, addresses: &NodeAddresses) {
-    let ask = Ask::Join {
+    let request = BootstrapRequest::Join {
         instance: context.instance,
         node: context.node,
         addresses: addresses.clone(),
         token: None,
         was: None,
     };
-    match context.hub.ask(door, ask).await {
-        Ok(Answer::Removed) => {
+    match context.hub.bootstrap_call(door, request).await {
+        Ok(BootstrapResponse::Removed) => {
             tracing::error!(door, "this node was removed from the cluster");
             context.lifecycle.fail(Fatal::removed(context.node));
         }

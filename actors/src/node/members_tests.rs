@@ -18,21 +18,21 @@ async fn unchanged_join_request_writes_no_log_entry() {
 
     let had = entries();
     for _ in 0..TIMES {
-        let answer = admit(context, instance, context.node, addresses.clone(), Shown::default()).await;
-        assert!(matches!(answer, Answer::Joined { node, .. } if node == context.node), "{answer:?}");
+        let answer = admit(context, instance, context.node, addresses.clone(), JoinCredentials::default()).await;
+        assert!(matches!(answer, BootstrapResponse::Joined { node, .. } if node == context.node), "{answer:?}");
     }
     assert!(entries() < had + TIMES, "{had} entries have become {}", entries());
 
     let elsewhere = NodeAddresses { http: "elsewhere:1".into(), ..addresses.clone() };
-    let answer = admit(context, instance, context.node, elsewhere.clone(), Shown::default()).await;
-    assert!(matches!(answer, Answer::Joined { .. }), "{answer:?}");
+    let answer = admit(context, instance, context.node, elsewhere.clone(), JoinCredentials::default()).await;
+    assert!(matches!(answer, BootstrapResponse::Joined { .. }), "{answer:?}");
     // The address is wrong, and the node corrects it itself.
     let mut system = context.system.subscribe();
     system.wait_for(|system| system.nodes[&context.node].addresses == addresses).await.expect("goes on");
     assert!(context.system().epoch > before.epoch);
 
     let other =
-        admit(context, InstanceId(instance.0 + 1), context.node, addresses.clone(), Shown::default()).await;
-    assert!(matches!(other, Answer::Refused(_)), "{other:?}");
+        admit(context, InstanceId(instance.0 + 1), context.node, addresses.clone(), JoinCredentials::default()).await;
+    assert!(matches!(other, BootstrapResponse::Refused(_)), "{other:?}");
     node.shutdown().await;
 }

@@ -188,7 +188,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
         http: reachable(&config.node.advertise, &*http)?,
     };
 
-    let owed_lease = Duration::from_millis(storage.record_lease(config.raft.election_max_ms)?);
+    let vote_delay = Duration::from_millis(storage.record_lease(config.raft.election_max_ms)?);
     let identity = *storage.identity();
     let seeds = normalize(&config.node.seeds);
     let join_handler = Arc::new(JoinHandler::default());
@@ -213,9 +213,9 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
             calls_in_flight: config.peer.calls_in_flight as usize,
             bytes_in_flight: config.peer.bytes_in_flight as usize,
             transport: config.peer.transport,
-            ask: Arc::new(move |ask| {
+            bootstrap_handler: Arc::new(move |request| {
                 let (join_handler, seeds) = (join_handler.clone(), seeds.clone());
-                Box::pin(async move { join_handler.answer(identity, seeds, ask).await })
+                Box::pin(async move { join_handler.answer(identity, seeds, request).await })
             }),
         })
         .await?
@@ -230,7 +230,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
         status: options.status,
         config,
         memory_bytes,
-        owed_lease,
+        vote_delay,
         storage,
         seeds,
         addresses,
@@ -380,7 +380,7 @@ impl RunningNode {
             let _ = protocol.await;
         }
         self.parts.end().await;
-        if self.context.time.started.elapsed() > self.context.replicas.owed_lease
+        if self.context.time.started.elapsed() > self.context.replicas.vote_delay
             && let Err(error) = self.storage.shorten_recorded_lease(self.context.config.raft.election_max_ms)
         {
             tracing::warn!(%error, "cannot record the lease duration; the next start will wait for leases that have already expired");

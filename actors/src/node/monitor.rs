@@ -23,7 +23,7 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
         let stalled = stalls.observe(context.time.uptime_ms(), waiting_groups(&context));
         let ids: Vec<PartitionId> = stalled.iter().copied().collect();
         if context.replicas.health.set_stalled(stalled) {
-            sweep.hurry();
+            sweep.expedite();
             context.actors.notify_router(RouterMessage::Publish);
             if !ids.is_empty() {
                 tracing::warn!(partitions = names(&ids), "replication is stalled");

@@ -365,16 +365,16 @@ async fn watch_map(context: Arc<NodeContext>) {
 
 /// Forwards the gossip in the peers' heartbeats to the router.
 async fn watch_gossip(context: Arc<NodeContext>) {
-    let mut heard = context.hub.heard();
+    let mut peer_gossip = context.hub.peer_gossip();
     loop {
-        let news = Arc::new(heard.borrow_and_update().clone());
+        let news = Arc::new(peer_gossip.borrow_and_update().clone());
         // The router reads the gossip of all peers each time, so a large cluster collects changes for longer.
         let pause = Duration::from_millis(news.len() as u64 / 8 * 16);
         context.actors.notify_router(RouterMessage::Heard(news));
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
-        if heard.changed().await.is_err() {
+        if peer_gossip.changed().await.is_err() {
             return;
         }
     }

@@ -62,7 +62,7 @@ pub(super) struct Starting {
     pub(super) config: Arc<Config>,
     pub(super) memory_bytes: Option<u64>,
     pub(super) available_bytes: Option<u64>,
-    pub(super) owed_lease: Duration,
+    pub(super) vote_delay: Duration,
     pub(super) storage: Storage,
     pub(super) seeds: Vec<String>,
     pub(super) addresses: Addresses,
@@ -160,7 +160,7 @@ impl Starting {
                 turns,
                 changing: Mutex::default(),
                 health: ReplicaHealth::default(),
-                owed_lease: self.owed_lease,
+                vote_delay: self.vote_delay,
                 snapshot_throttle: SnapshotThrottle::new(),
                 fetch_turn: Semaphore::new(1),
             },
@@ -363,7 +363,7 @@ impl StartView {
         let belongs_to = identity.rejoins.or(identity.cluster);
         let formed = match (identity.node, seeds.is_empty()) {
             // It stopped while founding the cluster. It may have voted already, so it keeps its ID.
-            (Some(me), _) if belongs_to.is_none() && storage.knows_system_group() => {
+            (Some(me), _) if belongs_to.is_none() && storage.has_system_log() => {
                 let mut nodes = founders(seeds);
                 nodes.insert(me, NodeInfo { instance, addresses: own, removed: false });
                 Formed::Founder { me, nodes }

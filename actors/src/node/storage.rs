@@ -189,7 +189,7 @@ impl Storage {
     }
 
     /// Whether the system group's log holds anything.
-    pub(super) fn knows_system_group(&self) -> bool {
+    pub(super) fn has_system_log(&self) -> bool {
         self.recovered.contains_key(&PartitionId::SYSTEM)
     }
 

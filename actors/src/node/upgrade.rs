@@ -42,10 +42,10 @@ pub(super) async fn finalize_if_outdated(context: &NodeContext) {
 
 /// Finalizes the upgrade of a cluster of one node. Call it once the node has caught up with the system group. With a full disk it
 /// is left to the operator or the next start.
-pub(super) async fn finalize_if_alone(context: &NodeContext) {
+pub(super) async fn finalize_single_node(context: &NodeContext) {
     let version = ClusterVersion::CURRENT;
-    let is_alone = || context.system().members().map(|(node, _)| node).eq([context.node]);
-    while context.cluster_version() < version && is_alone() && context.log_write_error().is_none() {
+    let is_single_node = || context.system().members().map(|(node, _)| node).eq([context.node]);
+    while context.cluster_version() < version && is_single_node() && context.log_write_error().is_none() {
         if let Err(error) = context.lifecycle.version_fence.raise(version).await {
             return tracing::warn!(%error, "the upgrade is not finalized");
         }

@@ -99,7 +99,7 @@ impl Partition {
         let idle = self.audit.agreed == Some(self.state(|state| state.applied()));
         let due = self.audit.ticks >= if idle { TICKS_PER_IDLE_ROUND } else { TICKS_PER_ROUND };
         match self.led_voters() {
-            Some(voters) if due => self.ask_replicas(voters),
+            Some(voters) if due => self.request_digests(voters),
             Some(_) => {}
             None => {
                 // The current leader does its own checks.
@@ -123,10 +123,10 @@ impl Partition {
     }
 
     /// Handles a replica's report that its own state is incorrect.
-    pub(super) fn handle_doubt(&mut self, by: NodeId) {
+    pub(super) fn handle_divergence_report(&mut self, by: NodeId) {
         tracing::debug!(partition = %self.id, %by, "a replica asks to be looked at");
         if let Some(voters) = self.led_voters() {
-            self.ask_replicas(voters);
+            self.request_digests(voters);
         }
     }
 
@@ -153,7 +153,7 @@ impl Partition {
         tracing::error!(partition = %self.id, %error, "a replica's data on disk is corrupt");
         self.raise_own(Fault::Damaged);
         match self.led_voters() {
-            Some(voters) => self.ask_replicas(voters),
+            Some(voters) => self.request_digests(voters),
             None => self.notify_leader(),
         }
     }
@@ -186,7 +186,7 @@ impl Partition {
     }
 
     /// Starts a round, unless one is in progress.
-    fn ask_replicas(&mut self, voters: Vec<NodeId>) {
+    fn request_digests(&mut self, voters: Vec<NodeId>) {
         if self.audit.asking {
             return;
         }
@@ -219,11 +219,11 @@ impl Partition {
             Verdict::Wrong { replicas, lenders } => (replicas, lenders),
             Verdict::Undecided { digests } => return self.undecided(index, &digests),
         };
-        let is_wrong = |node: NodeId| wrong.iter().any(|&(other, _)| other == node);
+        let reports_divergence = |node: NodeId| wrong.iter().any(|&(other, _)| other == node);
         self.context.stats.alarms.end_all(self.id, |about| match about {
             About::Own => false,
             About::Replica(node) => {
-                !voters.contains(&node) || !is_wrong(node) && reports.iter().any(|report| report.node == node)
+                !voters.contains(&node) || !reports_divergence(node) && reports.iter().any(|report| report.node == node)
             }
             About::All => true,
         });
@@ -318,9 +318,9 @@ async fn notify(
 }
 
 /// Whether a node's replica of a partition reports itself as unsound.
-pub(crate) async fn is_wrong(context: &NodeContext, id: PartitionId, node: NodeId, within: Duration) -> bool {
-    let ask = DigestCall { at: None };
-    let make = |reply| PartitionMessage::Digest(ask, reply);
+pub(crate) async fn reports_divergence(context: &NodeContext, id: PartitionId, node: NodeId, within: Duration) -> bool {
+    let digest_call = DigestCall { at: None };
+    let make = |reply| PartitionMessage::Digest(digest_call, reply);
     let answer: Result<DigestReply, _> = context.hub.call(node, &id.to_string(), within, 64, make).await;
     answer.is_ok_and(|answer| !answer.sound)
 }

@@ -45,7 +45,7 @@ pub(crate) async fn begin_group(
     let timing = &context.config.raft;
     // A replica that has voted or followed before has forgotten the leases it granted, possibly under different settings.
     let votes_from =
-        if is_pristine { Duration::ZERO } else { context.time.now() + context.replicas.owed_lease };
+        if is_pristine { Duration::ZERO } else { context.time.now() + context.replicas.vote_delay };
     let options = Options {
         me: context.node,
         lease: context.lease(),

@@ -150,7 +150,7 @@ impl Partition {
     }
 
     /// Sets how much history the state keeps in memory, and which keyspaces are pinned.
-    pub(super) fn tend_cache(&mut self) {
+    pub(super) fn configure_cache(&mut self) {
         let now = self.context.turn_now(self.id);
         let recent = Timestamp::from_millis(now.clock_ms.saturating_sub(HOT_HISTORY_MS));
         let snapshot = now.oldest_snapshot.filter(|at| at.millis() + HOT_SNAPSHOT_MS_MAX >= now.clock_ms);
@@ -202,7 +202,7 @@ impl Partition {
     /// A checkpoint has added a run, so more can leave memory.
     pub(super) fn flushed(&mut self) {
         self.cache.not_before = None;
-        self.tend_cache();
+        self.configure_cache();
         if !self.is_collecting {
             self.collect();
         }
@@ -220,7 +220,7 @@ impl Partition {
             return;
         }
         self.cache.evicting = Some(Eviction { bytes, passes: 0, since: Instant::now() });
-        self.tend_cache();
+        self.configure_cache();
         if !self.is_collecting {
             self.collect();
         }

@@ -335,11 +335,11 @@ async fn write(
     replica: &ReplicaState,
 ) -> io::Result<()> {
     let started = Instant::now();
-    let Some(begun) = ask_step(actor, CheckpointStep::Begin).await? else { return Ok(()) };
+    let Some(begun) = call_step(actor, CheckpointStep::Begin).await? else { return Ok(()) };
     let run = begun.run;
     let committed = flush_and_commit(context, id, actor, replica, begun).await;
     let is_committed = committed.is_ok();
-    ask_step(actor, |reply| CheckpointStep::End(run, is_committed, reply)).await?;
+    call_step(actor, |reply| CheckpointStep::End(run, is_committed, reply)).await?;
     committed?;
     context.stats.gauges.checkpointed(started.elapsed());
     Ok(())
@@ -363,7 +363,7 @@ async fn flush_and_commit(
     let mut output = context.disk.runs.create(Tier::Warm);
     loop {
         let entries;
-        (flush, entries) = ask_step(actor, |reply| CheckpointStep::Entries(run, flush, reply)).await?;
+        (flush, entries) = call_step(actor, |reply| CheckpointStep::Entries(run, flush, reply)).await?;
         let Some(entries) = entries else { break };
         let large = entries.entries().map(|entry| entry.bytes()).filter(|&bytes| bytes >= LARGE_BYTES).sum();
         output = context
@@ -403,14 +403,14 @@ async fn flush_and_commit(
     Ok(())
 }
 
-async fn ask_step<T: Send + 'static>(
+async fn call_step<T: Send + 'static>(
     actor: &ActorRef<PartitionMessage>,
     make: impl FnOnce(ractor::RpcReplyPort<T>) -> CheckpointStep,
 ) -> io::Result<T> {
-    ask(actor, |reply| LocalPartition::CheckpointStep(make(reply))).await
+    call_actor(actor, |reply| LocalPartition::CheckpointStep(make(reply))).await
 }
 
-async fn ask<T: Send + 'static>(
+async fn call_actor<T: Send + 'static>(
     actor: &ActorRef<PartitionMessage>,
     make: impl FnOnce(ractor::RpcReplyPort<T>) -> LocalPartition,
 ) -> io::Result<T> {

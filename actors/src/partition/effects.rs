@@ -128,7 +128,7 @@ impl Partition {
             self.send(to, message);
         }
         if let Some(stamps) = effects.stamps {
-            self.ask_for_timestamps(stamps);
+            self.request_timestamps(stamps);
         }
         for push in effects.pushes {
             self.push(push);
@@ -230,7 +230,7 @@ impl Partition {
         }
     }
 
-    fn ask_for_timestamps(&mut self, Stamps { batch, count }: Stamps) {
+    fn request_timestamps(&mut self, Stamps { batch, count }: Stamps) {
         let mut request =
             TimestampRequest(Some((self.context.replicas.turns.clone(), self.input_queue.clone(), batch)));
         let sink: GrantSink = Box::new(move |first| request.complete(first));

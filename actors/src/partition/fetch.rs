@@ -12,7 +12,7 @@ use super::checkpoint::write_whole;
 use super::{Partition, ReplicaState, manifest};
 use crate::context::{Checkpointed, NodeContext};
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage, Written};
-use crate::mailboxes::{Opened, TransferAnswer, TransferCall};
+use crate::mailboxes::{Opened, TransferResponse, TransferCall};
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -156,11 +156,11 @@ impl Partition {
         let replayed = read_entries(&self.replica, self.id, at.id.index + 1..=applied, &members)?;
         let effects = self.core(|core| core.install(&at, state, replayed))?;
         self.execute_effects(effects);
-        self.tend_cache();
+        self.configure_cache();
         if is_base {
             tracing::info!(partition = %self.id, runs = self.replica.checkpointed_runs().map_or(0, |base| base.runs.len()), "replica started from shared runs");
             // It starts the warm-up.
-            self.take(Input::Tend);
+            self.take(Input::Housekeeping);
         } else if restarts_log {
             tracing::info!(partition = %self.id, index = at.id.index, %from, "snapshot installed");
             self.context.stats.gauges.snapshot_installed(self.id);
@@ -222,8 +222,8 @@ pub(super) async fn pull_runs(
 ) -> Result<(Manifest, Vec<StoredRun>), String> {
     let (turn, has_other_offer) = (context.replicas.fetch_turn.acquire().await.ok(), AtomicBool::new(true));
     let mut receiver = Receiver { context, id, from, turn, has_other_offer: &has_other_offer };
-    let TransferAnswer::Runs(opened, mut manifest) =
-        receiver.ask(TransferCall::Open { by: context.node }).await?
+    let TransferResponse::Runs(opened, mut manifest) =
+        receiver.call_sender(TransferCall::Open { by: context.node }).await?
     else {
         return Err("unexpected response".into());
     };
@@ -231,7 +231,7 @@ pub(super) async fn pull_runs(
         true => receiver.copy_runs(opened.loan, &mut manifest).await,
         false => Err(format!("the checkpoint of {id} on {from} lacks versions")),
     };
-    let _ = receiver.ask(TransferCall::Close { loan: opened.loan }).await;
+    let _ = receiver.call_sender(TransferCall::Close { loan: opened.loan }).await;
     Ok((manifest, runs?))
 }
 
@@ -247,13 +247,13 @@ struct Receiver<'a> {
 
 impl Receiver<'_> {
     async fn fetch(&mut self) -> Result<Fetched, String> {
-        let (loan, fetched) = match self.ask(TransferCall::Open { by: self.context.node }).await? {
-            TransferAnswer::Opened(opened) => (opened.loan, self.fetch_versions(*opened).await),
-            TransferAnswer::Runs(opened, manifest) => (opened.loan, self.fetch_runs(*opened, manifest).await),
+        let (loan, fetched) = match self.call_sender(TransferCall::Open { by: self.context.node }).await? {
+            TransferResponse::Opened(opened) => (opened.loan, self.fetch_versions(*opened).await),
+            TransferResponse::Runs(opened, manifest) => (opened.loan, self.fetch_runs(*opened, manifest).await),
             _ => return Err("unexpected response".into()),
         };
         // A transfer that is not closed times out.
-        let _ = self.ask(TransferCall::Close { loan }).await;
+        let _ = self.call_sender(TransferCall::Close { loan }).await;
         fetched
     }
 
@@ -296,8 +296,8 @@ impl Receiver<'_> {
             if let Some(full) = self.context.log_write_error().or_else(|| self.context.no_disk_space()) {
                 return Err(full.message);
             }
-            let answer = self.ask(TransferCall::Versions { loan, run, after }).await?;
-            let TransferAnswer::Versions { versions, rest_ms } = answer else {
+            let answer = self.call_sender(TransferCall::Versions { loan, run, after }).await?;
+            let TransferResponse::Versions { versions, rest_ms } = answer else {
                 return Err("unexpected response".into());
             };
             let Some(last) = versions.last() else { break };
@@ -335,8 +335,8 @@ impl Receiver<'_> {
             if let Some(full) = self.context.log_write_error().or_else(|| self.context.no_disk_space()) {
                 return Err(full.message);
             }
-            let answer = self.ask(TransferCall::Blocks { loan, run, from }).await?;
-            let TransferAnswer::Blocks { blocks, rest_ms } = answer else {
+            let answer = self.call_sender(TransferCall::Blocks { loan, run, from }).await?;
+            let TransferResponse::Blocks { blocks, rest_ms } = answer else {
                 return Err("unexpected response".into());
             };
             let rest = tokio::time::sleep(Duration::from_millis(rest_ms));
@@ -354,8 +354,8 @@ impl Receiver<'_> {
         let mut restore = PartitionState::restore_from_snapshot(header);
         let mut after = None;
         let received = loop {
-            match self.ask(TransferCall::Chunk { loan, after: after.take() }).await {
-                Ok(TransferAnswer::Chunk { mut versions, resume, rest_ms }) => {
+            match self.call_sender(TransferCall::Chunk { loan, after: after.take() }).await {
+                Ok(TransferResponse::Chunk { mut versions, resume, rest_ms }) => {
                     if resume.is_none() && is_planted(Planted::SnapshotWithoutLast) {
                         versions.pop();
                     }
@@ -376,14 +376,14 @@ impl Receiver<'_> {
     }
 
     /// Sends a request to the sender, and retries if the link breaks.
-    async fn ask(&mut self, call: TransferCall) -> Result<TransferAnswer, String> {
+    async fn call_sender(&mut self, call: TransferCall) -> Result<TransferResponse, String> {
         let began = Instant::now();
         let mut timeout = FIRST_TIMEOUT;
         let mut is_resumed = false;
         loop {
             let call = call.clone();
             let make = |reply| PartitionMessage::Lend(call, reply);
-            let answer: Result<Result<TransferAnswer, String>, RpcError> =
+            let answer: Result<Result<TransferResponse, String>, RpcError> =
                 self.context.hub.call(self.from, &self.id.to_string(), timeout, 256, make).await;
             let waited = began.elapsed();
             match answer {

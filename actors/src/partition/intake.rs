@@ -3,7 +3,7 @@
 
 use super::{ReplicaState, trace};
 use crate::context::{NodeContext, Rejection};
-use crate::mailboxes::{Answer, Port, WaitingCaller, ends_at};
+use crate::mailboxes::{LeaderResponse, Port, WaitingCaller, ends_at};
 use crate::mailboxes::{LockCall, PartitionMessage, PeerCall, ScanCall};
 use std::sync::Arc;
 use tracing::Span;
@@ -14,8 +14,8 @@ use trandb_replica::Input;
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// The keys of a get, and the entries of a scan, that are read without a turn. Later messages of the same peer wait meanwhile.
-const KEYS_AT_ONCE_MAX: usize = 16;
-const ENTRIES_AT_ONCE_MAX: u32 = 256;
+const INLINE_KEYS_MAX: usize = 16;
+const INLINE_ENTRIES_MAX: u32 = 256;
 
 /// Hands a message to this node's replica of a partition. False, and the message is dropped, if the partition's actor does not run.
 pub(crate) fn deliver(
@@ -37,23 +37,23 @@ pub(crate) fn deliver(
             }
             let keys = call.ops.iter().map(KeyOp::key);
             if let Some(error) = misrouted(context, id, replica, Some(call.epoch), keys) {
-                reply.send(Answer::Elsewhere(error));
+                reply.send(LeaderResponse::Elsewhere(error));
                 return true;
             }
-            if !is_write && call.ops.len() <= KEYS_AT_ONCE_MAX {
+            if !is_write && call.ops.len() <= INLINE_KEYS_MAX {
                 let (now, lease) = (context.time.now(), context.granted_lease());
                 if let Some(results) =
-                    replica.core_now(|core| core.read_at_once(&call.ops, now, lease)).flatten()
+                    replica.core_now(|core| core.read_inline(&call.ops, now, lease)).flatten()
                 {
                     drop(span("partition read", call.trace.as_ref()));
-                    reply.send(Answer::Done(results));
+                    reply.send(LeaderResponse::Done(results));
                     return true;
                 }
             }
             let refused = match admit(context, id, replica, &call.ops) {
                 Some(Rejection { error, is_transient: true }) => {
                     // The caller repeats the call.
-                    reply.send(Answer::Failed(error));
+                    reply.send(LeaderResponse::Failed(error));
                     return true;
                 }
                 rejection => rejection.map(|rejection| rejection.error),
@@ -64,17 +64,17 @@ pub(crate) fn deliver(
         }
         PartitionMessage::Scan(ScanCall { scan, epoch, trace }, reply) => {
             if let Some(error) = misrouted_scan(context, id, replica, epoch, &scan) {
-                reply.send(Answer::Elsewhere(error));
+                reply.send(LeaderResponse::Elsewhere(error));
                 return true;
             }
             replica.load().read(1, Some(&scan.start));
             let span = span("partition scan", trace.as_ref());
-            if scan.limit <= ENTRIES_AT_ONCE_MAX {
+            if scan.limit <= INLINE_ENTRIES_MAX {
                 let (now, lease) = (context.time.now(), context.granted_lease());
                 let page = replica.core_now(|core| core.state_for_scan(&scan, now, lease)?.scan(&scan));
                 if let Some(page) = page.flatten() {
                     drop(span);
-                    reply.send(Answer::Done(page));
+                    reply.send(LeaderResponse::Done(page));
                     return true;
                 }
             }
@@ -101,7 +101,7 @@ pub(crate) fn deliver(
         }
         PartitionMessage::Txn(call, reply) => {
             if let Some(error) = misrouted(context, id, replica, None, call.step.keys()) {
-                reply.send(Answer::Elsewhere(error));
+                reply.send(LeaderResponse::Elsewhere(error));
                 return true;
             }
             let (_, applied) = ends_at(&call.step);
@@ -113,8 +113,8 @@ pub(crate) fn deliver(
             let step = Arc::unwrap_or_clone(call.step);
             Input::Step { step, caller: WaitingCaller::new(Port::Step(reply, applied), span) }
         }
-        PartitionMessage::Lock(LockCall { txn, ask }, reply) => {
-            Input::Lock { txn, ask, caller: WaitingCaller::new(Port::Lock(reply), Span::none()) }
+        PartitionMessage::Lock(LockCall { txn, ask: operation }, reply) => {
+            Input::Lock { txn, operation, caller: WaitingCaller::new(Port::Lock(reply), Span::none()) }
         }
         PartitionMessage::Peer(PeerCall { from, message }, reply) => {
             reply.send(());

@@ -1,7 +1,7 @@
 //! Tests of requests that were routed with a different partition map than the node's.
 
 use super::deliver;
-use crate::mailboxes::{Answer, Execute, PartitionMessage};
+use crate::mailboxes::{LeaderResponse, Execute, PartitionMessage};
 use crate::testing::{self, write};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -27,18 +27,18 @@ async fn misrouted_key_is_refused_for_older_and_newer_maps() {
             assert!(deliver(&context, partition, &context.replicas.get(partition).unwrap(), message));
             match answer.await.unwrap() {
                 // It has just been elected, and must apply an entry of its own first.
-                Answer::NotLeader { .. } => tokio::task::yield_now().await,
+                LeaderResponse::NotLeader { .. } => tokio::task::yield_now().await,
                 answer => return answer,
             }
         }
     };
     for epoch in [Epoch(0), table.epoch(), Epoch(table.epoch().0 + 1)] {
         let answer = ask(home, epoch).await;
-        assert!(matches!(&answer, Answer::Done(results) if results[0].is_ok()), "{epoch}: {answer:?}");
+        assert!(matches!(&answer, LeaderResponse::Done(results) if results[0].is_ok()), "{epoch}: {answer:?}");
     }
     let elsewhere = table.partitions().find(|&id| id != home).unwrap();
     for epoch in [Epoch(0), Epoch(table.epoch().0 + 1)] {
-        let Answer::Elsewhere(error) = ask(elsewhere, epoch).await else { panic!("it was taken") };
+        let LeaderResponse::Elsewhere(error) = ask(elsewhere, epoch).await else { panic!("it was taken") };
         assert_eq!(error.code, ErrorCode::Unavailable);
         assert!(error.message.contains("does not hold the key"), "{error}");
     }

@@ -95,7 +95,7 @@ impl Partition {
         let mut policy = Policy {
             floor: last.header.gc_floor,
             cold_before_ms: cold_after_ms.map(|after_ms| now_ms.saturating_sub(after_ms)),
-            room_bytes: self.context.disk.load.merge_room(),
+            free_disk_bytes: self.context.disk.load.merge_space_bytes(),
         };
         while let Some(plan) = self.plan_merge(&policy, &last, now_ms) {
             let strategy = if self.merges.leveled.is_some() { "leveled" } else { "size-tiered" };
@@ -110,7 +110,7 @@ impl Partition {
                 .disk
                 .load
                 .reserve_merge(inputs().map(|run| run.stored_bytes).sum::<u64>().min(live_bytes));
-            policy.room_bytes = context.disk.load.merge_room();
+            policy.free_disk_bytes = context.disk.load.merge_space_bytes();
             let task = MergeTask { context, id: self.id, replica, me, ids, _space };
             tokio::spawn(task.run(last.clone(), plan));
         }

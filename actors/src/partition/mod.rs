@@ -30,7 +30,7 @@ mod slot;
 mod ticks;
 mod trace;
 
-pub(crate) use audit::is_wrong;
+pub(crate) use audit::reports_divergence;
 pub(crate) use base::base_progress;
 pub(crate) use begin::{FOUNDING, begin_group};
 pub(crate) use checkpoint::checkpoint_now;
@@ -143,7 +143,7 @@ impl Actor for PartitionActor {
             elapsed_ms = started.elapsed().as_millis() as u64, "partition loaded");
         let history_ms = context.history_ms_after(id, u64::MAX);
         let mut core = Replica::new(id, context.node, group, state, history_ms);
-        core.is_watched = witness::is_heard();
+        core.is_watched = witness::is_enabled();
         let campaign_term = core.group().term();
         replica.set_core(Some(core));
         audit::loaded(&context.stats, id);
@@ -185,10 +185,10 @@ impl Actor for PartitionActor {
     ) -> Result<(), ActorProcessingErr> {
         partition.build_base();
         partition.plan_tick();
-        partition.tend_cache();
+        partition.configure_cache();
         if !partition.state(|state| state.is_all_in_memory()) {
             // It starts the warm-up.
-            partition.take(Input::Tend);
+            partition.take(Input::Housekeeping);
         }
         partition.request_turn();
         Ok(())
@@ -213,7 +213,7 @@ impl Actor for PartitionActor {
                 reply.send(DigestReply { applied, digest, sound: partition.is_sound() });
             }
             PartitionMessage::Doubt(by, reply) => {
-                partition.handle_doubt(by);
+                partition.handle_divergence_report(by);
                 reply.send(());
             }
             PartitionMessage::Suspect(call, reply) => {
@@ -326,11 +326,11 @@ impl Partition {
         self.update_history_ms();
         self.flush_bytes = self.context.flush_bytes();
         self.replica.load().set_split_rate(self.context.system().layout.settings.get(SPLIT_RATE));
-        self.tend_cache();
+        self.configure_cache();
         if !self.is_collecting {
             self.collect();
         }
-        self.take(Input::Tend);
+        self.take(Input::Housekeeping);
         self.update_gauges();
         self.end_idle_transfers();
         self.audit();

@@ -5,7 +5,7 @@
 
 use super::Partition;
 use crate::context::Checkpointed;
-use crate::mailboxes::{LocalPartition, Opened, PartitionMessage, TransferAnswer, TransferCall};
+use crate::mailboxes::{LocalPartition, Opened, PartitionMessage, TransferResponse, TransferCall};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long the entries after a snapshot are kept for its receiver, which has to install it first.
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
-type TransferReply = Reply<Result<TransferAnswer, String>>;
+type TransferReply = Reply<Result<TransferResponse, String>>;
 
 /// A part of a run.
 enum Part {
@@ -111,7 +111,7 @@ impl Partition {
                     self.context.replicas.snapshot_throttle.ended(transfer.sending);
                     self.transfers.closed.push_back((Instant::now(), transfer.index));
                 }
-                reply.send(Ok(TransferAnswer::Closed));
+                reply.send(Ok(TransferResponse::Closed));
             }
         }
     }
@@ -133,7 +133,7 @@ impl Partition {
         }
     }
 
-    fn open_transfer(&mut self, by: NodeId) -> Result<TransferAnswer, String> {
+    fn open_transfer(&mut self, by: NodeId) -> Result<TransferResponse, String> {
         if !self.is_sound() || self.core(|core| core.is_replaying()) {
             return Err(format!("{} on {} has itself diverged", self.id, self.context.node));
         }
@@ -156,8 +156,8 @@ impl Partition {
         let sending = if self.is_move_to(by) { sending.for_move() } else { sending };
         let opened = Box::new(Opened { loan, header, at });
         let answer = match &runs {
-            Some(last) => TransferAnswer::Runs(opened, last.manifest.clone()),
-            None => TransferAnswer::Opened(opened),
+            Some(last) => TransferResponse::Runs(opened, last.manifest.clone()),
+            None => TransferResponse::Opened(opened),
         };
         self.transfers.open.insert(loan, Transfer { by, index, runs, used: Instant::now(), sending });
         Ok(answer)
@@ -180,7 +180,7 @@ impl Partition {
         Ok(open)
     }
 
-    fn next_versions(&mut self, loan: u64, after: Option<&SnapshotCursor>) -> Result<TransferAnswer, String> {
+    fn next_versions(&mut self, loan: u64, after: Option<&SnapshotCursor>) -> Result<TransferResponse, String> {
         let &Transfer { index, sending, runs: None, .. } = self.use_transfer(loan)? else {
             return Err("the snapshot consists of runs".into());
         };
@@ -188,7 +188,7 @@ impl Partition {
         let bytes: usize = versions.iter().map(StoredVersion::weight).sum();
         count_sent(self.id, bytes);
         let rest_ms = self.context.replicas.snapshot_throttle.sent(sending, bytes).as_millis() as u64;
-        Ok(TransferAnswer::Chunk { versions, resume, rest_ms })
+        Ok(TransferResponse::Chunk { versions, resume, rest_ms })
     }
 
     /// Reads a part of a run on a reader thread, and sends it. `read` gets the size of the part.
@@ -230,8 +230,8 @@ impl Partition {
             let cost = sending.cost_of_blocks(bytes as u64) as usize;
             let rest_ms = context.replicas.snapshot_throttle.sent(sending, cost).as_millis() as u64;
             reply.send(Ok(match part {
-                Part::Blocks(blocks) => TransferAnswer::Blocks { blocks, rest_ms },
-                Part::Versions(versions) => TransferAnswer::Versions { versions, rest_ms },
+                Part::Blocks(blocks) => TransferResponse::Blocks { blocks, rest_ms },
+                Part::Versions(versions) => TransferResponse::Versions { versions, rest_ms },
             }));
         });
     }

@@ -2,7 +2,7 @@
 
 use crate::admin::ClusterAdmin;
 use crate::mailboxes::PartitionMessage;
-use crate::mailboxes::{DigestCall, DigestReply, Opened, TransferAnswer, TransferCall};
+use crate::mailboxes::{DigestCall, DigestReply, Opened, TransferResponse, TransferCall};
 use crate::node::RunningNode;
 use crate::status::StatusReader;
 use crate::testing;
@@ -35,7 +35,7 @@ async fn started() -> (RunningNode, ActorRef<PartitionMessage>) {
     (node, actor)
 }
 
-async fn ask(actor: &ActorRef<PartitionMessage>, call: TransferCall) -> Result<TransferAnswer, String> {
+async fn ask(actor: &ActorRef<PartitionMessage>, call: TransferCall) -> Result<TransferResponse, String> {
     let make = |port| PartitionMessage::Lend(call, Reply::Local(port));
     match actor.call(make, Some(Duration::from_secs(20))).await.unwrap() {
         CallResult::Success(answer) => answer,
@@ -45,7 +45,7 @@ async fn ask(actor: &ActorRef<PartitionMessage>, call: TransferCall) -> Result<T
 
 async fn open(actor: &ActorRef<PartitionMessage>, by: u64) -> Result<(Opened, Manifest), String> {
     match ask(actor, TransferCall::Open { by: NodeId(by) }).await? {
-        TransferAnswer::Runs(opened, manifest) => Ok((*opened, manifest)),
+        TransferResponse::Runs(opened, manifest) => Ok((*opened, manifest)),
         other => panic!("{other:?}"),
     }
 }
@@ -74,7 +74,7 @@ async fn snapshot_is_complete_and_transfers_are_limited() {
         let mut copy = node.kv().context.disk.runs.copy(info.summary);
         while let Some(from) = copy.next_block() {
             let answer = ask(&actor, TransferCall::Blocks { loan: second.loan, run, from }).await.unwrap();
-            let TransferAnswer::Blocks { blocks, .. } = answer else { panic!("{answer:?}") };
+            let TransferResponse::Blocks { blocks, .. } = answer else { panic!("{answer:?}") };
             blocks.iter().for_each(|block| copy.append(block).unwrap());
         }
         runs.push(copy.finish().unwrap().1.run().clone());

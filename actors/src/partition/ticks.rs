@@ -58,12 +58,12 @@ impl Partition {
         }
         self.context.stats.gauges.ticked();
         let history_ms = self.history_ms;
-        self.tend_sleep();
+        self.update_sleep();
         self.tick();
         if self.history_ms == history_ms { self.plan_tick() } else { self.tick_after(TICK) }
     }
 
-    fn tend_sleep(&mut self) {
+    fn update_sleep(&mut self) {
         let (context, reads) = (&self.context, self.replica.load().now().reads);
         let after_ms = context.config.raft.sleep_after_ms;
         let idleness = Idleness {
@@ -72,7 +72,7 @@ impl Partition {
             election_spread: ELECTION_SPREAD_PER_REPLICA * context.replicas.local.load().len() as u32,
         };
         self.core(|core| {
-            core.group_mut().tend_sleep(context.time.now(), idleness, |node| context.is_node_up(node))
+            core.group_mut().update_sleep(context.time.now(), idleness, |node| context.is_node_up(node))
         });
     }
 
@@ -113,13 +113,13 @@ impl Partition {
             return Duration::ZERO;
         }
         let now = self.context.turn_now(self.id);
-        let (tend_within, applied) = self.core(|core| (core.tend_within(&now), core.applied().id.index));
+        let (housekeeping_delay, applied) = self.core(|core| (core.housekeeping_delay(&now), core.applied().id.index));
         // The gauges and the router are behind.
         if applied != self.seen.applied {
             return Duration::ZERO;
         }
         let interval = Duration::from_millis(self.context.config.storage.checkpoint_interval_ms);
-        tend_within.min(self.checkpoint.check_within(applied, interval))
+        housekeeping_delay.min(self.checkpoint.check_within(applied, interval))
     }
 
     /// Publishes whether the group sleeps, after a turn.

@@ -2,7 +2,7 @@
 
 use crate::context::{LocalReplicas, NodeContext};
 use crate::mailboxes::{LocalPartition, PartitionMessage, SystemMessage};
-use crate::partition::is_wrong;
+use crate::partition::reports_divergence;
 use ractor::RpcReplyPort;
 use ractor::rpc::CallResult;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,7 @@ impl NodeContext {
     }
 }
 
-async fn ask_group(
+async fn call_group(
     replicas: &LocalReplicas,
     id: PartitionId,
     within: Duration,
@@ -73,7 +73,7 @@ async fn ask_group(
 
 async fn change(context: &NodeContext, id: PartitionId, members: Members) -> Result<(), String> {
     let again = members.clone();
-    ask_group(
+    call_group(
         &context.replicas,
         id,
         CHANGE_MAX,
@@ -89,7 +89,7 @@ pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId
     if context.steps_aside(to, id) {
         return Err(format!("{to} is unfit to lead"));
     }
-    if !id.is_system() && is_wrong(context, id, to, HAND_OVER_MAX).await {
+    if !id.is_system() && reports_divergence(context, id, to, HAND_OVER_MAX).await {
         return Err(format!("the replica on {to} has diverged and is being rebuilt"));
     }
     let behind = progress.last.saturating_sub(progress.matched.get(&to).copied().unwrap_or(0));
@@ -98,7 +98,7 @@ pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId
         return Err(format!("{to} is {behind} entries behind"));
     }
     tracing::debug!(partition = %id, %to, "leadership transfer begins");
-    ask_group(
+    call_group(
         &context.replicas,
         id,
         HAND_OVER_MAX,

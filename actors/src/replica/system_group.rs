@@ -136,7 +136,7 @@ impl System {
                 }
             }
             SystemMessage::Peer(from, message) => {
-                self.group(|group| group.hear(now, from, message));
+                self.group(|group| group.receive(now, from, message));
                 self.complete_announcement();
             }
             SystemMessage::Synced(number) => self.group(|group| group.synced(number)),
@@ -148,7 +148,7 @@ impl System {
                     });
                 });
             }
-            SystemMessage::PeerFound(node) => self.group(|group| group.peer_found(now, node)),
+            SystemMessage::PeerFound(node) => self.group(|group| group.peer_reconnected(now, node)),
             SystemMessage::HandOver(to, reply) => self.begin_hand_over(to, now, reply),
             SystemMessage::ChangeMembers(members, reply) => {
                 match self.group(|group| group.change_members(&members).map(|id| (id, group.applied()))) {
@@ -250,7 +250,7 @@ impl System {
     fn complete_announcement(&mut self) {
         if self.partly_announced.is_some_and(|index| !self.is_replicating(index)) {
             self.partly_announced = None;
-            self.group(Group::ask_majority);
+            self.group(Group::confirm_leadership);
         }
     }
 
@@ -314,7 +314,7 @@ impl System {
             self.group(|group| (group.leads(), !group.leads() && group.leader().is_some()));
         let Some((_, reply)) = self.hand_over.take_if(|(until, _)| is_over || now >= *until) else { return };
         let outcome = if leads {
-            self.group(Group::keep_leading);
+            self.group(Group::abort_transfer);
             Err(format!("no replica took over leadership within {HAND_OVER_MAX:?}"))
         } else {
             Ok(())

@@ -4,7 +4,7 @@ mod timelines;
 
 use crate::context::propose_anywhere;
 use crate::kv::handles;
-use crate::mailboxes::{ControlAnswer, ControlCall};
+use crate::mailboxes::{ControlResponse, ControlCall};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -101,7 +101,7 @@ impl SystemClient<'_> {
             match self.context.leader(PartitionId::SYSTEM).filter(|&leader| leader != self.context.node) {
                 Some(leader) => {
                     match self.context.call_control(leader, ControlCall::Epoch, REQUEST_MAX, 64).await {
-                        Ok(Ok(ControlAnswer::Epoch(epoch))) => Some(epoch),
+                        Ok(Ok(ControlResponse::Epoch(epoch))) => Some(epoch),
                         _ => None,
                     }
                 }

@@ -160,7 +160,7 @@ async fn commit_with(
         Some(mut commit) => {
             set_options(&mut commit, kv, options);
             if origin == Origin::Open {
-                commit.set_patient();
+                commit.allow_long_wait();
             }
             let _committing = commit.has_phases().then(|| kv.context.transactions.begin_commit(core.txn()));
             let kind = if commit.has_phases() { CommitKind::Several } else { CommitKind::One };
@@ -334,7 +334,7 @@ impl Run {
         for effect in effects {
             match effect {
                 Effect::Send(call) => calls.push(call),
-                Effect::Answer(result) => response = Some(result),
+                Effect::Respond(result) => response = Some(result),
             }
         }
         (response, calls)
@@ -356,7 +356,7 @@ impl Run {
                     let table = self.kv.context.routing_table();
                     return self.commit.moved(self.began.elapsed(), id, table.map());
                 }
-                self.commit.answered(self.began.elapsed(), id, response)
+                self.commit.handle_response(self.began.elapsed(), id, response)
             }
             () = tokio::time::sleep_until(wake.unwrap_or(self.began)), if wake.is_some() => {
                 self.commit.tick(self.began.elapsed())
@@ -419,15 +419,15 @@ impl Run {
             match phase {
                 Phase::Preparing => metrics::histogram!("trandb_txn_prepare_seconds").record(seconds),
                 Phase::Deciding => metrics::histogram!("trandb_txn_decide_seconds").record(seconds),
-                Phase::Telling => {}
+                Phase::Notifying => {}
             }
         }
         let name = match next {
             Phase::Preparing => "txn prepare",
             Phase::Deciding if self.commit.has_phases() => "txn decide",
             Phase::Deciding => "txn commit",
-            Phase::Telling if self.commit.is_over() => return self.span = Span::none(),
-            Phase::Telling => "txn resolve",
+            Phase::Notifying if self.commit.is_over() => return self.span = Span::none(),
+            Phase::Notifying => "txn resolve",
         };
         let request = RequestContext { trace: self.trace, ..self.request };
         (self.span, self.request) = phase(name, self.kv.context.node, Some(self.txn), &request);

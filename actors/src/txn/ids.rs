@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
 use trandb_cluster::limits::TXN_NAMES_MAX;
-use trandb_cluster::txn::{NAMES_PER_GRANT, Names, TxnResponse};
+use trandb_cluster::txn::{IDS_PER_GRANT, IdBlock, TxnResponse};
 use trandb_cluster::{Error, Timestamp, TxnId};
 
 /// The timeout for prefetching a block of IDs. Meanwhile, a caller that needs an ID requests its own.
@@ -32,7 +32,7 @@ impl TxnIds<'_> {
 
     /// A unique, recent timestamp for a transaction ID.
     pub(super) async fn next_id(self, request: &RequestContext) -> Result<Timestamp, Error> {
-        match self.with_id_block(Names::take) {
+        match self.with_id_block(IdBlock::take) {
             Some(id) => Ok(id),
             None => self.kv.timestamp(request).await,
         }
@@ -68,7 +68,7 @@ impl TxnIds<'_> {
     }
 
     /// Calls a function on this node's block of IDs, and starts a refill if the block is running low.
-    fn with_id_block<T>(self, use_block: impl FnOnce(&mut Names, u64) -> T) -> T {
+    fn with_id_block<T>(self, use_block: impl FnOnce(&mut IdBlock, u64) -> T) -> T {
         let (context, now_ms) = (self.context, self.context.time.uptime_ms());
         let mut block = context.transactions.id_block();
         if block.wants_more(now_ms) {
@@ -80,7 +80,7 @@ impl TxnIds<'_> {
 
     async fn refill_id_block(self, now_ms: u64) {
         let request = RequestContext::until(Instant::now() + ID_BLOCK_WAIT);
-        let granted = self.kv.timestamps(NAMES_PER_GRANT, &request).await;
+        let granted = self.kv.timestamps(IDS_PER_GRANT, &request).await;
         let mut block = self.context.transactions.id_block();
         match granted {
             Ok(first) => block.add(first, now_ms),

@@ -14,7 +14,7 @@ use trandb_cluster::{PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// How long an orphan is pursued. Its lease ends it after that.
-const PURSUE_MAX: Duration = Duration::from_millis(TXN_LEASE_MS);
+const RETRY_MAX: Duration = Duration::from_millis(TXN_LEASE_MS);
 
 /// The pause between two requests to a node that is still starting.
 const RETRY: Duration = Duration::from_millis(20);
@@ -22,7 +22,7 @@ const RETRY: Duration = Duration::from_millis(20);
 impl Txns<'_> {
     /// Aborts an orphan unless it has committed, and resolves it in the partition that has reported it.
     pub(super) async fn end_orphan(self, partition: PartitionId, Blocker { txn, anchor, .. }: Blocker) {
-        let request = RequestContext::until(Instant::now() + PURSUE_MAX);
+        let request = RequestContext::until(Instant::now() + RETRY_MAX);
         if !self.is_abandoned(txn, request.deadline).await {
             return;
         }

@@ -21,7 +21,7 @@ use trandb_runtime::rpc::Reply;
 const FROM_PEERS_MAX: usize = 16_384;
 
 /// The keys of a request that may start on the task of its link, whose later messages wait meanwhile.
-const KEYS_AT_ONCE_MAX: usize = 16;
+const INLINE_KEYS_MAX: usize = 16;
 
 /// Where the work for a request starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub(super) fn lock_and_read(
     reply: Reply<Result<LockReply, Error>>,
 ) {
     let request = peer_request(call.within_ms, call.trace);
-    let is_short = call.request.keys.len() <= KEYS_AT_ONCE_MAX
+    let is_short = call.request.keys.len() <= INLINE_KEYS_MAX
         && call.request.condition.as_ref().is_none_or(|rows| rows.filter.is_none());
     serve_peer(context, reply, if is_short { Start::AtOnce } else { Start::InTask }, |kv| async move {
         kv.context.check_caught_up()?;
@@ -65,7 +65,7 @@ pub(super) fn read_snapshot(
     reply: Reply<Result<SnapshotRead, Error>>,
 ) {
     let request = peer_request(call.within_ms, call.trace);
-    let is_short = matches!(&call.target, ReadTarget::Keys(keys) if keys.len() <= KEYS_AT_ONCE_MAX);
+    let is_short = matches!(&call.target, ReadTarget::Keys(keys) if keys.len() <= INLINE_KEYS_MAX);
     serve_peer(context, reply, if is_short { Start::AtOnce } else { Start::InTask }, |kv| async move {
         kv.context.check_caught_up()?;
         kv.serve_snapshot_read(call.target, &request).await

@@ -3,7 +3,7 @@
 use super::actor::begin;
 use super::{TxnIds, Txns};
 use crate::context::TxnStatus;
-use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, TxnAction, TxnAsk, TxnMessage};
+use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, TxnAction, ForwardedTxnRequest, TxnMessage};
 use ractor::rpc::CallResult;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ impl Txns<'_> {
         let writes = rules::txn_is_write(&request);
         let request = Arc::new(request);
         let timeout = context.deadline.saturating_duration_since(Instant::now());
-        let call = TxnAsk {
+        let call = ForwardedTxnRequest {
             request: request.clone(),
             within_ms: timeout.as_millis() as u64,
             trace: context.trace,

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use trandb_backend::{RequestContext, wait_for_memory};
 use trandb_cluster::limits::TXN_STAGED_LEASE_MS;
 use trandb_cluster::table::RoutingTable;
-use trandb_cluster::txn::commit::PURSUE_MAX;
+use trandb_cluster::txn::commit::RETRY_MAX;
 use trandb_cluster::txn::{
     Commit, Conflict, Coordinator, Effects, Keep, KeyLock, KeyLockRequest, LockMode, SPILL_PAGE_BYTES,
     TxnApplied, TxnStep, WhenBusy,
@@ -46,7 +46,7 @@ pub(super) type Parts = BTreeMap<PartitionId, Vec<Effects>>;
 pub(super) type Rounds<'a> = BoxStream<'a, Result<Parts, Error>>;
 
 fn request() -> RequestContext {
-    RequestContext::until(Instant::now() + PURSUE_MAX)
+    RequestContext::until(Instant::now() + RETRY_MAX)
 }
 
 /// The partitions that stage a transaction's parts.

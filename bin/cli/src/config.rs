@@ -66,7 +66,7 @@ async fn reload(
 ) -> Result<(), Failure> {
     let (mut rows, mut errors) = (Rows::new(&["node", "setting", "status"]), Vec::new());
     let mut has_reports = false;
-    for (node, response) in members::ask(client, only, &NodeRequest::Reload).await? {
+    for (node, response) in members::query_members(client, only, &NodeRequest::Reload).await? {
         match response {
             Ok(ReloadReport { applied, needs_restart }) => {
                 has_reports = true;

@@ -43,7 +43,7 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
     let format = if folded { ProfileFormat::Folded } else { ProfileFormat::Pprof };
     let client = client.with_timeout(Duration::from_millis(global.timeout_ms + u64::from(seconds) * 1000));
     for (node, response) in
-        members::ask(&client, Some(node), &NodeRequest::Profile { seconds, format }).await?
+        members::query_members(&client, Some(node), &NodeRequest::Profile { seconds, format }).await?
     {
         let profile: Profile = response?;
         std::fs::write(&file, &profile.bytes).map_err(unwritable)?;

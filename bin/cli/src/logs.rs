@@ -34,7 +34,7 @@ pub(crate) async fn run(args: Args, global: &Global, client: &Client) -> Result<
     let Args { node, level, since, contains, limit } = args;
     let query = LogQuery { level, within_ms: since, contains: contains.unwrap_or_default(), limit };
     let (mut pages, mut errors) = (Vec::new(), Vec::new());
-    for (node, response) in members::ask(client, node, &NodeRequest::Logs(query)).await? {
+    for (node, response) in members::query_members(client, node, &NodeRequest::Logs(query)).await? {
         match response {
             Ok(page) => pages.push((node, page)),
             Err(error) => errors.push((node, error)),

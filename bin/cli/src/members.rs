@@ -8,7 +8,7 @@ use trandb_cluster::wire::{Message, decode};
 use trandb_runtime::node_request::NodeRequest;
 
 /// The response of each member, or of `only` that one. A member that is known to be down fails without a wait.
-pub(crate) async fn ask<T: Message>(
+pub(crate) async fn query_members<T: Message>(
     client: &Client,
     only: Option<NodeId>,
     request: &NodeRequest,

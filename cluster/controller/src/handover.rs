@@ -68,7 +68,7 @@ impl Handover {
     }
 
     /// Whether a transfer is in progress, or could still be offered.
-    pub fn goes_on(&self, led: &BTreeMap<PartitionId, Vec<NodeId>>, fit: &BTreeSet<NodeId>) -> bool {
+    pub fn is_active(&self, led: &BTreeMap<PartitionId, Vec<NodeId>>, fit: &BTreeSet<NodeId>) -> bool {
         !self.under_way.is_empty() || led.values().flatten().any(|voter| fit.contains(voter))
     }
 }
@@ -109,7 +109,7 @@ mod tests {
         }
         assert_eq!(rounds, 3);
         assert_eq!(got, BTreeMap::from([(NodeId(2), 10), (NodeId(3), 10)]));
-        assert!(!handover.goes_on(&led, &nodes(&[2, 3])));
+        assert!(!handover.is_active(&led, &nodes(&[2, 3])));
     }
 
     #[test]
@@ -119,11 +119,11 @@ mod tests {
         assert_eq!(handover.next(0, &led, &nodes(&[])), []);
         // Node 4 is up, but has no replica.
         assert_eq!(handover.next(0, &led, &nodes(&[4])), []);
-        assert!(!handover.goes_on(&led, &nodes(&[4])));
+        assert!(!handover.is_active(&led, &nodes(&[4])));
         let offered = handover.next(0, &led, &nodes(&[3, 4]));
         assert_eq!(offered.len(), 4);
         assert!(offered.iter().all(|(_, target)| *target == NodeId(3)), "{offered:?}");
-        assert!(handover.goes_on(&led, &nodes(&[])), "some are under way");
+        assert!(handover.is_active(&led, &nodes(&[])), "some are under way");
     }
 
     #[test]

@@ -91,7 +91,7 @@ pub(super) async fn get_all(
         let at = core.get_at(key, at);
         values.push(match core.own(key) {
             Some(own) => own.clone().map(written),
-            None => core.saw(key, at).map(|()| found.next().flatten())?,
+            None => core.record_read(key, at).map(|()| found.next().flatten())?,
         });
         if mode == ReadMode::Checked {
             core.check(key, at)?;
@@ -139,7 +139,7 @@ pub(super) async fn put(
     }
     if encoded.len() > 1 {
         // After this check, no limit can reject the writes halfway through.
-        core.make_room(encoded.len() - 1, write_bytes, read_bytes)?;
+        core.check_limits(encoded.len() - 1, write_bytes, read_bytes)?;
     }
 
     let mut found = Vec::new().into_iter();
@@ -160,7 +160,7 @@ pub(super) async fn put(
             let current = match core.own(&key) {
                 Some(own) => own.as_ref().map(|_| OWN_VERSION),
                 None => {
-                    core.saw(&key, at)?;
+                    core.record_read(&key, at)?;
                     found.map(|found| found.version)
                 }
             };
@@ -173,7 +173,7 @@ pub(super) async fn put(
             if !holds {
                 return Ok((done, current));
             }
-            core.looked_at(&key, at)?;
+            core.record_condition(&key, at)?;
         }
         last = last.filter(|(keyspace, _)| *keyspace == key.keyspace());
         let (_, default) = *last.get_or_insert_with(|| (key.keyspace(), storage.lifetime(&key)));

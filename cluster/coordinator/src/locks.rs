@@ -35,7 +35,7 @@ async fn request(
     }
     let mut keys = Vec::with_capacity(wanted.len());
     for (key, mode, keep) in wanted {
-        core.will_lock(key)?;
+        core.record_lock_request(key)?;
         // The leader does not know the transaction's writes.
         let keep = if core.own(key).is_some() { Keep::All } else { *keep };
         keys.push(KeyLock { key: key.clone(), mode: *mode, keep, held: core.lock_of(key) });
@@ -124,7 +124,7 @@ pub(super) async fn lock_in_order(
     wanted: Vec<Wanted>,
     ends_at_unwanted: bool,
 ) -> Result<LockResult, Error> {
-    core.make_room(wanted.len(), 0, 0)?;
+    core.check_limits(wanted.len(), 0, 0)?;
     load_spilled(storage, core, &wanted, |wanted| &wanted.0).await?;
     let reply = request(storage, core, &wanted, WhenBusy::Stop, None).await?;
     core.statement_locked();
@@ -248,7 +248,7 @@ pub(super) async fn lock_rows(
                 core.set_statement_snapshot(at);
             }
             for ((key, ..), value) in wanted.iter().zip(values) {
-                core.saw(key, at)?;
+                core.record_read(key, at)?;
                 core.remember_seen(key, value);
             }
             record_ahead(core, &wanted, &reply)?;

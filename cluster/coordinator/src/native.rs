@@ -130,7 +130,7 @@ fn encode_all(
     core: &mut Coordinator,
     keys: &[TxnKey],
 ) -> Result<Vec<EncodedKey>, Error> {
-    core.make_room(keys.len().saturating_sub(1), 0, 0)?;
+    core.check_limits(keys.len().saturating_sub(1), 0, 0)?;
     keys.iter().map(|key| encode(storage, key)).collect()
 }
 

@@ -35,7 +35,7 @@ pub async fn read(
     (keyspace, keys): (&str, &[Bytes]),
     mode: ReadMode,
 ) -> Result<Values, Error> {
-    core.make_room(keys.len().max(1), 0, 0)?;
+    core.check_limits(keys.len().max(1), 0, 0)?;
     let keyspace = storage.keyspace(Some(keyspace))?;
     let keys: Vec<_> = keys.iter().map(|key| encode_in(keyspace, key)).collect::<Result<_, _>>()?;
     keys::get_all(storage, core, &keys, mode).await.map(values_of)
@@ -50,7 +50,7 @@ pub async fn scan(
 ) -> Result<(Page, Timestamp), Error> {
     let request = scan_request(range);
     let (request, mode) = match kind {
-        ScanKind::Forward => (request, range.how),
+        ScanKind::Forward => (request, range.read_mode),
         ScanKind::Reverse => (request.reversed(), ReadMode::Snapshot),
         ScanKind::Keys => (ScanRequest { keys_only: true, ..request }, ReadMode::Snapshot),
         ScanKind::Written => (request, ReadMode::Current),
@@ -79,7 +79,7 @@ pub async fn lock(
     match request {
         LockRequest::Keys { keyspace, keys, lock, wait, verifies } => {
             let wanted = encode_locks_in(storage, keyspace, keys, lock)?;
-            core.make_room(keys.len().max(1), 0, 0)?;
+            core.check_limits(keys.len().max(1), 0, 0)?;
             let values = locks::lock(storage, core, wanted, waiting(core, wait), !verifies).await?;
             if values.is_none() {
                 core.uncount_ops(keys.len().saturating_sub(1));
@@ -163,13 +163,13 @@ pub async fn require(
     take_single_snapshot(storage, core).await?;
     match condition {
         CommitCondition::NoReferences { keyspace, keys } => {
-            core.make_room(keys.len(), 0, 0)?;
+            core.check_limits(keys.len(), 0, 0)?;
             let keyspace = storage.keyspace(Some(keyspace))?;
             take_due_check_time(storage, core).await?;
             keys.iter().try_for_each(|key| core.forbid_references(&encode_in(keyspace, key)?))
         }
         CommitCondition::Unchanged { ranges, at } => {
-            core.make_room(ranges.len(), 0, 0)?;
+            core.check_limits(ranges.len(), 0, 0)?;
             ranges.iter().try_for_each(|range| {
                 let range = KeyRange::of(&scan_request(range), storage.keyspace(Some(&range.keyspace))?)?;
                 core.check_range(range.start, range.end, at)

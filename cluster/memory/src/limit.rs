@@ -32,7 +32,7 @@ pub struct Usage {
 
 /// The budget's decision for one reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reading {
+pub struct BudgetStatus {
     /// Puts are rejected.
     pub full: bool,
     /// Bytes of values that may be put until the next reading; zero when full.
@@ -133,7 +133,7 @@ impl Budget {
     }
 
     /// Takes a reading.
-    pub fn read(&mut self, usage: Usage) -> Reading {
+    pub fn read(&mut self, usage: Usage) -> BudgetStatus {
         let bounds = self.bounds(usage);
         self.full = bounds.iter().any(|&(used, max)| {
             let stop = max - max / 256;
@@ -141,7 +141,7 @@ impl Budget {
             used > if self.full { resume } else { stop }
         });
         let left = bounds.iter().map(|(used, max)| max.saturating_sub(*used)).min().unwrap_or(0);
-        Reading { full: self.full, allowance: if self.full { 0 } else { left / 4 } }
+        BudgetStatus { full: self.full, allowance: if self.full { 0 } else { left / 4 } }
     }
 }
 
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn allowance_is_a_quarter_of_the_headroom_to_the_nearer_bound() {
         let mut budget = Budget::new(LIMIT);
-        assert_eq!(budget.read(of(0, 0)), Reading { full: false, allowance: LIMIT / 8 * 7 / 4 });
+        assert_eq!(budget.read(of(0, 0)), BudgetStatus { full: false, allowance: LIMIT / 8 * 7 / 4 });
         assert_eq!(budget.read(of(LIMIT / 2, LIMIT / 2)).allowance, LIMIT / 8 * 3 / 4);
         assert_eq!(budget.read(of(LIMIT / 4, LIMIT / 2)).allowance, (LIMIT / 2 - RESERVE_BYTES) / 4);
         let unknown = Usage { allocated: None, resident: LIMIT / 2 };
@@ -228,6 +228,6 @@ mod tests {
             reading.full
         });
         assert_eq!(readings, Some(6));
-        assert_eq!(budget.read(of(2 * LIMIT, 2 * LIMIT)), Reading { full: true, allowance: 0 });
+        assert_eq!(budget.read(of(2 * LIMIT, 2 * LIMIT)), BudgetStatus { full: true, allowance: 0 });
     }
 }

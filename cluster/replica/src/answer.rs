@@ -1,6 +1,6 @@
 //! The responses of a replica.
 
-pub use trandb_cluster::calls::{Answer, LockAnswer, LockAsk};
+pub use trandb_cluster::calls::{LeaderResponse, LockResponse, LockOperation};
 use trandb_cluster::error::Error;
 use trandb_cluster::history::HistoryPage;
 use trandb_cluster::ids::NodeId;
@@ -11,15 +11,15 @@ use trandb_cluster::wire::{KeyResult, RangePage};
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
     /// For operations on keys: one result each, in order.
-    Keys(Answer<Vec<Result<KeyResult, Error>>>),
+    Keys(LeaderResponse<Vec<Result<KeyResult, Error>>>),
     /// For a page of a scan.
-    Page(Answer<RangePage>),
+    Page(LeaderResponse<RangePage>),
     /// For a history scan.
-    History(Answer<HistoryPage>),
+    History(LeaderResponse<HistoryPage>),
     /// For a transaction step.
-    Step(Answer<TxnApplied>),
+    Step(LeaderResponse<TxnApplied>),
     /// For a lock request.
-    Lock(Answer<LockAnswer>),
+    Lock(LeaderResponse<LockResponse>),
     /// For a leadership transfer or membership change.
     Group(Result<(), String>),
 }
@@ -35,12 +35,12 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
-    pub(crate) fn answer<T>(&self) -> Answer<T> {
+    pub(crate) fn answer<T>(&self) -> LeaderResponse<T> {
         match self {
-            Self::NotLeader(leader) => Answer::NotLeader { leader: *leader },
-            Self::CutOff(error) => Answer::CutOff(error.clone()),
-            Self::Failed(error) => Answer::Failed(error.clone()),
-            Self::Moved => Answer::Elsewhere(Error::moved()),
+            Self::NotLeader(leader) => LeaderResponse::NotLeader { leader: *leader },
+            Self::CutOff(error) => LeaderResponse::CutOff(error.clone()),
+            Self::Failed(error) => LeaderResponse::Failed(error.clone()),
+            Self::Moved => LeaderResponse::Elsewhere(Error::moved()),
         }
     }
 }

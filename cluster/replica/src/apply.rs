@@ -3,13 +3,13 @@
 use super::backlog::Decoded;
 use super::loads::Purpose;
 use super::writes::{Batch, BlockedWrites, CallerStep, Writes};
-use super::{Answer, Caller, EXPIRY_PAUSE, Effects, Now, Refusal, Replica, Reply};
+use super::{LeaderResponse, Caller, EXPIRY_PAUSE, Effects, Now, Refusal, Replica, Reply};
 use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::error::Error;
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::partition::Load;
 use trandb_cluster::raft::{Committed, LogId, Output, RaftError};
-use trandb_cluster::stepped::Stepped;
+use trandb_cluster::stepped::StepRecord;
 
 use std::time::Duration;
 use trandb_cluster::timestamp::Timestamp;
@@ -23,7 +23,7 @@ const PREFETCHED_ENTRIES_MAX: usize = 256;
 const PREFETCHED_KEYS_MAX: usize = 4096;
 
 impl<C: Caller> Replica<C> {
-    pub(crate) fn carry_out(&mut self, output: Output, effects: &mut Effects<C>) -> Result<(), RaftError> {
+    pub(crate) fn apply_output(&mut self, output: Output, effects: &mut Effects<C>) -> Result<(), RaftError> {
         let Output { records, number, messages, promises, committed, offer, more } = output;
         effects.records.extend(records);
         effects.number = number.or(effects.number);
@@ -155,7 +155,7 @@ impl<C: Caller> Replica<C> {
                         self.release_locks(*txn, effects);
                     }
                     if let Some(caller) = step.caller {
-                        effects.answer(caller, Reply::Step(Answer::Done(answer)));
+                        effects.answer(caller, Reply::Step(LeaderResponse::Done(answer)));
                     }
                 }
             }
@@ -208,7 +208,7 @@ impl<C: Caller> Replica<C> {
                 TxnApplied::Aborted(_) => Some(None),
                 _ => None,
             };
-            effects.steps.push(Stepped { entry, txn, holds: self.state.holds(txn), decided });
+            effects.steps.push(StepRecord { entry, txn, holds: self.state.holds(txn), decided });
         }
     }
 }

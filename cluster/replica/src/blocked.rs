@@ -347,7 +347,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Resolves abandoned transactions. Runs once per tick.
-    pub(crate) fn tend_transactions(&mut self, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn resolve_abandoned(&mut self, now: &Now, effects: &mut Effects<C>) {
         self.state.gc_outcomes(1024);
         if let Err(leader) = self.leads() {
             self.refuse_blocked(&Refusal::NotLeader(leader), effects);

@@ -55,7 +55,7 @@ impl<C: Caller> Replica<C> {
         }
         if !has_lease {
             self.group.confirm_asleep(now);
-            self.group.ask_majority();
+            self.group.confirm_leadership();
         }
         !has_lease
     }
@@ -68,7 +68,7 @@ impl<C: Caller> Replica<C> {
             return None;
         }
         let is_confirmed =
-            attempt.unconfirmed_since.is_none_or(|since| self.group.heard_majority(now) >= Some(since));
+            attempt.unconfirmed_since.is_none_or(|since| self.group.majority_acked_at(now) >= Some(since));
         let is_applied =
             self.writes.is_settled_below(attempt.horizon) || is_planted(Planted::ClosingIgnoresWrites);
         let is_resolved =

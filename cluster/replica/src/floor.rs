@@ -13,7 +13,7 @@ const FLOOR_LAG_MS_MAX: u64 = 60_000;
 impl<C: Caller> Replica<C> {
     /// Proposes an entry if advancing the GC floor would free garbage, or if values have expired, unless a
     /// pending write will produce one anyway.
-    pub(crate) fn tend_floor(&mut self, now: &Now) {
+    pub(crate) fn advance_floor_if_due(&mut self, now: &Now) {
         // Values may have expired that no log entry has removed yet.
         let has_ended = self.state.next_end().is_some_and(|end| end.millis() <= now.clock_ms);
         if has_ended && self.writes.is_idle() && self.accepts_proposals(now).is_ok() {

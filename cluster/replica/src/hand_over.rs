@@ -53,7 +53,7 @@ impl<C: Caller> Replica<C> {
             }
             Ok(())
         } else if now.time >= hand_over.until && !is_forced {
-            self.group.keep_leading();
+            self.group.abort_transfer();
             Err(match hand_over.was_asked {
                 true => format!("{} did not take over within {HAND_OVER_MAX:?}", hand_over.to),
                 false => "operations in flight did not end in time".to_owned(),

@@ -1,6 +1,6 @@
 //! History scans at a leader. They wait like scans (`reads`), and also read keyspaces that are closed but not yet purged.
 
-use super::answer::{Answer, Reply};
+use super::answer::{LeaderResponse, Reply};
 use super::loads::Purpose;
 use super::reads::Read;
 use super::writes::keyspace_dropped;
@@ -36,12 +36,12 @@ impl<C: Caller> Replica<C> {
         let keyspace = scan.start.key.keyspace();
         let is_one_keyspace = scan.end.keyspace().0 <= keyspace.0.saturating_add(1);
         let answer = match self.check_snapshot(scan.oldest()) {
-            _ if !self.state.has_history(scan.upto) => Answer::Elsewhere(Error::moved()),
-            Err(error) => Answer::Failed(error),
+            _ if !self.state.has_history(scan.upto) => LeaderResponse::Elsewhere(Error::moved()),
+            Err(error) => LeaderResponse::Failed(error),
             Ok(()) if is_one_keyspace && self.state.has_purged(keyspace) => {
-                Answer::Failed(keyspace_dropped())
+                LeaderResponse::Failed(keyspace_dropped())
             }
-            Ok(()) => Answer::Done(self.state.finish_history(scan, page)),
+            Ok(()) => LeaderResponse::Done(self.state.finish_history(scan, page)),
         };
         effects.answer(caller, Reply::History(answer));
     }

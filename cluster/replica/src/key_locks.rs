@@ -9,7 +9,7 @@
 //!
 //! The gathering ends only after the locks of the nodes that do not answer are [revoked](trandb_cluster::txn::Revocations).
 
-use super::answer::{Answer, LockAnswer, LockAsk, Refusal, Reply};
+use super::answer::{LeaderResponse, LockResponse, LockOperation, Refusal, Reply};
 use super::lock_checks::LockChecks;
 use super::wait_reports::WaitReports;
 use super::writes::Batch;
@@ -31,7 +31,7 @@ pub(crate) struct KeyLocks<C> {
     /// The term that the locks belong to; none before its first request.
     pub(crate) term: Option<u64>,
     /// While locks are being gathered, the requests that wait for the result.
-    gathering: Option<Vec<(TxnId, LockAsk, C)>>,
+    gathering: Option<Vec<(TxnId, LockOperation, C)>>,
     pub(crate) core: Locks,
     pub(crate) checks: LockChecks,
     waiting: BTreeMap<(EncodedKey, TxnId), C>,
@@ -39,9 +39,9 @@ pub(crate) struct KeyLocks<C> {
     /// The number of grants in this term.
     grants: u64,
     /// Grants of this turn.
-    granted: Vec<(C, LockAnswer)>,
+    granted: Vec<(C, LockResponse)>,
     /// Grants of earlier turns that wait for a majority to confirm the leader, and since when.
-    unconfirmed: Vec<(Duration, C, LockAnswer)>,
+    unconfirmed: Vec<(Duration, C, LockResponse)>,
 }
 
 impl<C> Default for KeyLocks<C> {
@@ -62,9 +62,9 @@ impl<C> Default for KeyLocks<C> {
 
 impl<C> KeyLocks<C> {
     /// Numbers a grant of `count` keys.
-    fn grant(&mut self, count: usize) -> LockAnswer {
+    fn grant(&mut self, count: usize) -> LockResponse {
         self.grants += 1;
-        LockAnswer::Granted { count, term: self.term.unwrap_or_default(), serial: self.grants }
+        LockResponse::Granted { count, term: self.term.unwrap_or_default(), serial: self.grants }
     }
 
     pub(crate) fn next_due(&self) -> Option<Duration> {
@@ -90,7 +90,7 @@ impl<C> KeyLocks<C> {
 /// Notifies a waiter that its own transaction has canceled the wait. Without a response it would retry.
 fn end_wait<C>(waiter: Option<C>, effects: &mut Effects<C>) {
     if let Some(caller) = waiter {
-        effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Done)));
+        effects.answer(caller, Reply::Lock(LeaderResponse::Done(LockResponse::Done)));
     }
 }
 
@@ -103,14 +103,14 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Whether locks may be granted without a turn. A sleeping replica needs one, to resume the ticks that end their leases.
-    fn locks_at_once(&self) -> bool {
+    fn may_lock_inline(&self) -> bool {
         self.knows_locks() && !self.group.sleeps()
     }
 
-    pub(crate) fn lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn lock(&mut self, txn: TxnId, operation: LockOperation, caller: C, now: &Now, effects: &mut Effects<C>) {
         self.forget_old_locks(effects);
         if let Err(leader) = self.leads() {
-            return effects.answer(caller, Reply::Lock(Answer::NotLeader { leader }));
+            return effects.answer(caller, Reply::Lock(LeaderResponse::NotLeader { leader }));
         }
         if !self.state.is_serving() {
             return effects.answer(caller, Reply::Lock(Refusal::Moved.answer()));
@@ -122,14 +122,14 @@ impl<C: Caller> Replica<C> {
             effects.gather_locks = self.locks.term;
         }
         match &mut self.locks.gathering {
-            None => self.answer_lock(txn, ask, caller, now, effects),
-            Some(early) if early.len() < LOCK_WAITERS_MAX => early.push((txn, ask, caller)),
+            None => self.answer_lock(txn, operation, caller, now, effects),
+            Some(early) if early.len() < LOCK_WAITERS_MAX => early.push((txn, operation, caller)),
             Some(_) => {
                 let error = Error::overloaded(format!(
                     "{LOCK_WAITERS_MAX} requests wait for the new leader of {}, the limit",
                     self.id
                 ));
-                effects.answer(caller, Reply::Lock(Answer::Failed(error)));
+                effects.answer(caller, Reply::Lock(LeaderResponse::Failed(error)));
             }
         }
     }
@@ -149,18 +149,18 @@ impl<C: Caller> Replica<C> {
         for (txn, spans) in spans {
             self.locks.core.set_spans(txn, spans, now.time.as_millis() as u64);
         }
-        for (txn, ask, caller) in early {
-            self.lock(txn, ask, caller, now, effects);
+        for (txn, operation, caller) in early {
+            self.lock(txn, operation, caller, now, effects);
         }
     }
 
-    fn answer_lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
+    fn answer_lock(&mut self, txn: TxnId, operation: LockOperation, caller: C, now: &Now, effects: &mut Effects<C>) {
         let now_ms = now.time.as_millis() as u64;
-        let mut answer = Answer::Done(LockAnswer::Done);
+        let mut answer = LeaderResponse::Done(LockResponse::Done);
         let mut events = Vec::new();
-        match ask {
-            LockAsk::Lock { key, mode, within_ms, keep_ms } => {
-                match self.locks.core.ask(&key, txn, mode, now_ms, now_ms + within_ms) {
+        match operation {
+            LockOperation::Lock { key, mode, within_ms, keep_ms } => {
+                match self.locks.core.acquire(&key, txn, mode, now_ms, now_ms + within_ms) {
                     Ok(events) => {
                         self.locks.core.keep_place(&key, txn, keep_ms);
                         match self.locks.waiting.insert((key, txn), caller) {
@@ -169,26 +169,26 @@ impl<C: Caller> Replica<C> {
                         }
                         return self.lock_events(events, effects);
                     }
-                    Err(error) => answer = Answer::Failed(error),
+                    Err(error) => answer = LeaderResponse::Failed(error),
                 }
             }
-            LockAsk::Free { keys, mode } => {
+            LockOperation::Free { keys, mode } => {
                 let grant = self.take_free(txn, &keys, mode, now.time);
                 return self.locks.granted.push((caller, grant));
             }
-            LockAsk::Lower(keys) => {
+            LockOperation::Lower(keys) => {
                 for (key, mode) in keys {
                     events.extend(self.locks.core.lower(&key, txn, mode));
                     end_wait(self.locks.waiting.remove(&(key, txn)), effects);
                 }
             }
-            LockAsk::GiveUp { key } => {
+            LockOperation::GiveUp { key } => {
                 events = self.locks.core.give_up(&key, txn);
                 end_wait(self.locks.waiting.remove(&(key, txn)), effects);
             }
-            LockAsk::Release => self.release_locks(txn, effects),
-            LockAsk::Keep => self.locks.core.keep(txn, now_ms),
-            LockAsk::Spans(spans) => events = self.locks.core.set_spans(txn, spans, now_ms),
+            LockOperation::Release => self.release_locks(txn, effects),
+            LockOperation::Keep => self.locks.core.keep(txn, now_ms),
+            LockOperation::Spans(spans) => events = self.locks.core.set_spans(txn, spans, now_ms),
         }
         self.lock_events(events, effects);
         effects.answer(caller, Reply::Lock(answer));
@@ -204,7 +204,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Acquires the locks of keys in order, up to the first one that is not immediately available.
-    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockAnswer {
+    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockResponse {
         let take = |key: &&EncodedKey| self.locks.core.take_free(key, txn, mode, now.as_millis() as u64);
         let count = keys.iter().take_while(take).count();
 
@@ -213,7 +213,7 @@ impl<C: Caller> Replica<C> {
             && self.locks.core.blockers(busy, txn, mode).any(|holder| self.state.holds(holder))
         {
             let prepared = self.state.held().map(|held| held.txn);
-            return LockAnswer::Committing(prepared.filter(|&holder| self.locks.core.has(holder)).collect());
+            return LockResponse::Committing(prepared.filter(|&holder| self.locks.core.has(holder)).collect());
         }
         self.locks.grant(count)
     }
@@ -226,41 +226,41 @@ impl<C: Caller> Replica<C> {
         }
         self.forget_old_locks(effects);
         let has_lease = self.group.has_lease(now.time, now.lease);
-        let heard = self.group.heard_majority(now.time);
+        let acked_at = self.group.majority_acked_at(now.time);
         let is_cut_off = self.group.is_cut_off(now.time);
         let granted = std::mem::take(&mut self.locks.granted);
         let granted = granted.into_iter().map(|(caller, grant)| (now.time, caller, grant));
         for (since, caller, grant) in std::mem::take(&mut self.locks.unconfirmed).into_iter().chain(granted) {
-            if has_lease || heard >= Some(since) {
-                effects.answer(caller, Reply::Lock(Answer::Done(grant)));
+            if has_lease || acked_at >= Some(since) {
+                effects.answer(caller, Reply::Lock(LeaderResponse::Done(grant)));
             } else if is_cut_off {
                 effects.answer(caller, Reply::Lock(self.cut_off().answer()));
             } else {
                 if self.locks.unconfirmed.last().is_none_or(|(last, ..)| *last < since) && since == now.time {
                     effects.confirmations += 1;
                     self.group.confirm_asleep(now.time);
-                    self.group.ask_majority();
+                    self.group.confirm_leadership();
                 }
                 self.locks.unconfirmed.push((since, caller, grant));
             }
         }
     }
 
-    /// Executes a [`LockAsk::Free`] without a turn. None if this replica has no lease, or has to gather the locks first.
-    pub fn lock_at_once(
+    /// Executes a [`LockOperation::Free`] without a turn. None if this replica has no lease, or has to gather the locks first.
+    pub fn lock_inline(
         &mut self,
         txn: TxnId,
         keys: &[EncodedKey],
         mode: LockMode,
         now: Duration,
         lease: Duration,
-    ) -> Option<LockAnswer> {
-        (self.locks_at_once() && self.group.has_lease(now, lease))
+    ) -> Option<LockResponse> {
+        (self.may_lock_inline() && self.group.has_lease(now, lease))
             .then(|| self.take_free(txn, keys, mode, now))
     }
 
     /// Locks and reads keys without a turn, up to the first one for which either would have to wait. See [`Self::read_locked`].
-    pub fn lock_and_read_at_once(
+    pub fn lock_and_read_inline(
         &mut self,
         txn: TxnId,
         keys: &[KeyLock],
@@ -268,7 +268,7 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Vec<KeyOutcome> {
-        if !self.locks_at_once() || !self.leads_with_lease(now, lease) {
+        if !self.may_lock_inline() || !self.leads_with_lease(now, lease) {
             return Vec::new();
         }
         self.locks.grants += 1;
@@ -286,8 +286,8 @@ impl<C: Caller> Replica<C> {
         keys.iter().map_while(outcome).collect()
     }
 
-    /// Executes a [`LockAsk::Release`] without a turn. Returns false, with no effect, if the locks are not gathered or there are waiters.
-    pub fn unlock_at_once(&mut self, txn: TxnId) -> bool {
+    /// Executes a [`LockOperation::Release`] without a turn. Returns false, with no effect, if the locks are not gathered or there are waiters.
+    pub fn unlock_inline(&mut self, txn: TxnId) -> bool {
         let may = self.knows_locks() && !self.locks.core.has_waiters(txn);
         if may {
             self.locks.core.release(txn);
@@ -322,7 +322,7 @@ impl<C: Caller> Replica<C> {
                 }
                 LockEvent::TimedOut { key, txn, holder } => {
                     if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
-                        effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::TimedOut { holder })));
+                        effects.answer(caller, Reply::Lock(LeaderResponse::Done(LockResponse::TimedOut { holder })));
                     }
                 }
                 LockEvent::Behind { txn, behind, tickets } => {

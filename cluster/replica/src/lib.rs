@@ -50,7 +50,7 @@ mod unstamped;
 mod wait_reports;
 mod writes;
 
-pub use answer::{Answer, LockAnswer, LockAsk, Reply};
+pub use answer::{LeaderResponse, LockResponse, LockOperation, Reply};
 pub use garbage::Garbage;
 pub use turn::{BatchingPolicy, Caller, Effects, Input, LockCheck, Now, Push, Stamps};
 pub use writes::keyspace_dropped;
@@ -164,7 +164,7 @@ impl<C: Caller> Replica<C> {
         self.pump(now, &mut effects);
         loop {
             let output = self.group.finish(now.time)?;
-            self.carry_out(output, &mut effects)?;
+            self.apply_output(output, &mut effects)?;
             if !self.apply_backlog(now, &mut effects) {
                 break;
             }
@@ -189,7 +189,7 @@ impl<C: Caller> Replica<C> {
             }
             Input::History { scan, caller } => self.history(scan, caller, now, effects),
             Input::Step { step, caller } => self.step(step, caller, now, effects),
-            Input::Lock { txn, ask, caller } => self.lock(txn, ask, caller, now, effects),
+            Input::Lock { txn, operation, caller } => self.lock(txn, operation, caller, now, effects),
             Input::LocksGathered { term, locks, spans } => {
                 self.locks_gathered(term, locks, spans, now, effects);
                 // A node may have exited after it answered.
@@ -202,7 +202,7 @@ impl<C: Caller> Replica<C> {
             Input::Loaded(number, result) => self.loaded(number, result, now, effects),
             Input::Peer(_, message) if message.is_in_order() && self.backlog.is_full() => {}
             Input::Peer(_, message) if now.lags && message.has_data() => {}
-            Input::Peer(from, message) => self.group.hear(now.time, from, message),
+            Input::Peer(from, message) => self.group.receive(now.time, from, message),
             Input::Synced(number) => self.group.synced(number),
             Input::PeerLost(node) => {
                 // Partitions that lost the same leader rank their candidates differently, which spreads the new leaders.
@@ -213,7 +213,7 @@ impl<C: Caller> Replica<C> {
                 });
             }
             Input::PeerExited => self.release_orphaned_locks(now, effects),
-            Input::PeerFound(node) => self.group.peer_found(now.time, node),
+            Input::PeerFound(node) => self.group.peer_reconnected(now.time, node),
             Input::HandOver { to, caller } => self.begin_hand_over(to, caller, now, effects),
             Input::ChangeMembers { members, caller } => match self.group.change_members(&members) {
                 Ok(id) if id == self.group.applied() => effects.answer(caller, Reply::Group(Ok(()))),
@@ -226,15 +226,15 @@ impl<C: Caller> Replica<C> {
                 Err(why) => effects.answer(caller, Reply::Group(Err(why.to_string()))),
             },
             Input::Forget(forgotten) => self.forget_keyspaces(forgotten, now, effects),
-            Input::Tend => {
-                self.tend_transactions(now, effects);
+            Input::Housekeeping => {
+                self.resolve_abandoned(now, effects);
                 self.install_staged(now, effects);
                 let state = &self.state;
                 self.writes.lazy.decided.retain(|&txn, _| state.holds(txn));
                 self.writes.push_lazy(effects);
                 self.expire_locks(now, effects);
-                self.tend_floor(now);
-                self.state.tend_history();
+                self.advance_floor_if_due(now);
+                self.state.expire_recent_versions();
                 self.warm_up(now, effects);
             }
         }
@@ -257,7 +257,7 @@ impl<C: Caller> Replica<C> {
         if self.locks.next_due().is_some_and(|due| due <= now.time) {
             self.expire_locks(now, effects);
         }
-        if let Some(why) = &now.no_room {
+        if let Some(why) = &now.write_rejection {
             self.writes.refuse_unproposed(&Refusal::CutOff(why.clone()), effects);
         }
         if self.group.is_cut_off(now.time) {

@@ -3,7 +3,7 @@
 //! - A get takes what is in memory when it is answered, and the other keys from the runs as they were at that moment.
 //! - A write is proposed only once its keys are in memory, so that applying it seldom waits. Writes of the same key keep their order.
 
-use super::answer::{Answer, Refusal, Reply};
+use super::answer::{LeaderResponse, Refusal, Reply};
 use super::reads::exists_result;
 use super::writes::{CallerStep, CallerWrites, keyspace_dropped};
 use super::{Caller, Effects, Now, Replica};
@@ -163,7 +163,7 @@ impl<C: Caller> Replica<C> {
         let missing: Vec<KeyLoad> = missing.collect();
         if missing.is_empty() {
             return effects
-                .answer(caller, Reply::Keys(Answer::Done(results.into_iter().flatten().collect())));
+                .answer(caller, Reply::Keys(LeaderResponse::Done(results.into_iter().flatten().collect())));
         }
         effects.missed_reads += missing.len();
         self.load_unless_overloaded(Load::Keys(missing), Purpose::Get { ops, results, caller }, effects);
@@ -184,7 +184,7 @@ impl<C: Caller> Replica<C> {
     /// Answers a scan, or loads its next page.
     pub(crate) fn continue_scan(&mut self, mut scan: DiskScan, caller: C, effects: &mut Effects<C>) {
         match (scan.advance(&self.state), self.loads.overload()) {
-            (Ok(page), _) => effects.answer(caller, Reply::Page(Answer::Done(page))),
+            (Ok(page), _) => effects.answer(caller, Reply::Page(LeaderResponse::Done(page))),
             (Err(_), Some(refusal)) => effects.answer(caller, Reply::Page(refusal.answer())),
             (Err(load), None) => _ = self.start_load(*load, Purpose::Scan { scan, caller }, effects),
         }
@@ -288,7 +288,7 @@ impl<C: Caller> Replica<C> {
             (purpose, Err(error)) => purpose.refuse(&Refusal::Failed(error), effects),
             (Purpose::Get { ops, results, caller }, Ok(loaded)) => {
                 let results = self.with_loaded(&ops, results, loaded);
-                effects.answer(caller, Reply::Keys(Answer::Done(results)));
+                effects.answer(caller, Reply::Keys(LeaderResponse::Done(results)));
             }
             (Purpose::History { caller }, Ok(loaded)) => match (&*load, loaded) {
                 (Load::History { scan, .. }, Loaded::History(page)) => {
@@ -305,11 +305,11 @@ impl<C: Caller> Replica<C> {
                     _ if !self.state.serves_reads() => {
                         effects.answer(caller, Reply::Page(Refusal::Moved.answer()))
                     }
-                    (Err(error), _) => effects.answer(caller, Reply::Page(Answer::Failed(error))),
+                    (Err(error), _) => effects.answer(caller, Reply::Page(LeaderResponse::Failed(error))),
                     _ if is_dropped => {
-                        effects.answer(caller, Reply::Page(Answer::Failed(keyspace_dropped())))
+                        effects.answer(caller, Reply::Page(LeaderResponse::Failed(keyspace_dropped())))
                     }
-                    (Ok(()), Some(page)) => effects.answer(caller, Reply::Page(Answer::Done(page))),
+                    (Ok(()), Some(page)) => effects.answer(caller, Reply::Page(LeaderResponse::Done(page))),
                     (Ok(()), None) => self.continue_scan(scan, caller, effects),
                 }
             }

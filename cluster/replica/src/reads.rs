@@ -3,7 +3,7 @@
 //! A snapshot read also waits for writes of its keys that were in flight when it arrived, because their
 //! timestamps may be below the snapshot. Writes of other keys do not delay a scan or a read of a few keys.
 
-use super::answer::{Answer, Refusal, Reply};
+use super::answer::{LeaderResponse, Refusal, Reply};
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
 use bytes::Bytes;
@@ -168,7 +168,7 @@ impl<C: Caller> Replica<C> {
             if self.reads.unconfirmed.last().is_none_or(|(since, _)| *since < now.time) {
                 effects.confirmations += 1;
                 self.group.confirm_asleep(now.time);
-                self.group.ask_majority();
+                self.group.confirm_leadership();
             }
             self.reads.unconfirmed.push((now.time, read));
         }
@@ -219,8 +219,8 @@ impl<C: Caller> Replica<C> {
             for (_, read) in std::mem::take(&mut self.reads.unconfirmed) {
                 read.refuse(&Refusal::NotLeader(leader), effects);
             }
-        } else if let Some(heard) = self.group.heard_majority(now.time) {
-            let confirmed = self.reads.unconfirmed.extract_if(.., |(since, _)| *since <= heard);
+        } else if let Some(acked_at) = self.group.majority_acked_at(now.time) {
+            let confirmed = self.reads.unconfirmed.extract_if(.., |(since, _)| *since <= acked_at);
             for (_, read) in confirmed.collect::<Vec<_>>() {
                 if self.writes.paused {
                     self.reads.held.push(read);
@@ -250,9 +250,9 @@ impl<C: Caller> Replica<C> {
             }
             Read::History { scan, caller, .. } => self.read_history(&scan, caller, effects),
             Read::Scan { scan, caller, .. } => match self.check_snapshot(scan.at) {
-                Err(error) => effects.answer(caller, Reply::Page(Answer::Failed(error))),
+                Err(error) => effects.answer(caller, Reply::Page(LeaderResponse::Failed(error))),
                 Ok(()) if self.state.is_dropped(&scan.start) => {
-                    effects.answer(caller, Reply::Page(Answer::Failed(keyspace_dropped())));
+                    effects.answer(caller, Reply::Page(LeaderResponse::Failed(keyspace_dropped())));
                 }
                 Ok(()) => {
                     let loads = effects.loads.len();
@@ -360,7 +360,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Serves reads without a turn, if none of them has to wait.
-    pub fn read_at_once(
+    pub fn read_inline(
         &self,
         ops: &[KeyOp],
         now: Duration,
@@ -392,7 +392,7 @@ impl<C: Caller> Replica<C> {
 
     /// The first page of a range that lies entirely in this partition, if it needs no wait, and its snapshot
     /// timestamp. The partition has not changed since that timestamp. `scan.at` must not be in the future.
-    pub fn scan_at_once(
+    pub fn scan_inline(
         &self,
         scan: &RangeScan,
         now: Duration,

@@ -1,6 +1,6 @@
 //! Accepts writes and steps of transactions, or refuses them if this replica cannot commit.
 
-use super::answer::{Answer, Refusal, Reply};
+use super::answer::{LeaderResponse, Refusal, Reply};
 use super::lazy_resolve;
 use super::loads::Proposal;
 use super::reads::Read;
@@ -49,7 +49,7 @@ impl<C: Caller> Replica<C> {
         }
         if writes.is_empty() {
             let results = results.into_iter().flatten().collect();
-            effects.answer(caller, Reply::Keys(Answer::Done(results)));
+            effects.answer(caller, Reply::Keys(LeaderResponse::Done(results)));
             return;
         }
         self.propose_loaded(Proposal::Writes(CallerWrites { writes, results, weight, caller }), effects);
@@ -70,7 +70,7 @@ impl<C: Caller> Replica<C> {
         match &step {
             // The caller need not wait: this leader applies it, or the next one finds the unfinished commit in the state.
             TxnStep::Finish { .. } => {
-                effects.answer(caller, Reply::Step(Answer::Done(TxnApplied::Resolved)));
+                effects.answer(caller, Reply::Step(LeaderResponse::Done(TxnApplied::Resolved)));
                 self.defer_step(CallerStep { step, caller: None }, effects);
             }
             TxnStep::Resolve { txn, .. } if !self.blocked.is_waited_for(*txn) => {
@@ -98,7 +98,7 @@ impl<C: Caller> Replica<C> {
             return Err(self.cut_off());
         }
         // If it were proposed anyway, it would wait for free space and end with an unknown outcome.
-        now.no_room.as_ref().map_or(Ok(()), |why| Err(Refusal::CutOff(why.clone())))
+        now.write_rejection.as_ref().map_or(Ok(()), |why| Err(Refusal::CutOff(why.clone())))
     }
 
     /// Checks that this replica leads, has applied an entry of its own term and is not corrupt. The error names the leader, if known.

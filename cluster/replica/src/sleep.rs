@@ -18,8 +18,8 @@ impl<C> Input<C> {
 }
 
 impl<C: Caller> Replica<C> {
-    /// How long [`Input::Tend`] can wait. Moves of the GC floor and the loading of evicted keys are never urgent.
-    pub fn tend_within(&self, now: &Now) -> Duration {
+    /// How long [`Input::Housekeeping`] can wait. Moves of the GC floor and the loading of evicted keys are never urgent.
+    pub fn housekeeping_delay(&self, now: &Now) -> Duration {
         let has_transactions = self.state.held().len() > 0
             || self.state.unresolved().len() > 0
             || self.locks.held() > 0

@@ -1,6 +1,6 @@
 //! The inputs and effects of a replica's turn.
 
-use super::answer::{LockAsk, Reply};
+use super::answer::{LockOperation, Reply};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::error::Error;
@@ -11,7 +11,7 @@ use trandb_cluster::ids::{KeyspaceId, NodeId, PartitionId};
 use trandb_cluster::partition::{Load, Loaded, gc_floor};
 use trandb_cluster::placement::Members;
 use trandb_cluster::raft::{GroupMessage, LogId, Record, SnapshotOffer};
-use trandb_cluster::stepped::Stepped;
+use trandb_cluster::stepped::StepRecord;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, Revocations, Tickets, TxnApplied, TxnId, TxnStep};
@@ -35,7 +35,7 @@ pub struct Now {
     /// The shortest lease that any member grants.
     pub lease: Duration,
     /// Why the log cannot accept writes at present.
-    pub no_room: Option<Error>,
+    pub write_rejection: Option<Error>,
     /// Memory is exhausted on this node or at another replica.
     pub lacks_memory: bool,
     /// The node is unhealthy, and the group has a healthy majority without it.
@@ -65,7 +65,7 @@ pub struct Now {
 impl Now {
     /// Whether entries that are in flight may never be applied here.
     pub(crate) fn is_log_stuck(&self) -> bool {
-        self.is_stalled || self.no_room.is_some()
+        self.is_stalled || self.write_rejection.is_some()
     }
 
     /// The GC floor for an entry with this timestamp.
@@ -113,7 +113,7 @@ pub enum Input<C> {
         /// The transaction.
         txn: TxnId,
         /// The request.
-        ask: LockAsk,
+        operation: LockOperation,
         /// Gets a [`Reply::Lock`].
         caller: C,
     },
@@ -170,7 +170,7 @@ pub enum Input<C> {
     /// The leader proposes a [`TxnStep::Forget`].
     Forget(Forgotten),
     /// A second has passed.
-    Tend,
+    Housekeeping,
 }
 
 /// The kinds of input that currently have no effect on their own. They may be deferred until another input
@@ -269,7 +269,7 @@ pub struct Effects<C> {
     /// Entries that were applied.
     pub applied: Vec<LogId>,
     /// The results of their transaction steps, if [`Replica::is_watched`](crate::Replica::is_watched) is set.
-    pub steps: Vec<Stepped>,
+    pub steps: Vec<StepRecord>,
     /// For each applied proposal, its number of writes and its latency.
     pub committed: Vec<(usize, Duration)>,
     /// The number of times that a majority was asked to confirm leadership.

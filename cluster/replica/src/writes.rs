@@ -53,7 +53,7 @@ impl<C> CallerWrites<C> {
     /// Answers with an error for each write that has no outcome yet.
     pub(crate) fn fail_rest(self, error: &Error, effects: &mut Effects<C>) {
         let results = self.results.into_iter().map(|result| result.unwrap_or_else(|| Err(error.clone())));
-        effects.answer(self.caller, Reply::Keys(super::Answer::Done(results.collect())));
+        effects.answer(self.caller, Reply::Keys(super::LeaderResponse::Done(results.collect())));
     }
 
     /// Consumes the outcomes of its writes and responds. If transactions block some writes, it returns those instead.
@@ -85,7 +85,7 @@ impl<C> CallerWrites<C> {
             return Some(BlockedWrites { by, writes: self });
         }
         let results = self.results.into_iter().flatten().collect();
-        effects.answer(self.caller, Reply::Keys(super::Answer::Done(results)));
+        effects.answer(self.caller, Reply::Keys(super::LeaderResponse::Done(results)));
         None
     }
 }

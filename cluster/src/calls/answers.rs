@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// The answer of a partition's leader, or where to ask instead.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Answer<T> {
+pub enum LeaderResponse<T> {
     /// Done.
     Done(T),
     /// Not executed: this replica is not the leader, or is about to transfer leadership.
@@ -27,7 +27,7 @@ pub enum Answer<T> {
 
 /// A transaction's request about key locks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum LockAsk {
+pub enum LockOperation {
     /// Acquires a key's lock.
     Lock {
         /// The key.
@@ -62,9 +62,9 @@ pub enum LockAsk {
     Spans(LockSpans),
 }
 
-/// The answer to a [`LockAsk`].
+/// The answer to a [`LockOperation`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LockAnswer {
+pub enum LockResponse {
     /// The first keys are locked.
     Granted {
         /// How many.

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 crate::messages!(rare: ControlCall);
 
 // Answers.
-crate::messages!(rare: Result<ControlAnswer, String>);
+crate::messages!(rare: Result<ControlResponse, String>);
 
 /// A control request to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -131,7 +131,7 @@ pub struct FragmentCall {
 
 /// The response to a [`ControlCall`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum ControlAnswer {
+pub enum ControlResponse {
     /// The SQL sessions that a request concerns.
     Sessions(Vec<crate::activity::Activity>),
     /// Done.

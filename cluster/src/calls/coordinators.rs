@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 // Requests.
 crate::messages!(
-    TxnAsk,
+    ForwardedTxnRequest,
     TxnId,
     DeadlockCall,
     ClaimsCall,
@@ -46,7 +46,7 @@ pub type HoldersAnswer = Option<(Timestamp, Vec<TxnId>)>;
 
 /// A request that another node received from a client.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct TxnAsk {
+pub struct ForwardedTxnRequest {
     /// The request. Shared, since it may be sent again.
     pub request: Arc<TxnRequest>,
     /// How long its client waits.

@@ -11,14 +11,14 @@ mod leaders;
 mod oracle;
 mod partition;
 
-pub use answers::{Answer, LockAnswer, LockAsk};
-pub use control::{BaseProgress, ClosedPartitions, ControlAnswer, ControlCall, CopyPage, FragmentCall};
-pub use coordinators::{ClaimsAnswer, ClaimsCall, DeadlockCall, HoldersAnswer, HoldersCall, TxnAsk};
+pub use answers::{LeaderResponse, LockResponse, LockOperation};
+pub use control::{BaseProgress, ClosedPartitions, ControlResponse, ControlCall, CopyPage, FragmentCall};
+pub use coordinators::{ClaimsAnswer, ClaimsCall, DeadlockCall, HoldersAnswer, HoldersCall, ForwardedTxnRequest};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;
 pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
 pub use oracle::{GrantAnswer, GrantCall, GrantWithRevocations};
 pub use partition::{
-    DigestCall, DigestReply, Execute, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferAnswer,
+    DigestCall, DigestReply, Execute, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferResponse,
     TransferCall, TxnCall,
 };

@@ -1,6 +1,6 @@
 //! Calls to the replica of a partition.
 
-use super::{Answer, LockAnswer, LockAsk};
+use super::{LeaderResponse, LockResponse, LockOperation};
 use crate::audit::Fault;
 use crate::digest::Digest;
 use crate::history::{HistoryPage, HistoryScan};
@@ -19,14 +19,14 @@ crate::messages!(rare: DigestCall, SuspectCall, TransferCall);
 
 // Answers.
 crate::messages!(
-    Answer<Vec<Result<KeyResult, Error>>>,
-    Answer<RangePage>,
-    Answer<HistoryPage>,
-    Answer<TxnApplied>,
-    Answer<LockAnswer>,
+    LeaderResponse<Vec<Result<KeyResult, Error>>>,
+    LeaderResponse<RangePage>,
+    LeaderResponse<HistoryPage>,
+    LeaderResponse<TxnApplied>,
+    LeaderResponse<LockResponse>,
     Option<(u64, Timestamp)>
 );
-crate::messages!(rare: DigestReply, Result<TransferAnswer, String>);
+crate::messages!(rare: DigestReply, Result<TransferResponse, String>);
 
 /// A message between replicas.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ pub struct LockCall {
     /// The transaction.
     pub txn: TxnId,
     /// The request.
-    pub ask: LockAsk,
+    pub ask: LockOperation,
 }
 
 /// Asks for a digest.
@@ -126,7 +126,7 @@ pub enum TransferCall {
         /// Resume after this position; none starts at the beginning.
         after: Option<SnapshotCursor>,
     },
-    /// The next blocks of a run, after [`TransferAnswer::Runs`].
+    /// The next blocks of a run, after [`TransferResponse::Runs`].
     Blocks {
         /// The transfer's ID.
         loan: u64,
@@ -153,7 +153,7 @@ pub enum TransferCall {
 
 /// A response from a snapshot's sender.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum TransferAnswer {
+pub enum TransferResponse {
     /// The state is frozen for the transfer.
     Opened(Box<Opened>),
     /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the receiver copies.

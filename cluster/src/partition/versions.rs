@@ -99,7 +99,7 @@ impl PartitionState {
     }
 
     /// Called once a second: discards the list of recent versions if it is not being read.
-    pub fn tend_history(&mut self) {
+    pub fn expire_recent_versions(&mut self) {
         self.recent.take_if(|recent| !recent.tick());
     }
 }

@@ -84,7 +84,7 @@ impl Election {
     }
 
     /// Records a message from the leader.
-    pub(super) fn heard(&mut self, now: Duration, lease: Duration, spread: Duration) {
+    pub(super) fn record_contact(&mut self, now: Duration, lease: Duration, spread: Duration) {
         self.lease_end = now + lease;
         self.expect_leader(now, lease, spread);
     }
@@ -105,7 +105,7 @@ impl Election {
     }
 
     /// Ends that delay. The replicas keep their order, so that they do not split the vote.
-    pub(super) fn hurry(&mut self, now: Duration) {
+    pub(super) fn expedite(&mut self, now: Duration) {
         if std::mem::take(&mut self.is_deferred) {
             self.at = self.at.min(self.lease_end.max(now) + self.stagger);
         }
@@ -170,7 +170,7 @@ mod tests {
 
     fn lost(rank: u32) -> Election {
         let mut election = Election::new(ms(0), ms(100), 7);
-        election.heard(ms(0), LEASE, ms(100));
+        election.record_contact(ms(0), LEASE, ms(100));
         election.lost(LEADER, rank, ms(50));
         election
     }
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn leader_message_postpones_election() {
         let mut election = lost(0);
-        election.heard(ms(300), LEASE, ms(100));
+        election.record_contact(ms(300), LEASE, ms(100));
         assert_eq!(attempts(&mut election, 300, 710), []);
         assert_eq!(attempts(&mut election, 710, 812).len(), 1);
     }
@@ -219,7 +219,7 @@ mod tests {
     fn on_a_slow_network_an_attempt_can_finish_before_the_next() {
         let mut election = lost(0);
         election.round_trip = ms(700);
-        election.heard(ms(0), LEASE, ms(100));
+        election.record_contact(ms(0), LEASE, ms(100));
         let attempts = attempts(&mut election, 0, 20_000);
         assert!(attempts[0] > 1_100 && attempts.len() > 3, "{attempts:?}");
         assert!(attempts.windows(2).all(|pair| pair[1] - pair[0] > 1_400), "{attempts:?}");

@@ -175,9 +175,9 @@ impl Group {
                 message.get_msg_type(),
                 MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
             );
-            let stamp = match self.heard {
+            let stamp = match self.leader_contact {
                 _ if !is_response => now,
-                Some(heard) if (heard.leader, heard.term) == (to, term) => heard.stamp,
+                Some(contact) if (contact.leader, contact.term) == (to, term) => contact.stamp,
                 // Raft responds to a message of an old term in the current one. That grants no lease.
                 _ => Duration::ZERO,
             };

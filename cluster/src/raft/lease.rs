@@ -16,22 +16,22 @@ const CUT_OFF_LEASES: u32 = 2;
 impl Group {
     /// The latest time such that a majority has acknowledged a message sent at that time or later. None
     /// unless this replica is the leader and a voter.
-    pub fn heard_majority(&self, now: Duration) -> Option<Duration> {
+    pub fn majority_acked_at(&self, now: Duration) -> Option<Duration> {
         let membership = self.membership();
         if !self.leads() || !membership.votes(self.options.me) {
             return None;
         }
-        let heard = |voters: &BTreeSet<NodeId>| {
-            let heard = |node: &NodeId| match *node == self.options.me {
+        let acked_at = |voters: &BTreeSet<NodeId>| {
+            let acked_at = |node: &NodeId| match *node == self.options.me {
                 true => Some(now),
                 false => self.acked.get(node).copied().filter(|_| self.acked_in == self.term()),
             };
-            let by = |at| voters.iter().filter(|node| heard(node) >= at).count();
-            voters.iter().map(heard).filter(|&at| by(at) > voters.len() / 2).max().flatten()
+            let by = |at| voters.iter().filter(|node| acked_at(node) >= at).count();
+            voters.iter().map(acked_at).filter(|&at| by(at) > voters.len() / 2).max().flatten()
         };
-        let of_voters = heard(&membership.voters)?;
+        let of_voters = acked_at(&membership.voters)?;
         if membership.is_joint() {
-            Some(of_voters.min(heard(&membership.outgoing)?))
+            Some(of_voters.min(acked_at(&membership.outgoing)?))
         } else {
             Some(of_voters)
         }
@@ -44,20 +44,20 @@ impl Group {
         let holds = |at: Duration| {
             now < at + usable || is_planted(Planted::WakingRenewsLease) && at < self.sleep.woke_at
         };
-        !has_transferred && self.heard_majority(now).is_some_and(holds)
+        !has_transferred && self.majority_acked_at(now).is_some_and(holds)
     }
 
     /// Whether this leader has had no contact with a majority for so long that another leader may have been elected.
     pub fn is_cut_off(&self, now: Duration) -> bool {
-        let heard =
-            self.heard_majority(now).unwrap_or_default().max(self.leads_since).max(self.sleep.woke_at);
+        let acked_at =
+            self.majority_acked_at(now).unwrap_or_default().max(self.leads_since).max(self.sleep.woke_at);
         self.leads()
             && !self.is_asleep()
-            && now >= heard + (self.options.lease + self.round_trip()) * CUT_OFF_LEASES
+            && now >= acked_at + (self.options.lease + self.round_trip()) * CUT_OFF_LEASES
     }
 
-    /// Sends a heartbeat to confirm leadership. [`Group::heard_majority`] advances when a majority has responded.
-    pub fn ask_majority(&mut self) {
+    /// Sends a heartbeat to confirm leadership. [`Group::majority_acked_at`] advances when a majority has responded.
+    pub fn confirm_leadership(&mut self) {
         self.raw.ping();
     }
 }

@@ -57,11 +57,11 @@ impl Kind {
         matches!(self, Self::Append | Self::Heartbeat | Self::Snapshot | Self::Sleep)
     }
 
-    pub(super) fn answers_leader(self) -> bool {
+    pub(super) fn is_response_to_leader(self) -> bool {
         matches!(self, Self::Appended | Self::HeartbeatAnswer)
     }
 
-    pub(super) fn asks_for_vote(self) -> bool {
+    pub(super) fn is_vote_request(self) -> bool {
         matches!(self, Self::Vote | Self::PreVote)
     }
 }

@@ -82,7 +82,7 @@ struct Unsynced {
 
 /// The most recent contact from a leader.
 #[derive(Debug, Clone, Copy)]
-struct Heard {
+struct LeaderContact {
     leader: u64,
     term: u64,
     at: Duration,
@@ -99,7 +99,7 @@ pub struct Group {
     released: Vec<Message>,
     /// The latest term whose vote record is durable.
     synced_term: u64,
-    heard: Option<Heard>,
+    leader_contact: Option<LeaderContact>,
     /// For each follower, the send time of the latest message that it has acknowledged in this term.
     acked: BTreeMap<NodeId, Duration>,
     acked_in: u64,
@@ -154,9 +154,9 @@ impl Group {
         };
         let silent = slog::Logger::root(slog::Discard, slog::o!());
         let raw = RawNode::new(&config, log, &silent).map_err(|why| RaftError::Damaged(why.to_string()))?;
-        let is_alone = raw.store().membership.is_only(options.me);
+        let is_sole_voter = raw.store().membership.is_only(options.me);
         let (from, spread) =
-            if is_alone { (now, Duration::ZERO) } else { (now.max(options.votes_from), options.spread) };
+            if is_sole_voter { (now, Duration::ZERO) } else { (now.max(options.votes_from), options.spread) };
         let election = Election::new(from, spread, options.seed);
         Ok(Self {
             raw,
@@ -164,7 +164,7 @@ impl Group {
             unsynced: VecDeque::new(),
             released: Vec::new(),
             synced_term: vote.term,
-            heard: None,
+            leader_contact: None,
             acked: BTreeMap::new(),
             acked_in: 0,
             leads_since: now,
@@ -184,15 +184,15 @@ impl Group {
     }
 
     /// Handles a message from another replica.
-    pub fn hear(&mut self, now: Duration, from: NodeId, message: GroupMessage) {
+    pub fn receive(&mut self, now: Duration, from: NodeId, message: GroupMessage) {
         let (kind, term, stamp) = (message.kind, message.term(), message.stamp);
         if !self.wake_for(now, from, kind) {
             return;
         }
-        if kind.asks_for_vote() && !self.may_vote(now, message.is_transfer()) {
+        if kind.is_vote_request() && !self.may_vote(now, message.is_transfer()) {
             return;
         }
-        if kind == Kind::TakeOver && !self.may_stand(now) {
+        if kind == Kind::TakeOver && !self.may_campaign(now) {
             return;
         }
         let mut message = message;
@@ -201,15 +201,15 @@ impl Group {
         let _ = self.raw.step(message.into_message(from, self.options.me));
         let raft = &self.raw.raft;
         if kind.is_of_leader() && raft.leader_id == from.0 && raft.term == term {
-            let latest = match self.heard {
-                Some(heard) if (heard.leader, heard.term) == (from.0, term) => heard.stamp.max(stamp),
+            let latest = match self.leader_contact {
+                Some(contact) if (contact.leader, contact.term) == (from.0, term) => contact.stamp.max(stamp),
                 _ => stamp,
             };
-            self.heard = Some(Heard { leader: from.0, term, at: now, stamp: latest });
+            self.leader_contact = Some(LeaderContact { leader: from.0, term, at: now, stamp: latest });
             if stamp == latest {
                 self.follow_sleep(kind);
             }
-            self.election.heard(now, self.options.lease, self.options.spread);
+            self.election.record_contact(now, self.options.lease, self.options.spread);
             match offer {
                 Some(offer) if self.needs(&offer.at) => self.offer = Some(*offer),
                 // The offer is repeated because the response was lost. Respond again, or the leader would stop sending entries.
@@ -219,12 +219,12 @@ impl Group {
         }
         // Only a time that this leader has sent extends its lease. Zero means that the follower has not seen one.
         let is_own_stamp = !stamp.is_zero() && stamp <= now;
-        if kind.answers_leader() && self.term() == term && self.leads() && is_own_stamp {
-            self.acked_now(from, stamp);
+        if kind.is_response_to_leader() && self.term() == term && self.leads() && is_own_stamp {
+            self.record_ack(from, stamp);
         }
     }
 
-    fn acked_now(&mut self, from: NodeId, stamp: Duration) {
+    fn record_ack(&mut self, from: NodeId, stamp: Duration) {
         let term = self.term();
         if std::mem::replace(&mut self.acked_in, term) != term {
             self.acked.clear();
@@ -248,7 +248,7 @@ impl Group {
     fn propose_entry(&mut self, entry: ::raft::eraftpb::Entry) -> Result<LogId, RaftError> {
         // A sole voter is elected before its term is durable. After a crash it would reuse the term for other entries than its learners have.
         let may_repeat_term =
-            self.synced_term < self.term() && self.is_alone() && !self.membership().is_single();
+            self.synced_term < self.term() && self.is_sole_voter() && !self.membership().is_single();
         if !self.leads() || may_repeat_term {
             return Err(RaftError::NotLeader);
         }
@@ -289,7 +289,7 @@ impl Group {
     }
 
     /// Aborts a leadership transfer that has not completed.
-    pub fn keep_leading(&mut self) {
+    pub fn abort_transfer(&mut self) {
         self.raw.raft.abort_leader_transfer();
     }
 
@@ -350,7 +350,7 @@ impl Group {
     }
 
     /// Reports that the link to a node is up again.
-    pub fn peer_found(&mut self, now: Duration, node: NodeId) {
+    pub fn peer_reconnected(&mut self, now: Duration, node: NodeId) {
         self.wake_for_member(now, node);
         if is_planted(Planted::StandWhenDown) && self.election.lost == Some(node) {
             self.election.postpone(Duration::MAX);
@@ -367,7 +367,7 @@ impl Group {
     /// Sets whether this replica avoids leadership because its node is unhealthy.
     pub fn set_steps_aside(&mut self, steps_aside: bool, now: Duration) {
         let since = self.steps_aside.filter(|_| !self.leads() && !self.sleeps()).unwrap_or(now);
-        self.steps_aside = steps_aside.then(|| since.max(self.heard.map_or(since, |heard| heard.at)));
+        self.steps_aside = steps_aside.then(|| since.max(self.leader_contact.map_or(since, |contact| contact.at)));
     }
 
     /// Discards the log entries up to `index`, which the state machine has made durable.
@@ -383,35 +383,35 @@ impl Group {
     }
 
     /// False after a restart, until any lease that the replica granted before it has expired.
-    pub fn has_votes(&self, now: Duration) -> bool {
-        now >= self.options.votes_from || self.is_alone() || is_planted(Planted::VoteAfterRestart)
+    pub fn may_grant_votes(&self, now: Duration) -> bool {
+        now >= self.options.votes_from || self.is_sole_voter() || is_planted(Planted::VoteAfterRestart)
     }
 
     fn may_vote(&self, now: Duration, is_transfer: bool) -> bool {
-        if !self.has_votes(now) {
+        if !self.may_grant_votes(now) {
             return false;
         }
         // The leader itself initiated this election to transfer leadership.
         if is_transfer {
             return true;
         }
-        let granted = self.heard.is_some_and(|heard| now < heard.at + self.options.lease);
+        let granted = self.leader_contact.is_some_and(|contact| now < contact.at + self.options.lease);
         // Acknowledgments are already one round trip old when they reach the leader.
         let fresh = self.options.lease + self.round_trip();
-        let holds = self.heard_majority(now).is_some_and(|at| now < at.max(self.sleep.woke_at) + fresh);
+        let holds = self.majority_acked_at(now).is_some_and(|at| now < at.max(self.sleep.woke_at) + fresh);
         !granted && !holds
     }
 
-    fn may_stand(&self, now: Duration) -> bool {
+    fn may_campaign(&self, now: Duration) -> bool {
         // A sole voter wins immediately, so its whole log must be durable. A log restart after a snapshot always must be.
-        let is_synced = match self.is_alone() {
+        let is_synced = match self.is_sole_voter() {
             true => self.unsynced.is_empty(),
             false => self.unsynced.iter().all(|unsynced| unsynced.restarts_at.is_none()),
         };
         // A state that was restored in this turn is not among the unsynced records yet.
         let is_restoring = self.raw.snap().is_some();
         let may_lead = self.may_lead && self.steps_aside.is_none_or(|since| now >= since + STEP_ASIDE_MAX);
-        may_lead && is_synced && !is_restoring && self.has_votes(now) && self.raw.raft.promotable()
+        may_lead && is_synced && !is_restoring && self.may_grant_votes(now) && self.raw.raft.promotable()
     }
 
     /// Whether work is waiting for the next call of [`Group::synced`]. If not, that call can be deferred
@@ -422,7 +422,7 @@ impl Group {
         // A leader's entries may be committed before they are durable locally, but are applied only after the sync.
         let is_last =
             || committed > self.applied().index || self.others().any(|progress| progress.matched > committed);
-        self.is_alone() || self.unsynced.iter().any(is_next) || self.leads() && is_last()
+        self.is_sole_voter() || self.unsynced.iter().any(is_next) || self.leads() && is_last()
     }
 
     /// Whether a follower's acknowledgment may trigger work: an entry is uncommitted, or a follower has not
@@ -442,7 +442,7 @@ impl Group {
     }
 
     /// Whether this is the only voter.
-    pub fn is_alone(&self) -> bool {
+    pub fn is_sole_voter(&self) -> bool {
         self.membership().is_only(self.options.me)
     }
 

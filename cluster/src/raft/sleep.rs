@@ -20,7 +20,7 @@ use ::raft::StateRole;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The input of [`Group::tend_sleep`].
+/// The input of [`Group::update_sleep`].
 #[derive(Debug, Clone, Copy)]
 pub struct Idleness {
     /// How long a leader must have had no request before it sleeps. None if it must not sleep.
@@ -79,7 +79,7 @@ impl Group {
 
     /// Lets an idle leader fall asleep, and wakes a replica that has missed a change of a link. To be called every second while the
     /// group is awake, and at any interval while it sleeps.
-    pub fn tend_sleep(&mut self, now: Duration, idleness: Idleness, is_up: impl Fn(NodeId) -> bool) {
+    pub fn update_sleep(&mut self, now: Duration, idleness: Idleness, is_up: impl Fn(NodeId) -> bool) {
         let previous = std::mem::replace(&mut self.sleep.tended_at, now);
         if std::mem::take(&mut self.sleep.has_requests) || idleness.has_requests {
             self.sleep.idle_since = previous;
@@ -169,12 +169,12 @@ impl Group {
     pub(super) fn wake_for(&mut self, now: Duration, from: NodeId, kind: Kind) -> bool {
         if kind == Kind::Wake {
             self.wake(now);
-            self.election.hurry(now);
+            self.election.expedite(now);
             return false;
         }
         if !self.sleeps()
             || kind.is_of_leader()
-            || kind.answers_leader() && !self.sleep.absent.contains(&from)
+            || kind.is_response_to_leader() && !self.sleep.absent.contains(&from)
         {
             return true;
         }

@@ -31,10 +31,10 @@ impl Group {
         }
         if self.leads() {
             self.tick_leader(now);
-        } else if !self.may_stand(now) {
-            let pause = if self.is_alone() { SOLE_VOTER_PAUSE } else { self.options.heartbeat };
+        } else if !self.may_campaign(now) {
+            let pause = if self.is_sole_voter() { SOLE_VOTER_PAUSE } else { self.options.heartbeat };
             self.election.postpone(self.options.votes_from.max(now + pause));
-        } else if self.is_alone() || self.election.is_due(self.options.heartbeat, now) {
+        } else if self.is_sole_voter() || self.election.is_due(self.options.heartbeat, now) {
             self.election.postpone(now + SOLE_VOTER_PAUSE);
             // This fails while a membership change is unapplied; the next attempt may succeed.
             let _ = self.raw.campaign();
@@ -44,8 +44,8 @@ impl Group {
     fn tick_leader(&mut self, now: Duration) {
         if now >= self.next_heartbeat {
             // Aligned across all groups of a node, so that their heartbeats are sent together.
-            let beat = self.options.heartbeat.as_micros().max(1) as u64;
-            self.next_heartbeat = Duration::from_micros((now.as_micros() as u64 / beat + 1) * beat);
+            let interval = self.options.heartbeat.as_micros().max(1) as u64;
+            self.next_heartbeat = Duration::from_micros((now.as_micros() as u64 / interval + 1) * interval);
             self.raw.ping();
             self.offer_again(now);
             if self.membership().is_joint() {
@@ -73,15 +73,15 @@ impl Group {
     /// Transfers leadership if this replica is no longer a voter, and therefore has no lease. Such a replica
     /// can be elected if its log contains its demotion but it does not know that the entry is committed.
     pub(super) fn transfer_if_not_voter(&mut self) {
-        let goes_on = is_planted(Planted::LeadWithoutVote);
+        let keeps_leading = is_planted(Planted::LeadWithoutVote);
         let membership = self.membership();
-        if goes_on || membership.is_joint() || membership.voters.contains(&self.options.me) {
+        if keeps_leading || membership.is_joint() || membership.voters.contains(&self.options.me) {
             return;
         }
         let matched = self.matched();
         let successor = membership.voters.iter().copied().max_by_key(|voter| matched.get(voter).copied());
         if let Some(successor) = successor {
-            self.keep_leading();
+            self.abort_transfer();
             self.hand_over(successor);
         }
     }

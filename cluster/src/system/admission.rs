@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 /// The invitee of an invitation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Guest {
+pub enum Invitee {
     /// Any node that presents the token with this digest.
     Token(TokenDigest),
     /// The node with this data directory.
@@ -33,7 +33,7 @@ pub enum Guest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
     /// The invitee.
-    pub guest: Guest,
+    pub guest: Invitee,
     /// The remaining uses; none means unlimited.
     pub uses_left: Option<u32>,
     /// The expiry in milliseconds of Unix time; none means never.
@@ -55,7 +55,7 @@ impl Invitation {
 
 /// The credentials that a joining node presents.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shown {
+pub struct JoinCredentials {
     /// The digest of the token that it was started with, if any.
     pub token: Option<TokenDigest>,
     /// Its previous instance ID, if its data was set aside.
@@ -82,7 +82,7 @@ impl SystemState {
         &self,
         instance: InstanceId,
         peer: &str,
-        shown: &Shown,
+        shown: &JoinCredentials,
         now_ms: u64,
     ) -> Result<Admission, String> {
         let of = |instance| self.nodes.iter().find(move |(_, info)| info.instance == instance);
@@ -152,8 +152,8 @@ impl SystemState {
         };
         for (&id, invitation) in &self.invitations {
             let is_addressed = match invitation.guest {
-                Guest::Token(digest) => token == Some(digest),
-                Guest::Directory(directory) => directory == instance,
+                Invitee::Token(digest) => token == Some(digest),
+                Invitee::Directory(directory) => directory == instance,
             };
             match invitation.spent(now_ms) {
                 _ if !is_addressed => {}

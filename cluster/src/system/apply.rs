@@ -1,7 +1,7 @@
 //! Applies the system group's log entries. Every replica computes the same result, including refusals.
 
 use super::{
-    Admission, DEFAULT_KEYSPACE, Guest, Invitation, NodeAddresses, NodeInfo, PartitionInfo, Shown,
+    Admission, DEFAULT_KEYSPACE, Invitee, Invitation, NodeAddresses, NodeInfo, PartitionInfo, JoinCredentials,
     SystemApplied, SystemCommand, SystemState, TokenDigest,
 };
 use crate::access::AccessCommand;
@@ -170,7 +170,7 @@ impl SystemState {
         self.replication = replication;
         self.keyspaces = [(DEFAULT_KEYSPACE.to_owned(), KeyspaceId::DEFAULT)].into();
         if let Some(digest) = token {
-            let standing = Invitation { guest: Guest::Token(digest), uses_left: None, ends_ms: None };
+            let standing = Invitation { guest: Invitee::Token(digest), uses_left: None, ends_ms: None };
             self.invitations.insert(epoch.0, standing);
         }
         self.epoch = epoch;
@@ -206,7 +206,7 @@ impl SystemState {
         epoch: Epoch,
         instance: InstanceId,
         addresses: NodeAddresses,
-        shown: &Shown,
+        shown: &JoinCredentials,
         now_ms: u64,
     ) -> Result<NodeId, Refusal> {
         self.check_can_join(instance)?;

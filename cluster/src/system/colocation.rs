@@ -108,9 +108,9 @@ impl SystemState {
         if let Some((group, _)) = small.iter().find(is_free) {
             return Some(GroupChoice::Reuse(*group, home.database));
         }
-        let has_room = self.partitions.len() < self.partitions_max()
+        let is_below_limit = self.partitions.len() < self.partitions_max()
             && self.highest_partition().0 < self.partition_number_max();
-        if has_room && small.len() < SMALL_GROUPS_MAX {
+        if is_below_limit && small.len() < SMALL_GROUPS_MAX {
             let founders = self.founders_among(nodes, &self.layout.regions.effective(&home.policy));
             return Some(GroupChoice::Create(home.database, founders, home.policy.clone()));
         }

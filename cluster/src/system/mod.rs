@@ -19,7 +19,7 @@ mod timelines;
 pub use crate::access::TokenDigest;
 use crate::forgotten::Forgotten;
 pub use crate::keyspace::DEFAULT_KEYSPACE;
-pub use admission::{Admission, Guest, Invitation, Shown};
+pub use admission::{Admission, Invitee, Invitation, JoinCredentials};
 pub use dropped_names::DroppedNames;
 
 use crate::access::{Access, AccessCommand};
@@ -220,7 +220,7 @@ pub enum SystemCommand {
         /// Its addresses.
         addresses: NodeAddresses,
         /// The credentials that it presents.
-        shown: Shown,
+        shown: JoinCredentials,
         /// The proposer's Unix time, against which invitations expire.
         now_ms: u64,
     },

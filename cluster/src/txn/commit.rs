@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A single-partition transaction needs only the `Commit`. The driver sends each [`Effect::Send`], passes
-//! every response to [`Commit::answered`], and calls [`Commit::tick`] at the time given by [`Commit::wake`].
+//! every response to [`Commit::handle_response`], and calls [`Commit::tick`] at the time given by [`Commit::wake`].
 //! Times are relative to the start of the commit. Any step may be delivered late or more than once.
 //!
 //! Caveat: the state machine is not replicated. If its node fails, the lease on its prepared parts expires,
@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a commit is retried, whether or not a client is waiting. Always shorter than the retention of outcomes.
-pub const PURSUE_MAX: Duration = Duration::from_secs(30);
+pub const RETRY_MAX: Duration = Duration::from_secs(30);
 
 /// How long the coordinator sends the decision to the other partitions before the anchor's leader takes over.
 const NOTIFY_MAX: Duration = Duration::from_secs(10);
@@ -66,13 +66,13 @@ pub enum Effect {
     /// Send a step to a partition.
     Send(Call),
     /// Respond to the client with the commit timestamp or the failure. Emitted once.
-    Answer(Result<Timestamp, Failure>),
+    Respond(Result<Timestamp, Failure>),
 }
 
 /// A step to be sent to a partition. It is resent until a response arrives or its deadline passes.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// Identifies the call in [`Commit::answered`].
+    /// Identifies the call in [`Commit::handle_response`].
     pub id: u32,
     /// The destination.
     pub partition: PartitionId,
@@ -119,7 +119,7 @@ pub enum Phase {
     /// The anchor is asked to commit or to abort.
     Deciding,
     /// The client has its response, and the partitions are being notified of the decision.
-    Telling,
+    Notifying,
 }
 
 /// The purpose of a call, which determines how its response is handled.
@@ -189,8 +189,8 @@ pub struct Commit {
     deadline: Duration,
     staging: Option<Staging>,
     is_staged: bool,
-    /// See [`Self::set_patient`].
-    is_patient: bool,
+    /// See [`Self::allow_long_wait`].
+    may_wait_long: bool,
     /// It has waited for the commit of a spilled transaction.
     has_waited: bool,
 }
@@ -233,9 +233,9 @@ impl Commit {
         self.is_replicated = true;
     }
 
-    /// Lets it wait beyond [`PURSUE_MAX`] for the commit of a spilled transaction. Not for a batch, which may be resent under the same ID.
-    pub fn set_patient(&mut self) {
-        self.is_patient = true;
+    /// Lets it wait beyond [`RETRY_MAX`] for the commit of a spilled transaction. Not for a batch, which may be resent under the same ID.
+    pub fn allow_long_wait(&mut self) {
+        self.may_wait_long = true;
     }
 
     /// Makes the anchor retain a result with the outcome.
@@ -250,7 +250,7 @@ impl Commit {
 
     /// Resumes a transaction that its anchor has committed and whose coordinator is gone. It only notifies `others`.
     pub fn decided(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, at: Timestamp) -> Self {
-        Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Telling) }
+        Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Notifying) }
     }
 
     fn bare(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, phase: Phase) -> Self {
@@ -275,10 +275,10 @@ impl Commit {
             all_notified: true,
             extend_at: EXTEND,
             next_part: FIRST_REROUTED_PART,
-            deadline: PURSUE_MAX,
+            deadline: RETRY_MAX,
             staging: None,
             is_staged: false,
-            is_patient: false,
+            may_wait_long: false,
             has_waited: false,
         }
     }
@@ -315,7 +315,7 @@ impl Commit {
                 }
             }
             Phase::Deciding => self.decide(Duration::ZERO, &mut effects),
-            Phase::Telling => self.notify_participants(Duration::ZERO, &mut effects),
+            Phase::Notifying => self.notify_participants(Duration::ZERO, &mut effects),
         }
         effects
     }
@@ -333,15 +333,15 @@ impl Commit {
 
     /// Handles the response to a call, or its timeout, after which it is unknown whether the step was
     /// applied. Duplicate responses are ignored.
-    pub fn answered(&mut self, now: Duration, id: u32, answer: Result<TxnApplied, Error>) -> Vec<Effect> {
+    pub fn handle_response(&mut self, now: Duration, id: u32, answer: Result<TxnApplied, Error>) -> Vec<Effect> {
         let mut effects = Vec::new();
         let Some(mut pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer
             && now < pending.since + self.retry_limit(conflict, &pending.call.step)
         {
             let is_staged = matches!(conflict, Conflict::Staged { .. });
-            if is_staged && self.is_patient {
-                (self.deadline, self.has_waited) = (now + PURSUE_MAX, true);
+            if is_staged && self.may_wait_long {
+                (self.deadline, self.has_waited) = (now + RETRY_MAX, true);
                 pending.call.until = self.deadline;
             }
             self.retry(now, pending, if is_staged { STAGED_PAUSE_MAX } else { BLOCKED_MAX }, &mut effects);
@@ -459,7 +459,7 @@ impl Commit {
     fn prepare_next(&mut self, now: Duration, partition: PartitionId, effects: &mut Vec<Effect>) {
         if let Some(prepare) = self.parts.get_mut(&partition).and_then(VecDeque::pop_front) {
             if self.is_staged {
-                self.deadline = now + PURSUE_MAX;
+                self.deadline = now + RETRY_MAX;
             }
             self.send(now, self.deadline, partition, TxnStep::Prepare(prepare), Purpose::Prepare, effects);
         }
@@ -478,7 +478,7 @@ impl Commit {
             locked_since: self.locked_since,
         };
         if self.is_staged {
-            self.deadline = now + PURSUE_MAX;
+            self.deadline = now + RETRY_MAX;
         }
         self.send(now, self.deadline, self.anchor, step, Purpose::Decide, effects);
     }
@@ -489,8 +489,8 @@ impl Commit {
     /// batch with the same ID, that run could commit, and a late resolve from this run would undo part of it.
     fn give_up(&mut self, now: Duration, failure: Failure, effects: &mut Vec<Effect>) {
         let why = failure.aborted().expect("a failure before the decision is an abort");
-        self.phase = Phase::Telling;
-        effects.push(Effect::Answer(Err(failure)));
+        self.phase = Phase::Notifying;
+        effects.push(Effect::Respond(Err(failure)));
         if self.has_prepared {
             let step = TxnStep::Abort { txn: self.txn, why };
             self.send(now, now + NOTIFY_MAX, self.anchor, step, Purpose::Record, effects);
@@ -501,9 +501,9 @@ impl Commit {
     /// otherwise a request that runs into an intent resolves it.
     fn conclude(&mut self, now: Duration, result: Result<Timestamp, Failure>, effects: &mut Vec<Effect>) {
         let is_certain = !matches!(result, Err(Failure::Unknown(_)));
-        self.phase = Phase::Telling;
+        self.phase = Phase::Notifying;
         self.committed = result.as_ref().ok().copied();
-        effects.push(Effect::Answer(result));
+        effects.push(Effect::Respond(result));
         if is_certain {
             self.notify_participants(now, effects);
         }
@@ -534,7 +534,7 @@ impl Commit {
     /// How long to retry a refused step. In a wait cycle with a spilled transaction, the small or the older one gives up.
     fn retry_limit(&self, conflict: &Conflict, step: &TxnStep) -> Duration {
         match *conflict {
-            Conflict::Staged { .. } if !self.is_patient => LOCKED_MAX,
+            Conflict::Staged { .. } if !self.may_wait_long => LOCKED_MAX,
             Conflict::Staged { is_committed: true, .. } => STAGED_MAX,
             Conflict::Staged { by, .. } if self.is_staged && self.txn < by => LOCKED_MAX,
             // The spilled transaction may be waiting for the guards of this one.

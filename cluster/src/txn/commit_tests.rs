@@ -33,7 +33,7 @@ fn split(effects: Vec<Effect>) -> (Option<Result<Timestamp, Failure>>, Vec<Call>
     for effect in effects {
         match effect {
             Effect::Send(call) => calls.push(call),
-            Effect::Answer(result) => assert_eq!(answer.replace(result), None, "answered once"),
+            Effect::Respond(result) => assert_eq!(answer.replace(result), None, "answered once"),
         }
     }
     (answer, calls)
@@ -53,7 +53,7 @@ fn answer(
     call: &Call,
     answer: TxnApplied,
 ) -> (Option<Result<Timestamp, Failure>>, Vec<Call>) {
-    split(commit.answered(Duration::from_millis(200), call.id, Ok(answer)))
+    split(commit.handle_response(Duration::from_millis(200), call.id, Ok(answer)))
 }
 
 fn resolves(calls: &[Call]) -> Vec<(PartitionId, Option<Timestamp>)> {
@@ -94,7 +94,7 @@ fn anchor_keeps_its_record_while_a_participant_is_unresolved() {
     let (_, decide) = answer(&mut commit, &prepares[0], TxnApplied::Prepared);
     let (_, notifications) = answer(&mut commit, &decide[0], TxnApplied::Committed(AT));
     let effects =
-        commit.answered(Duration::from_secs(11), notifications[0].id, Err(Error::unavailable("away")));
+        commit.handle_response(Duration::from_secs(11), notifications[0].id, Err(Error::unavailable("away")));
     assert!(effects.is_empty() && commit.is_over());
 }
 
@@ -129,7 +129,7 @@ fn blocked_commit_is_retried_and_then_aborted() {
     let (mut commit, calls) = begun(&[], false);
     let soon = Duration::from_millis(1);
     let refused = || Ok(TxnApplied::Refused(blocked(false)));
-    let (response, retry) = split(commit.answered(soon, calls[0].id, refused()));
+    let (response, retry) = split(commit.handle_response(soon, calls[0].id, refused()));
     assert_eq!((response, &retry[0].step, retry[0].at), (None, &calls[0].step, soon + BLOCKED_PAUSE));
     let (response, abort) = answer(&mut commit, &retry[0], TxnApplied::Refused(blocked(false)));
     assert_eq!(response, None, "the commit could still be delivered late, and pass");
@@ -137,7 +137,7 @@ fn blocked_commit_is_retried_and_then_aborted() {
     assert_eq!(response, Some(Err(Failure::Aborted("blocked".to_owned()))));
 
     let (mut commit, calls) = begun(&[], false);
-    let (_, next) = split(commit.answered(soon, calls[0].id, Ok(TxnApplied::Refused(blocked(true)))));
+    let (_, next) = split(commit.handle_response(soon, calls[0].id, Ok(TxnApplied::Refused(blocked(true)))));
     assert!(matches!(*next[0].step, TxnStep::Abort { .. }), "the blocker will change the key");
 }
 
@@ -146,7 +146,7 @@ fn unknown_outcome_sends_no_resolves() {
     let (mut commit, prepares) = begun(&[OTHER], false);
     let (_, decide) = answer(&mut commit, &prepares[0], TxnApplied::Prepared);
     let lost = Error::unavailable("lost");
-    let (response, calls) = split(commit.answered(PURSUE_MAX, decide[0].id, Err(lost.clone())));
+    let (response, calls) = split(commit.handle_response(RETRY_MAX, decide[0].id, Err(lost.clone())));
     assert_eq!((response, calls.len()), (Some(Err(Failure::Unknown(lost))), 0));
 }
 
@@ -174,7 +174,7 @@ fn commit_waits_for_an_older_blocker_or_on_a_locked_key() {
         let mut commit = Commit::new(txn(9), plan, false).expect("it writes");
         let (_, calls) = split(commit.begin());
         let refused = TxnApplied::Refused(Conflict::Blocked { key: key(), by: txn(by), writes: true });
-        let (_, next) = split(commit.answered(Duration::from_millis(900), calls[0].id, Ok(refused)));
+        let (_, next) = split(commit.handle_response(Duration::from_millis(900), calls[0].id, Ok(refused)));
         assert_eq!(matches!(*next[0].step, TxnStep::Commit { .. }), waits, "locked: {is_locked}, by {by}");
     }
 }

@@ -93,7 +93,7 @@ fn claim_bytes(key: &EncodedKey) -> usize {
 
 impl HeldLocks {
     /// Records a lock request before it is sent, since it may be granted even if the response is lost. `now` is an issued timestamp.
-    pub fn asks(&mut self, txn: TxnId, partition: PartitionId, now: impl FnOnce() -> Timestamp) {
+    pub fn record_request(&mut self, txn: TxnId, partition: PartitionId, now: impl FnOnce() -> Timestamp) {
         let holder =
             self.holders.entry(txn).or_insert_with(|| Holder { asked_at: now(), ..Holder::default() });
         holder.partitions.entry(partition).or_default();

@@ -120,7 +120,7 @@ impl Locks {
     ///
     /// # Errors
     /// `overloaded` if there are too many waiters.
-    pub fn ask(
+    pub fn acquire(
         &mut self,
         key: &EncodedKey,
         txn: TxnId,

@@ -11,8 +11,8 @@ fn key() -> EncodedKey {
     EncodedKey::from_parts(KeyspaceId::DEFAULT, b"a")
 }
 
-fn ask(locks: &mut Locks, number: u64, mode: LockMode) -> Vec<LockEvent> {
-    locks.ask(&key(), txn(number), mode, 0, 100).expect("below the limit")
+fn acquire(locks: &mut Locks, number: u64, mode: LockMode) -> Vec<LockEvent> {
+    locks.acquire(&key(), txn(number), mode, 0, 100).expect("below the limit")
 }
 
 fn granted(to: u64) -> LockEvent {
@@ -29,11 +29,11 @@ fn behind(waiter: u64, others: &[u64], place: u64, ahead: Option<u64>) -> LockEv
 #[test]
 fn first_come_first_served() {
     let mut locks = Locks::default();
-    assert_eq!(ask(&mut locks, 1, Exclusive), [granted(1)]);
-    assert_eq!(ask(&mut locks, 1, Exclusive), [granted(1)], "it holds it already");
-    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1], 0, None)]);
-    assert_eq!(ask(&mut locks, 2, Exclusive), [behind(2, &[3], 1, Some(0))]);
-    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1], 0, None)], "it keeps its place");
+    assert_eq!(acquire(&mut locks, 1, Exclusive), [granted(1)]);
+    assert_eq!(acquire(&mut locks, 1, Exclusive), [granted(1)], "it holds it already");
+    assert_eq!(acquire(&mut locks, 3, Exclusive), [behind(3, &[1], 0, None)]);
+    assert_eq!(acquire(&mut locks, 2, Exclusive), [behind(2, &[3], 1, Some(0))]);
+    assert_eq!(acquire(&mut locks, 3, Exclusive), [behind(3, &[1], 0, None)], "it keeps its place");
     assert_eq!(locks.release(txn(1)), [granted(3), behind(2, &[3], 1, None)]);
     assert_eq!(locks.release(txn(3)), [granted(2)]);
     assert_eq!(locks.release(txn(2)), []);
@@ -43,12 +43,12 @@ fn first_come_first_served() {
 #[test]
 fn a_holder_raises_its_lock_ahead_of_other_waiters() {
     let mut locks = Locks::default();
-    assert_eq!(ask(&mut locks, 1, Share), [granted(1)]);
-    assert_eq!(ask(&mut locks, 2, Share), [granted(2)]);
-    assert_eq!(ask(&mut locks, 3, Update), [behind(3, &[1, 2], 0, None)]);
-    assert_eq!(ask(&mut locks, 1, Update), [behind(1, &[2], 1, None)]);
+    assert_eq!(acquire(&mut locks, 1, Share), [granted(1)]);
+    assert_eq!(acquire(&mut locks, 2, Share), [granted(2)]);
+    assert_eq!(acquire(&mut locks, 3, Update), [behind(3, &[1, 2], 0, None)]);
+    assert_eq!(acquire(&mut locks, 1, Update), [behind(1, &[2], 1, None)]);
     assert_eq!(locks.lower(&key(), txn(2), Some(KeyShare)), [granted(1), behind(3, &[1], 0, None)]);
-    assert_eq!(ask(&mut locks, 1, Exclusive), [behind(1, &[2], 2, None)]);
+    assert_eq!(acquire(&mut locks, 1, Exclusive), [behind(1, &[2], 2, None)]);
     assert_eq!(locks.give_up(&key(), txn(1)), [], "it keeps the weaker lock");
     assert_eq!(locks.lower(&key(), txn(1), None), [granted(3)]);
 }
@@ -56,9 +56,9 @@ fn a_holder_raises_its_lock_ahead_of_other_waiters() {
 #[test]
 fn waits_and_leases_end() {
     let mut locks = Locks::default();
-    ask(&mut locks, 1, Exclusive);
-    ask(&mut locks, 2, Exclusive);
-    locks.ask(&key(), txn(3), Exclusive, 0, 9_000).expect("below the limit");
+    acquire(&mut locks, 1, Exclusive);
+    acquire(&mut locks, 2, Exclusive);
+    locks.acquire(&key(), txn(3), Exclusive, 0, 9_000).expect("below the limit");
     locks.keep(txn(3), 2_000);
     let timed_out = LockEvent::TimedOut { key: key(), txn: txn(2), holder: txn(1) };
     assert_eq!(locks.expire(100), [behind(3, &[1], 1, None), timed_out]);
@@ -69,16 +69,16 @@ fn waits_and_leases_end() {
 #[test]
 fn a_waiter_keeps_its_place_after_a_timeout() {
     let mut locks = Locks::default();
-    ask(&mut locks, 1, Exclusive);
+    acquire(&mut locks, 1, Exclusive);
     for number in [2, 3] {
-        ask(&mut locks, number, Exclusive);
+        acquire(&mut locks, number, Exclusive);
         locks.keep_place(&key(), txn(number), 500);
     }
     let timed_out = |number| LockEvent::TimedOut { key: key(), txn: txn(number), holder: txn(1) };
     assert_eq!(locks.expire(100), [timed_out(2), timed_out(3)]);
     assert_eq!((locks.expire(599), locks.next_due_ms()), (vec![], Some(600)));
 
-    let again = locks.ask(&key(), txn(3), Exclusive, 599, 2_000);
+    let again = locks.acquire(&key(), txn(3), Exclusive, 599, 2_000);
     assert_eq!(again, Ok(vec![behind(3, &[2], 1, Some(0))]));
     assert_eq!(locks.expire(600), [behind(3, &[1], 1, None)], "the other one did not ask again");
 }
@@ -86,25 +86,25 @@ fn a_waiter_keeps_its_place_after_a_timeout() {
 #[test]
 fn the_number_of_waiters_is_bounded() {
     let mut locks = Locks::default();
-    ask(&mut locks, 0, Exclusive);
+    acquire(&mut locks, 0, Exclusive);
     for number in 1..=LOCK_WAITERS_MAX as u64 {
         let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes());
         assert!(locks.take_free(&key, txn(0), Exclusive, 0));
-        locks.ask(&key, txn(number), Exclusive, 0, 1).expect("below the limit");
+        locks.acquire(&key, txn(number), Exclusive, 0, 1).expect("below the limit");
     }
-    let error = locks.ask(&key(), txn(1 << 20), Exclusive, 0, 1).expect_err("one too many");
+    let error = locks.acquire(&key(), txn(1 << 20), Exclusive, 0, 1).expect_err("one too many");
     assert_eq!(error.message, "8192 transactions wait for locks in this partition, the limit");
     locks.release(txn(7));
-    assert_eq!(ask(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]);
+    assert_eq!(acquire(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]);
 }
 
 #[test]
 fn releasing_a_node_skips_its_waiters_and_spares_one_keyspace() {
     let mut locks = Locks::default();
     let survivor = TxnId { node: NodeId(2), ..txn(3) };
-    ask(&mut locks, 1, Exclusive);
-    ask(&mut locks, 2, Exclusive);
-    locks.ask(&key(), survivor, Exclusive, 0, 100).expect("below the limit");
+    acquire(&mut locks, 1, Exclusive);
+    acquire(&mut locks, 2, Exclusive);
+    locks.acquire(&key(), survivor, Exclusive, 0, 100).expect("below the limit");
     assert_eq!(locks.release_node(NodeId(1), Some(KeyspaceId::DEFAULT)), (0, Vec::new()));
 
     let (count, mut events) = locks.release_node(NodeId(1), None);
@@ -121,13 +121,13 @@ fn a_span_blocks_its_keys_until_a_later_revision_drops_it() {
         spans: keys.iter().map(|key| (crate::txn::KeySpan::of(key), Update)).collect(),
     };
     let mut locks = Locks::default();
-    ask(&mut locks, 1, Update);
+    acquire(&mut locks, 1, Update);
     assert_eq!(locks.set_spans(txn(1), spans(2, &[key()]), 0), []);
     assert_eq!(locks.held(), 0, "the span replaces the key lock");
     assert!(!locks.take_free(&key(), txn(2), Share, 0));
     assert!(locks.take_free(&key(), txn(3), KeyShare, 0));
 
-    assert_eq!(ask(&mut locks, 2, Update), [behind(2, &[1], 0, None)]);
+    assert_eq!(acquire(&mut locks, 2, Update), [behind(2, &[1], 0, None)]);
     assert_eq!(locks.set_spans(txn(1), spans(1, &[]), 0), [], "a late message");
     assert_eq!(locks.set_spans(txn(1), spans(3, &[]), 0), [granted(2)]);
 }
@@ -136,10 +136,10 @@ fn a_span_blocks_its_keys_until_a_later_revision_drops_it() {
 fn a_weaker_span_blocks_where_the_stronger_one_cannot() {
     let spans = [Share, Update].map(|mode| (crate::txn::KeySpan::of(&key()), mode)).into();
     let mut locks = Locks::default();
-    ask(&mut locks, 1, Share);
-    ask(&mut locks, 2, Share);
+    acquire(&mut locks, 1, Share);
+    acquire(&mut locks, 2, Share);
     locks.set_spans(txn(1), LockSpans { revision: 1, spans }, 0);
-    assert_eq!(ask(&mut locks, 3, Update), [behind(3, &[2, 1], 0, None)]);
+    assert_eq!(acquire(&mut locks, 3, Update), [behind(3, &[2, 1], 0, None)]);
     assert_eq!(locks.release(txn(2)), [behind(3, &[1], 0, None)]);
     assert_eq!(locks.lower(&key(), txn(1), None), [], "the spans still cover the key");
 }
@@ -147,8 +147,8 @@ fn a_weaker_span_blocks_where_the_stronger_one_cannot() {
 #[test]
 fn waiter_is_notified_of_a_holder_that_overtook_it() {
     let mut locks = Locks::default();
-    ask(&mut locks, 1, Share);
-    ask(&mut locks, 2, Update);
+    acquire(&mut locks, 1, Share);
+    acquire(&mut locks, 2, Update);
     assert!(locks.take_free(&key(), txn(3), Share, 0));
     assert_eq!(locks.end_waits(1), [behind(2, &[1, 3], 0, None)]);
 }

@@ -22,7 +22,7 @@ pub use lock_request::{
 };
 pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
-pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
+pub use names::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use step::{
     Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,

@@ -9,7 +9,7 @@ use trandb_cluster::compression::Compression;
 use trandb_cluster::keyspace::{KeyKind, KeyspaceSettings, NewKeyspace, Placement};
 use trandb_cluster::partition_map::Territory;
 use trandb_cluster::system::{
-    Guest, Invitation, NodeAddresses, NodeInfo, Shown, SystemCommand, SystemState, TokenDigest,
+    Invitee, Invitation, NodeAddresses, NodeInfo, JoinCredentials, SystemCommand, SystemState, TokenDigest,
 };
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId, Timestamp};
@@ -101,7 +101,7 @@ impl Runner {
             "admit" => SystemCommand::Admit {
                 instance: InstanceId(next(args)?),
                 addresses: addresses(&next::<String>(args)?),
-                shown: Shown {
+                shown: JoinCredentials {
                     token: optional(args, "token")?.map(digest),
                     was: optional(args, "was")?.map(InstanceId),
                 },
@@ -110,8 +110,8 @@ impl Runner {
             // invite at=TIME (token=N | directory=INSTANCE) [uses=N] [until=TIME]
             "invite" => {
                 let guest = match optional(args, "token")? {
-                    Some(token) => Guest::Token(digest(token)),
-                    None => Guest::Directory(InstanceId(named(args, "directory")?)),
+                    Some(token) => Invitee::Token(digest(token)),
+                    None => Invitee::Directory(InstanceId(named(args, "directory")?)),
                 };
                 let (uses_left, ends_ms) = (optional(args, "uses")?, optional(args, "until")?);
                 SystemCommand::Invite {
@@ -192,8 +192,8 @@ impl Runner {
         }
         for (id, Invitation { guest, uses_left, ends_ms }) in &self.state.invitations {
             let guest = match guest {
-                Guest::Token(digest) => format!("token {}", digest.0[0]),
-                Guest::Directory(instance) => format!("directory {}", instance.0),
+                Invitee::Token(digest) => format!("token {}", digest.0[0]),
+                Invitee::Directory(instance) => format!("directory {}", instance.0),
             };
             let uses = uses_left.map_or("any number of".to_owned(), |left| left.to_string());
             let until = ends_ms.map_or("for good".to_owned(), |end| format!("until {end}"));

@@ -122,7 +122,7 @@ impl Runner {
                 .as_ref()
                 .map_or("none, its own".to_owned(), |own| format!("{}, its own", text(own))));
         }
-        core.saw(of, at)?;
+        core.record_read(of, at)?;
         Ok(found.unwrap_or_else(|| "none".to_owned()))
     }
 
@@ -132,7 +132,7 @@ impl Runner {
         let found = self.partitions.scan(range(), &self.known, at);
         let core = &mut self.txns.get_mut(name).expect("it has begun").core;
         let (start, end) = range();
-        core.saw_range(start, end, at)?;
+        core.record_range_read(start, end, at)?;
         let entries: Vec<String> = found
             .into_iter()
             .map(|(key, found)| format!("{}={}", text(&key.user_key()), text(&found.value)))
@@ -251,7 +251,7 @@ impl Runner {
             if shows {
                 output_text = format!("in {}: {}\n", call.partition, self.answer(answer.clone()));
             }
-            effects.extend(commit.answered(LATE, call.id, Ok(answer)));
+            effects.extend(commit.handle_response(LATE, call.id, Ok(answer)));
         }
         Ok(output_text)
     }
@@ -409,7 +409,7 @@ impl goldenscript::Runner for Runner {
             "collect" => format!("{} versions gone", self.partitions.collect()),
             // Leaders resolve the abandoned transactions.
             "tend" => {
-                self.partitions.tend();
+                self.partitions.resolve_abandoned();
                 String::new()
             }
             "held" => self.held(),

@@ -111,7 +111,7 @@ impl Partition {
     }
 
     fn plan(&mut self) -> Option<Compaction> {
-        let policy = Policy { floor: self.header.gc_floor, cold_before_ms: None, room_bytes: u64::MAX };
+        let policy = Policy { floor: self.header.gc_floor, cold_before_ms: None, free_disk_bytes: u64::MAX };
         let runs = self.manifest.runs.iter().zip(&self.runs);
         let runs: Vec<_> =
             runs.map(|(&info, run)| Candidate { info, keys: run.keys(), ..Candidate::default() }).collect();

@@ -54,7 +54,7 @@ fn a_commit_replaces_the_release_unless_a_new_leader_has_gathered_the_locks() {
     held.granted(txn(1), HERE, grant(3, 0), &[key(1)], LockMode::Update).expect("is in time");
     held.report(HERE, 4);
     held.granted(txn(2), HERE, grant(4, 1), &[key(2)], LockMode::Update).expect("is in time");
-    held.asks(txn(2), other, || Timestamp(1));
+    held.record_request(txn(2), other, || Timestamp(1));
     let released = [1, 2].map(|number| {
         held.committed(txn(number), &[HERE]);
         held.end(txn(number))
@@ -67,7 +67,7 @@ fn pages_report_every_lock_that_is_not_revoked() {
     let mut held = HeldLocks::default();
     let many: Vec<_> = (0..20_000).map(key).collect();
     for number in 1..=4 {
-        held.asks(txn(number), HERE, || Timestamp(number));
+        held.record_request(txn(number), HERE, || Timestamp(number));
         held.granted(txn(number), HERE, grant(1, 0), &many, LockMode::Share).expect("is in time");
     }
     let span = KeySpan { first: key(1), last: key(19_999) };
@@ -87,7 +87,7 @@ fn pages_report_every_lock_that_is_not_revoked() {
 #[test]
 fn pinned_locks_outlast_their_transaction() {
     let mut held = HeldLocks::default();
-    held.asks(txn(1), HERE, || Timestamp(7));
+    held.record_request(txn(1), HERE, || Timestamp(7));
     assert_eq!(held.pin(txn(1)), None, "it has no lock yet");
     held.granted(txn(1), HERE, grant(1, 0), &[key(1)], LockMode::Share).expect("is in time");
     assert_eq!(held.pin(txn(1)), Some(Timestamp(7)));

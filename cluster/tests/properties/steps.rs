@@ -6,7 +6,7 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp};
 
 /// Keys that one step examines.
-const AT_ONCE: usize = 256;
+const KEYS_PER_STEP: usize = 256;
 
 /// Keys that are written at once.
 const BATCH: usize = 1000;
@@ -39,16 +39,16 @@ fn checkpoint(state: &mut PartitionState, removes_max: usize) -> (Vec<usize>, Ve
 
 #[test]
 fn a_step_of_a_checkpoint_is_bounded() {
-    const KEYS: usize = 2 * AT_ONCE + 100;
+    const KEYS: usize = 2 * KEYS_PER_STEP + 100;
     let mut state = PartitionState::new();
     write_all(&mut state, KEYS, b"old");
-    assert_eq!(checkpoint(&mut state, usize::MAX), (vec![AT_ONCE, AT_ONCE, 100], vec![]));
+    assert_eq!(checkpoint(&mut state, usize::MAX), (vec![KEYS_PER_STEP, KEYS_PER_STEP, 100], vec![]));
 
     // After an overwrite is checkpointed, the old version is collected, and then removed by the next checkpoint.
     write_all(&mut state, KEYS, b"new");
-    assert_eq!(checkpoint(&mut state, AT_ONCE), (vec![AT_ONCE, AT_ONCE, 100], vec![]));
-    while state.gc_step(AT_ONCE) > 0 {}
-    assert_eq!(checkpoint(&mut state, AT_ONCE), (vec![], vec![AT_ONCE, AT_ONCE, 100]));
+    assert_eq!(checkpoint(&mut state, KEYS_PER_STEP), (vec![KEYS_PER_STEP, KEYS_PER_STEP, 100], vec![]));
+    while state.gc_step(KEYS_PER_STEP) > 0 {}
+    assert_eq!(checkpoint(&mut state, KEYS_PER_STEP), (vec![], vec![KEYS_PER_STEP, KEYS_PER_STEP, 100]));
 }
 
 /// How long each step takes. `cargo test -p trandb-cluster --release --test properties steps_take -- --ignored --nocapture`
@@ -59,10 +59,10 @@ fn steps_take() {
     const KEYS: usize = 1_000_000;
     let mut state = PartitionState::new();
     write_all(&mut state, KEYS, &[b'v'; 100]);
-    checkpoint(&mut state, AT_ONCE);
+    checkpoint(&mut state, KEYS_PER_STEP);
     write_all(&mut state, KEYS, &[b'w'; 100]);
-    checkpoint(&mut state, AT_ONCE);
-    while state.gc_step(AT_ONCE) > 0 {}
+    checkpoint(&mut state, KEYS_PER_STEP);
+    while state.gc_step(KEYS_PER_STEP) > 0 {}
     write_all(&mut state, KEYS, &[b'x'; 100]);
 
     let mut took = Vec::new();

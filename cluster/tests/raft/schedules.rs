@@ -69,7 +69,7 @@ impl Script {
     fn deliver(&mut self, (from, to, message): Envelope) {
         if self.isolated.contains(&from) == self.isolated.contains(&to) {
             let now = self.now(to);
-            self.group(to).hear(now, NodeId(from), message);
+            self.group(to).receive(now, NodeId(from), message);
             self.turn(to);
         }
     }
@@ -131,7 +131,7 @@ fn a_restarted_replica_is_not_elected_by_an_old_membership() {
 #[test]
 fn a_response_to_a_message_of_an_old_term_grants_no_lease() {
     let mut script = Script::new(1030);
-    script.group(1).ask_majority();
+    script.group(1).confirm_leadership();
     script.turn(1);
     let mut late = script.envelopes.drain(..).find(|envelope| envelope.1 == 2);
     script.group(1).hand_over(NodeId(3));

@@ -234,7 +234,7 @@ impl World {
                 if let Some((one, other)) = self.cut.pop() {
                     let now = self.nodes[&one].now(self.time);
                     if let Some(group) = &mut self.nodes.get_mut(&one).unwrap().group {
-                        group.peer_found(now, other);
+                        group.peer_reconnected(now, other);
                     }
                 }
             }
@@ -253,7 +253,7 @@ impl World {
             }
             17..20 => self.nodes.values_mut().filter_map(|node| node.group.as_mut()).for_each(|group| {
                 if group.leads() {
-                    group.keep_leading();
+                    group.abort_transfer();
                 }
             }),
             20..26 => {
@@ -311,7 +311,7 @@ impl World {
             let node = self.nodes.get_mut(&to).unwrap();
             let now = node.now(time);
             if let Some(group) = node.group.as_mut().filter(|_| !is_cut) {
-                group.hear(now, from, message);
+                group.receive(now, from, message);
             } else {
                 self.seen.lost += 1;
             }

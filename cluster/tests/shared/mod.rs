@@ -176,7 +176,7 @@ impl Partitions {
     }
 
     /// Resolves abandoned transactions, as leaders do.
-    pub(crate) fn tend(&mut self) {
+    pub(crate) fn resolve_abandoned(&mut self) {
         self.pass_lease();
         self.pass_intents = false;
         for _ in 0..3 {

@@ -249,22 +249,22 @@ impl Runner {
                     // The response to an applied step may be lost.
                     let is_lost = cluster.fault.is_none() && cluster.rng.one_in(50);
                     let answer = if is_lost { Err(Error::unavailable("lost")) } else { Ok(answer) };
-                    run.commit.answered(now, call.id, answer)
+                    run.commit.handle_response(now, call.id, answer)
                 };
-                return self.carry_out(cluster, effects, step);
+                return self.execute_effects(cluster, effects, step);
             }
             Stage::Over => {}
         }
         false
     }
 
-    fn carry_out(&mut self, cluster: &mut Cluster, effects: Vec<Effect>, step: usize) -> bool {
+    fn execute_effects(&mut self, cluster: &mut Cluster, effects: Vec<Effect>, step: usize) -> bool {
         for effect in effects {
             let Stage::Committing(run) = &mut self.stage else { panic!("only commits have effects") };
             match effect {
                 Effect::Send(call) => run.calls.push(call),
-                Effect::Answer(Err(Failure::Unknown(_))) => return true,
-                Effect::Answer(result) => {
+                Effect::Respond(Err(Failure::Unknown(_))) => return true,
+                Effect::Respond(result) => {
                     for (partition, prepare) in std::mem::take(&mut run.later) {
                         cluster.partitions.send(partition, prepare);
                     }
@@ -286,7 +286,7 @@ impl Runner {
                 let key = key(at_key);
                 if self.core.own(&key).is_none() {
                     let values = cluster.read(std::slice::from_ref(&key), false, at);
-                    self.core.saw(&key, at).expect("within bounds");
+                    self.core.record_read(&key, at).expect("within bounds");
                     self.txn.observed.push(Observed { at, values });
                 }
             }
@@ -294,7 +294,7 @@ impl Runner {
                 let all: Vec<EncodedKey> = (0..KEYS).map(key).collect();
                 let mut values = cluster.read(&all, true, at);
                 values.retain(|&number, _| self.core.own(&key(number)).is_none());
-                self.core.saw_range(key(0), key(KEYS), at).expect("within bounds");
+                self.core.record_range_read(key(0), key(KEYS), at).expect("within bounds");
                 self.txn.observed.push(Observed { at, values });
             }
             Op::Put(at_key) => {
@@ -340,7 +340,7 @@ impl Runner {
         let effects = commit.begin();
         let run = Committing { commit, since: step, calls: Vec::new(), later: Vec::new() };
         self.stage = Stage::Committing(Box::new(run));
-        self.carry_out(cluster, effects, step)
+        self.execute_effects(cluster, effects, step)
     }
 
     /// Records the outcome, which must not differ from one that was reported before.
@@ -452,7 +452,7 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
     if fault == Some(Fault::LoseAnchor) {
         cluster.partitions.states[0] = PartitionState::new();
     }
-    cluster.partitions.tend();
+    cluster.partitions.resolve_abandoned();
     for runner in abandoned {
         let mut txn = runner.txn;
         txn.ended = usize::MAX;
@@ -467,7 +467,7 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
         }
         over.push(plain.txn);
     }
-    cluster.partitions.tend();
+    cluster.partitions.resolve_abandoned();
     for txn in over.iter_mut().filter(|txn| txn.began == Timestamp::MAX) {
         // A blind transaction's snapshot is taken to be just before its commit.
         txn.began = txn.committed.map_or(Timestamp::ZERO, |at| Timestamp(at.0 - 1));

@@ -44,7 +44,7 @@ struct TokenBody {
 
 pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    match ask(&http, RequestInfo::of(&request), AccessRequest::List).await? {
+    match send_request(&http, RequestInfo::of(&request), AccessRequest::List).await? {
         AccessResponse::All(all) => {
             Ok(json(StatusCode::OK, &json!({ "users": all.users, "roles": all.roles, "tokens": all.tokens })))
         }
@@ -81,7 +81,7 @@ pub(super) async fn make_token(State(http): State<Arc<Http>>, request: Request) 
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
     let TokenBody { user, expires_ms } = parse(&body.bytes)?;
-    match ask(&http, info, AccessRequest::MakeToken { user, lasts_ms: expires_ms }).await? {
+    match send_request(&http, info, AccessRequest::MakeToken { user, lasts_ms: expires_ms }).await? {
         AccessResponse::Token { id, token } => {
             Ok(json(StatusCode::CREATED, &json!({ "id": id.to_string(), "token": token })))
         }
@@ -104,13 +104,13 @@ fn name(request: &Request) -> Result<String, Failure> {
 }
 
 async fn done(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<Response, Failure> {
-    match ask(http, info, request).await? {
+    match send_request(http, info, request).await? {
         AccessResponse::Done => Ok(StatusCode::NO_CONTENT.into_response()),
         _ => Err(mismatch()),
     }
 }
 
-async fn ask(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<AccessResponse, Failure> {
+async fn send_request(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<AccessResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.access(request, context));
     Ok(answer.await??)
 }

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::{EncodedKey, Error, KeyspaceId};
-use trandb_runtime::fault::{Happens, STEPS, choose, clear_holds};
+use trandb_runtime::fault::{InjectedFault, STEPS, choose, clear_holds};
 
 /// The longest pause that `hold` can inject.
 const HOLD_MS_MAX: u64 = 10_000;
@@ -16,7 +16,7 @@ const HOLD_MS_MAX: u64 = 10_000;
 /// `POST panic`: the next of this node's partition actors to handle a message panics.
 pub(super) async fn panic(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    choose(Some(http.backend.node()), "partition", Happens::Panic);
+    choose(Some(http.backend.node()), "partition", InjectedFault::Panic);
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -45,7 +45,7 @@ pub(super) async fn flip(State(http): State<Arc<Http>>, request: Request) -> Res
 
 /// `POST end?at=STEP`: the node exits when it reaches that step.
 pub(super) async fn end(request: Request) -> Result<StatusCode, Failure> {
-    choose(None, step(&Query::parse(request.uri().query(), &["at"])?)?, Happens::End);
+    choose(None, step(&Query::parse(request.uri().query(), &["at"])?)?, InjectedFault::End);
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -55,7 +55,7 @@ pub(super) async fn hold(request: Request) -> Result<StatusCode, Failure> {
     let (step, ms) = (step(&query)?, query.parsed("ms", "milliseconds")?.unwrap_or_default());
     clear_holds();
     if ms > 0 {
-        choose(None, step, Happens::Hold(Duration::from_millis(HOLD_MS_MAX.min(ms))));
+        choose(None, step, InjectedFault::Hold(Duration::from_millis(HOLD_MS_MAX.min(ms))));
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -46,7 +46,7 @@ pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Res
     };
     let directory = directory.map(|text| text.parse().map_err(|_| unreadable(&text))).transpose()?;
     let asked = InvitationRequest::Make { directory, uses, lasts_ms: expires_ms };
-    match ask(&http, info, asked).await? {
+    match send_request(&http, info, asked).await? {
         InvitationResponse::Made(made) => {
             let mut body = json!({ "id": made.id.to_string() });
             for (name, value) in [("token", made.token), ("command", made.command)] {
@@ -62,7 +62,7 @@ pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Res
 
 pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    match ask(&http, RequestInfo::of(&request), InvitationRequest::List).await? {
+    match send_request(&http, RequestInfo::of(&request), InvitationRequest::List).await? {
         InvitationResponse::List(invitations) => {
             let invitations: Vec<Value> = invitations.into_iter().map(view).collect();
             Ok(json(StatusCode::OK, &json!({ "invitations": invitations })))
@@ -75,7 +75,7 @@ pub(super) async fn revoke(State(http): State<Arc<Http>>, request: Request) -> R
     Query::parse(request.uri().query(), &[])?;
     let text = request.uri().path().rsplit('/').next().unwrap_or_default();
     let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is not a valid invitation id")))?;
-    ask(&http, RequestInfo::of(&request), InvitationRequest::Revoke { id }).await?;
+    send_request(&http, RequestInfo::of(&request), InvitationRequest::Revoke { id }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -95,7 +95,7 @@ fn view(invitation: InvitationView) -> Value {
     view
 }
 
-async fn ask(
+async fn send_request(
     http: &Http,
     info: RequestInfo,
     request: InvitationRequest,

@@ -66,7 +66,7 @@ impl Default for MakeBody {
 
 pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    match ask(&http, RequestInfo::of(&request), KeyspaceRequest::List).await? {
+    match send_request(&http, RequestInfo::of(&request), KeyspaceRequest::List).await? {
         KeyspaceResponse::List(keyspaces) => {
             let keyspaces: Vec<Value> = keyspaces.into_iter().map(view).collect();
             Ok(json(StatusCode::OK, &json!({ "keyspaces": keyspaces })))
@@ -114,7 +114,7 @@ pub(super) async fn alter(State(http): State<Arc<Http>>, request: Request) -> Re
 
 pub(super) async fn remove(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let name = name(&request)?;
-    ask(&http, RequestInfo::of(&request), KeyspaceRequest::Drop { name }).await?;
+    send_request(&http, RequestInfo::of(&request), KeyspaceRequest::Drop { name }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -166,13 +166,13 @@ fn view(keyspace: KeyspaceView) -> Value {
 
 /// Runs a request, and responds with the resulting keyspace.
 async fn respond(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<Response, Failure> {
-    match ask(http, info, request).await? {
+    match send_request(http, info, request).await? {
         KeyspaceResponse::Is(keyspace) => Ok(json(StatusCode::OK, &view(keyspace))),
         _ => Err(mismatch()),
     }
 }
 
-async fn ask(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<KeyspaceResponse, Failure> {
+async fn send_request(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<KeyspaceResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.keyspaces(request, context));
     Ok(answer.await??)
 }

@@ -151,9 +151,9 @@ impl RequestInfo {
         &self,
         http: &Http,
         is_write: bool,
-        ask: impl FnOnce(RequestContext) -> F,
+        call: impl FnOnce(RequestContext) -> F,
     ) -> Result<T, Error> {
-        self.run_within(http.options.gateway.timeout(0), is_write, ask).await
+        self.run_within(http.options.gateway.timeout(0), is_write, call).await
     }
 
     /// Like [`Self::run`], with an explicit timeout.
@@ -161,10 +161,10 @@ impl RequestInfo {
         &self,
         timeout: Duration,
         is_write: bool,
-        ask: impl FnOnce(RequestContext) -> F,
+        call: impl FnOnce(RequestContext) -> F,
     ) -> Result<T, Error> {
         let deadline = Instant::now() + timeout;
-        let answer = ask(RequestContext { deadline, trace: self.trace, user: self.user, from: self.from });
+        let answer = call(RequestContext { deadline, trace: self.trace, user: self.user, from: self.from });
         tokio::time::timeout_at(deadline + GRACE, answer).await.map_err(|_| rules::overdue(is_write))
     }
 }

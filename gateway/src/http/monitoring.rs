@@ -1,6 +1,6 @@
 //! `/admin/history`, `/admin/hot-partitions` and `/admin/forecast`: the measurements that the console shows.
 
-use super::nodes::{REPORT_WAIT, ask_node, ask_nodes, chosen_nodes};
+use super::nodes::{REPORT_WAIT, query_node, query_nodes, chosen_nodes};
 use super::problem::Failure;
 use super::query::Query;
 use super::{Http, RequestInfo, json};
@@ -60,7 +60,7 @@ pub(super) async fn history(State(http): State<Arc<Http>>, request: Request) -> 
     };
     selection.check()?;
     let asked = NodeRequest::Monitoring(MonitoringRequest::History(selection));
-    let responses = ask_nodes::<History>(&http, info, nodes, &asked, REPORT_WAIT).await?;
+    let responses = query_nodes::<History>(&http, info, nodes, &asked, REPORT_WAIT).await?;
 
     let unreachable = responses.unreachable();
     let nodes = responses.received.into_iter().map(|(node, history)| NodeHistory { node, history }).collect();
@@ -74,7 +74,7 @@ pub(super) async fn hot_partitions(
     let query = Query::parse(request.uri().query(), &["node"])?;
     let (info, nodes) = (RequestInfo::of(&request), chosen_nodes(&http, &query)?);
     let asked = NodeRequest::Monitoring(MonitoringRequest::HotPartitions);
-    let responses = ask_nodes::<HotPartitions>(&http, info, nodes, &asked, REPORT_WAIT).await?;
+    let responses = query_nodes::<HotPartitions>(&http, info, nodes, &asked, REPORT_WAIT).await?;
 
     let mut all = Vec::new();
     for (leader, HotPartitions(partitions)) in &responses.received {
@@ -129,6 +129,6 @@ pub(super) async fn forecast(State(http): State<Arc<Http>>, request: Request) ->
     let days = query.bounded("days", FORECAST_DAYS_MAX)?.unwrap_or(FORECAST_DAYS);
     let (info, asked) =
         (RequestInfo::of(&request), NodeRequest::Monitoring(MonitoringRequest::Forecast { days }));
-    let forecast: Forecast = ask_node(&http, info, http.backend.node(), &asked, 2 * REPORT_WAIT).await?;
+    let forecast: Forecast = query_node(&http, info, http.backend.node(), &asked, 2 * REPORT_WAIT).await?;
     Ok(json(StatusCode::OK, &forecast))
 }

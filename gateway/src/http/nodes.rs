@@ -44,7 +44,7 @@ pub(super) fn chosen_nodes(http: &Http, query: &Query) -> Result<Vec<NodeId>, Fa
     }
 }
 
-pub(super) async fn ask_node<T: Message>(
+pub(super) async fn query_node<T: Message>(
     http: &Http,
     info: RequestInfo,
     node: NodeId,
@@ -58,14 +58,14 @@ pub(super) async fn ask_node<T: Message>(
 }
 
 /// Sends the request to the nodes concurrently. Fails as a whole only if the user lacks the right.
-pub(super) async fn ask_nodes<T: Message>(
+pub(super) async fn query_nodes<T: Message>(
     http: &Http,
     info: RequestInfo,
     nodes: Vec<NodeId>,
     request: &NodeRequest,
     within: Duration,
 ) -> Result<Responses<T>, Failure> {
-    let asked: Vec<_> = nodes.iter().map(|node| ask_node::<T>(http, info, *node, request, within)).collect();
+    let asked: Vec<_> = nodes.iter().map(|node| query_node::<T>(http, info, *node, request, within)).collect();
     let mut responses = Responses { received: Vec::new(), failed: Vec::new() };
     for (node, result) in nodes.into_iter().zip(join_all(asked).await) {
         match result {

@@ -1,6 +1,6 @@
 //! `/admin/config/reload`, `/admin/logs` and `/admin/profile`: the processes of the nodes.
 
-use super::nodes::{REPORT_WAIT, ask_node, ask_nodes, chosen_nodes, named_node};
+use super::nodes::{REPORT_WAIT, query_node, query_nodes, chosen_nodes, named_node};
 use super::problem::Failure;
 use super::query::Query;
 use super::{Http, RequestInfo, json};
@@ -27,7 +27,7 @@ pub(super) async fn reload(State(http): State<Arc<Http>>, request: Request) -> R
     let query = Query::parse(request.uri().query(), &["node"])?;
     let (info, nodes) = (RequestInfo::of(&request), chosen_nodes(&http, &query)?);
     let within = http.options.gateway.timeout(0);
-    let responses = ask_nodes::<ReloadReport>(&http, info, nodes, &NodeRequest::Reload, within).await?;
+    let responses = query_nodes::<ReloadReport>(&http, info, nodes, &NodeRequest::Reload, within).await?;
 
     let reports = responses.received.iter().map(|(node, report)| {
         json!({ "node": node, "applied": report.applied, "needs_restart": report.needs_restart })
@@ -47,7 +47,7 @@ pub(super) async fn logs(State(http): State<Arc<Http>>, request: Request) -> Res
         limit,
     });
     let (info, nodes) = (RequestInfo::of(&request), chosen_nodes(&http, &query)?);
-    let responses = ask_nodes::<LogPage>(&http, info, nodes, &asked, REPORT_WAIT).await?;
+    let responses = query_nodes::<LogPage>(&http, info, nodes, &asked, REPORT_WAIT).await?;
 
     let unreachable = responses.unreachable();
     let (records, is_truncated) = merge_logs(responses.received, limit as usize);
@@ -83,7 +83,7 @@ pub(super) async fn profile(State(http): State<Arc<Http>>, request: Request) -> 
 
     let within = Duration::from_secs(seconds.into()) + PROFILE_GRACE;
     let profile: Profile =
-        ask_node(&http, info, node, &NodeRequest::Profile { seconds, format }, within).await?;
+        query_node(&http, info, node, &NodeRequest::Profile { seconds, format }, within).await?;
     Ok(([(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, "no-store")], profile.bytes)
         .into_response())
 }

@@ -45,7 +45,7 @@ fn first_frame(bytes: &[u8]) -> Option<&[u8]> {
 ///
 /// # Errors
 /// `invalid` if the payload is not a Hello, or names another protocol version.
-pub(super) fn greet(payload: &[u8], native: &Native) -> Result<Welcome, Error> {
+pub(super) fn accept_hello(payload: &[u8], native: &Native) -> Result<Welcome, Error> {
     let hello: Hello =
         decode(payload).map_err(|error| Error::invalid(format!("not a hello: {}", error.message)))?;
     if hello.protocol != PROTOCOL {

@@ -12,7 +12,7 @@ use super::super::connection::{Closed, Connection, Slot, close_with_message};
 use super::super::listen::{BoxedStream, CertifiedUser};
 use super::super::used::OpenTransactions;
 use super::Native;
-use super::greeting::{HELLO_BYTES_MAX, HELLO_TIMEOUT, greet};
+use super::greeting::{HELLO_BYTES_MAX, HELLO_TIMEOUT, accept_hello};
 use super::input::{Front, HEADER_BYTES, Input};
 use super::large::{HEAD_BYTES, Head, LargeFrame};
 use super::output::Output;
@@ -49,7 +49,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 enum Phase {
     /// The Hello must arrive before this deadline.
-    Greeting {
+    Handshake {
         until: Instant,
     },
     Open,
@@ -105,7 +105,7 @@ impl Pump {
         Self {
             stream,
             close,
-            phase: Phase::Greeting { until: Instant::now() + HELLO_TIMEOUT },
+            phase: Phase::Handshake { until: Instant::now() + HELLO_TIMEOUT },
             input: Input::new(HELLO_BYTES_MAX),
             output: Output::default(),
             running: FuturesUnordered::new(),
@@ -220,7 +220,7 @@ impl Pump {
     fn take_reason(&mut self) -> Closed {
         match std::mem::replace(&mut self.phase, Phase::Open) {
             Phase::Closing(closed) => closed,
-            Phase::Greeting { .. } | Phase::Open => Closed::ByClient,
+            Phase::Handshake { .. } | Phase::Open => Closed::ByClient,
         }
     }
 
@@ -275,13 +275,13 @@ impl Pump {
     fn poll_requests(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Closed>> {
         let capacity = match self.phase {
             Phase::Open => self.in_flight_max.saturating_sub(self.in_flight),
-            Phase::Greeting { .. } | Phase::Closing(_) => 1,
+            Phase::Handshake { .. } | Phase::Closing(_) => 1,
         };
         if self.output.is_full() || capacity == 0 {
             self.frame_until = None;
             return Poll::Pending;
         }
-        if let Phase::Greeting { .. } = self.phase {
+        if let Phase::Handshake { .. } = self.phase {
             match recognise(self.input.bytes()) {
                 Opening::Of(Protocol::Native) | Opening::Unknown => {}
                 Opening::Unfinished => return self.poll_read(cx),
@@ -374,9 +374,9 @@ impl Pump {
 
     /// Starts the first `frames` requests, or handles the Hello.
     fn start(&mut self, frames: usize, permit: Share, waited: Duration) -> Result<(), Closed> {
-        if let Phase::Greeting { .. } = self.phase {
+        if let Phase::Handshake { .. } = self.phase {
             let hello = self.input.frames(1).next().expect("a frame is there");
-            let welcome = greet(hello, &self.native).map_err(Closed::Fault)?;
+            let welcome = accept_hello(hello, &self.native).map_err(Closed::Fault)?;
             let backend = &*self.native.backend;
             let named = self.certified.as_ref().and_then(|user| user.get());
             if let Some(user) = named.and_then(|user| backend.by_certificate(user)) {
@@ -425,7 +425,7 @@ impl Pump {
     /// Deadlines move with every frame, but the timer only rechecks when it fires, so a busy connection does not touch the timer wheel.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         let greeting = match self.phase {
-            Phase::Greeting { until } => Some(until),
+            Phase::Handshake { until } => Some(until),
             Phase::Open | Phase::Closing(_) => None,
         };
         loop {

@@ -72,7 +72,7 @@ impl<'a> SignIn<'a> {
 
     async fn exchange(&self, wire: &mut Wire, challenge: Challenge) -> Result<Proof, End> {
         let request = Authentication::SASL(vec![MECHANISM.to_owned()]);
-        let first = ask(wire, &request).await?.into_sasl_initial_response().map_err(violation)?;
+        let first = prompt_client(wire, &request).await?.into_sasl_initial_response().map_err(violation)?;
         if first.auth_method != MECHANISM {
             return Err(violation("client selected an invalid SASL authentication mechanism"));
         }
@@ -89,7 +89,7 @@ impl<'a> SignIn<'a> {
 
     async fn by_clear_text(&mut self, wire: &mut Wire) -> Result<Option<SignedIn>, End> {
         let answer =
-            ask(wire, &Authentication::CleartextPassword).await?.into_password().map_err(violation)?;
+            prompt_client(wire, &Authentication::CleartextPassword).await?.into_password().map_err(violation)?;
         let credentials =
             Credentials::Password { user: self.user.to_owned(), password: Hidden(answer.password) };
         let result = self.engine.backend().sign_in(Some(credentials), Some(self.from)).await;
@@ -110,10 +110,10 @@ impl<'a> SignIn<'a> {
 
 async fn continue_sasl(wire: &mut Wire, challenge: &str) -> Result<bytes::Bytes, End> {
     let request = Authentication::SASLContinue(challenge.to_owned().into());
-    Ok(ask(wire, &request).await?.into_sasl_response().map_err(violation)?.data)
+    Ok(prompt_client(wire, &request).await?.into_sasl_response().map_err(violation)?.data)
 }
 
-async fn ask(wire: &mut Wire, request: &Authentication) -> Result<PasswordMessageFamily, End> {
+async fn prompt_client(wire: &mut Wire, request: &Authentication) -> Result<PasswordMessageFamily, End> {
     wire.output.push(request);
     match wire.next().await? {
         // psql disconnects here to prompt for the password, and connects again.

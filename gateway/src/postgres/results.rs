@@ -63,7 +63,7 @@ impl Client for Wire {
     }
 
     fn has_disconnected(&mut self) -> bool {
-        self.has_client_gone()
+        self.poll_disconnect()
     }
 
     fn begin_copy_out(&mut self, width: usize, is_binary: bool) {

@@ -254,7 +254,7 @@ impl Wire {
     }
 
     /// Whether the client has disconnected. Data that it sent before is kept.
-    pub(super) fn has_client_gone(&mut self) -> bool {
+    pub(super) fn poll_disconnect(&mut self) -> bool {
         while self.input.len() < AHEAD_BYTES_MAX {
             reserve_for_read(&mut self.input);
             match self.stream.read_buf(&mut self.input).now_or_never() {

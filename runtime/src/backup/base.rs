@@ -7,7 +7,7 @@
 use super::envelope::ALTERED;
 use super::listing::{DataId, Listed, data_name, parse_data_name};
 use super::repository::{Checked, MISSING};
-use super::{Damage, MANIFESTS_AT_ONCE, Repository};
+use super::{Damage, CONCURRENT_MANIFESTS, Repository};
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -66,7 +66,7 @@ impl Repository {
             });
 
             let unknown: Vec<u64> = numbers.filter(|number| !chain.contains_key(number)).collect();
-            for chunk in unknown.chunks(MANIFESTS_AT_ONCE) {
+            for chunk in unknown.chunks(CONCURRENT_MANIFESTS) {
                 for manifest in self.manifests(chunk).await? {
                     let Manifest { number, since, upto, files, .. } = match manifest {
                         Ok(manifest) => manifest,

@@ -12,7 +12,7 @@ use trandb_cluster::jobs::RestorePoint;
 use trandb_cluster::{Error, Timestamp};
 
 /// Manifests that are read concurrently.
-pub const MANIFESTS_AT_ONCE: usize = 16;
+pub const CONCURRENT_MANIFESTS: usize = 16;
 
 /// The readable backups on both sides of a point in time.
 pub(super) struct Neighbors {
@@ -25,7 +25,7 @@ pub(super) struct Neighbors {
 }
 
 impl Repository {
-    /// Reads at most [`MANIFESTS_AT_ONCE`] manifests, and returns them in the order of their numbers.
+    /// Reads at most [`CONCURRENT_MANIFESTS`] manifests, and returns them in the order of their numbers.
     ///
     /// # Errors
     /// As [`Self::manifest`].
@@ -122,7 +122,7 @@ impl Repository {
             }
 
             let (numbers, mut chain) = (Vec::from_iter(last.base..=last.number), Vec::<Manifest>::new());
-            for chunk in numbers.chunks(MANIFESTS_AT_ONCE) {
+            for chunk in numbers.chunks(CONCURRENT_MANIFESTS) {
                 for manifest in self.manifests(chunk).await? {
                     match manifest {
                         Ok(manifest) if chain.last().is_none_or(|previous| manifest.follows(previous)) => {

@@ -32,7 +32,7 @@ mod transport;
 mod verify;
 
 pub use base::ChainCache;
-pub use chains::MANIFESTS_AT_ONCE;
+pub use chains::CONCURRENT_MANIFESTS;
 pub use client::StoreClient;
 pub use extent::{Extent, Tip};
 pub use prune::Pruned;

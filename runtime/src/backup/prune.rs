@@ -6,7 +6,7 @@
 
 use super::chains::Neighbors;
 use super::listing::{DataId, Listed, data_name, manifest_name, parse_data_name};
-use super::{Damage, MANIFESTS_AT_ONCE, OnRead, Repository, is_destination_full};
+use super::{Damage, CONCURRENT_MANIFESTS, OnRead, Repository, is_destination_full};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 use trandb_cluster::{Error, Timestamp};
 
 /// Files that are deleted concurrently.
-const DELETES_AT_ONCE: usize = 8;
+const CONCURRENT_DELETES: usize = 8;
 
 /// The retained backups that are searched for the files of interrupted runs: the newest ones, and those with files of several runs.
 /// Other such files are deleted with their chain.
@@ -110,7 +110,7 @@ impl Repository {
         let numbers: Vec<u64> = listed.range(..first).map(|(number, _)| *number).collect();
         let (mut bases, mut referenced) = (BTreeMap::<u64, u64>::new(), BTreeSet::<DataId>::new());
         let mut expired = Expired::default();
-        for chunk in numbers.chunks(MANIFESTS_AT_ONCE) {
+        for chunk in numbers.chunks(CONCURRENT_MANIFESTS) {
             for manifest in self.manifests(chunk).await? {
                 match manifest {
                     Ok(manifest) => {
@@ -196,7 +196,7 @@ impl Repository {
     /// The store fails.
     pub fn delete_all(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), Error>> {
         let deletes = stream::iter(names).map(move |name| async move { self.delete(&name).await });
-        Box::pin(deletes.buffer_unordered(DELETES_AT_ONCE).try_collect::<()>())
+        Box::pin(deletes.buffer_unordered(CONCURRENT_DELETES).try_collect::<()>())
     }
 }
 

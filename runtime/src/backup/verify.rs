@@ -2,7 +2,7 @@
 
 use super::listing::{Listed, manifest_name};
 use super::repository::MISSING;
-use super::{Damage, MANIFESTS_AT_ONCE, Repository};
+use super::{Damage, CONCURRENT_MANIFESTS, Repository};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use trandb_cluster::backup::{DataFile, Manifest};
 use trandb_cluster::metadata::Metadata;
 
 /// The stored size of the data files that are read concurrently, and their highest number.
-const BYTES_AT_ONCE: u64 = 10 << 20;
-const FILES_AT_ONCE_MAX: u64 = 16;
+const CONCURRENT_BYTES: u64 = 10 << 20;
+const CONCURRENT_FILES_MAX: u64 = 16;
 
 /// Problems that a report keeps.
 const PROBLEMS_MAX: usize = 20;
@@ -149,7 +149,7 @@ impl Repository {
     ) -> Result<Report, Error> {
         let present: Vec<u64> = listed.range(numbers.clone()).map(|(number, _)| *number).collect();
         let (mut walk, mut expected) = (Walk::default(), *numbers.start());
-        for chunk in present.chunks(MANIFESTS_AT_ONCE) {
+        for chunk in present.chunks(CONCURRENT_MANIFESTS) {
             let manifests = self.manifests(chunk).await?;
             let mut files = Vec::new();
             for manifest in manifests.iter().flatten() {
@@ -179,7 +179,7 @@ impl Repository {
         on_read: OnRead<'a>,
     ) -> BoxFuture<'a, Result<Vec<(u64, Damage)>, Error>> {
         let largest = files.iter().map(|(_, file)| file.bytes).max().unwrap_or_default();
-        let at_once = (BYTES_AT_ONCE / largest.max(1)).clamp(1, FILES_AT_ONCE_MAX) as usize;
+        let at_once = (CONCURRENT_BYTES / largest.max(1)).clamp(1, CONCURRENT_FILES_MAX) as usize;
         let reads = stream::iter(files).map(move |(number, file)| async move {
             let checked = self.check_data(&file).await?;
             on_read(file.bytes);

@@ -488,10 +488,10 @@ impl Config {
                 return Err(Violation::AdvertiseMissing { key, addr: addr.clone() });
             }
         }
-        let is_wrong = |host: &&String| {
+        let reports_divergence = |host: &&String| {
             !matches!(host.as_str(), "*" | "<local>") && !is_host(host.strip_prefix("*.").unwrap_or(host))
         };
-        if let Some(host) = self.http.hosts.iter().find(is_wrong) {
+        if let Some(host) = self.http.hosts.iter().find(reports_divergence) {
             return Err(Violation::HostInvalid { host: host.clone() });
         }
         if !self.resp.addr.is_empty() {

@@ -5,7 +5,7 @@
 //! into sectors. Directory entries work the same way. All choices derive from the given seed, so a run is reproducible.
 
 use super::sim_content::{Content, SplitMix, Write};
-use super::sim_mishaps::{Call, Mishaps, failed};
+use super::sim_mishaps::{Call, DiskFaults, failed};
 use super::{Disk, DiskFile, DiskLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,7 +24,7 @@ struct State {
     durable: bool,
     /// Incremented by every crash, which invalidates earlier handles.
     boot: u64,
-    mishaps: Mishaps,
+    faults: DiskFaults,
     inodes: BTreeMap<u64, Inode>,
     next_inode: u64,
     live: BTreeMap<PathBuf, Node>,
@@ -84,7 +84,7 @@ impl SimDisk {
         let mut state = self.state();
         let mut random = SplitMix::new(seed);
         state.boot += 1;
-        state.mishaps.crash();
+        state.faults.crash();
         state.locks.clear();
         let changes = std::mem::take(&mut state.changes);
         for change in changes {
@@ -130,8 +130,8 @@ impl SimDisk {
     }
 
     /// Modifies the injected faults.
-    pub(super) fn with_mishaps(&self, change: impl FnOnce(&mut Mishaps)) {
-        change(&mut self.state().mishaps);
+    pub(super) fn with_faults(&self, change: impl FnOnce(&mut DiskFaults)) {
+        change(&mut self.state().faults);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -195,14 +195,14 @@ impl Disk for SimDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let state = self.state();
         let inode = state.file(path)?;
-        state.mishaps.writable()?;
+        state.faults.writable()?;
         Ok(Arc::new(SimFile { disk: self.clone(), boot: state.boot, inode }))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.state();
-        state.mishaps.count_mutation()?;
-        state.mishaps.check_space(true)?;
+        state.faults.count_mutation()?;
+        state.faults.check_space(true)?;
         state.directory(parent(path))?;
         if state.live.contains_key(path) {
             return Err(io::ErrorKind::AlreadyExists.into());
@@ -236,8 +236,8 @@ impl Disk for SimDisk {
             at = parent(at);
         }
         for directory in missing.into_iter().rev() {
-            state.mishaps.count_mutation()?;
-            state.mishaps.check_space(true)?;
+            state.faults.count_mutation()?;
+            state.faults.check_space(true)?;
             state.change(NameChange::Link(directory, Node::Directory));
         }
         Ok(())
@@ -245,7 +245,7 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.mishaps.count_mutation()?;
+        state.faults.count_mutation()?;
         let node = Node::File(state.file(from)?);
         state.directory(parent(to))?;
         state.change(NameChange::Rename(from.to_owned(), to.to_owned(), node));
@@ -254,7 +254,7 @@ impl Disk for SimDisk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.mishaps.count_mutation()?;
+        state.faults.count_mutation()?;
         state.file(path)?;
         state.change(NameChange::Unlink(path.to_owned()));
         Ok(())
@@ -262,7 +262,7 @@ impl Disk for SimDisk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut guard = self.state();
-        guard.mishaps.count_mutation()?;
+        guard.faults.count_mutation()?;
         guard.directory(path)?;
         let state = &mut *guard;
         let (now, later) = std::mem::take(&mut state.changes).into_iter().partition(|change| match change {
@@ -307,7 +307,7 @@ impl SimFile {
             return Err(io::Error::other("the file was open before the crash"));
         }
         if is_mutation {
-            state.mishaps.count_mutation()?;
+            state.faults.count_mutation()?;
         }
         // An unlinked file stays readable through its handles, as on a real disk.
         let inode = state.inodes.entry(self.inode).or_default();
@@ -327,7 +327,7 @@ impl SimFile {
 
 impl DiskFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        self.disk.state().mishaps.check_fault(Call::Read)?;
+        self.disk.state().faults.check_fault(Call::Read)?;
         self.with(false, |inode, _| inode.live.read(buffer, offset))
     }
 
@@ -335,15 +335,15 @@ impl DiskFile for SimFile {
         let grows = self.len()? < offset + data.len() as u64;
         let error = {
             let mut state = self.disk.state();
-            state.mishaps.writable()?;
-            state.mishaps.check_space(grows)?;
-            state.mishaps.check_fault(Call::Write).err()
+            state.faults.writable()?;
+            state.faults.check_space(grows)?;
+            state.faults.check_fault(Call::Write).err()
         };
         if let Some(error) = error {
             self.put(&data[..data.len() / 2], offset)?;
             return Err(error);
         }
-        let off = self.disk.state().mishaps.off;
+        let off = self.disk.state().faults.off;
         let gone = self.with(true, |_, _| Ok(())).err();
         if off {
             return gone.map_or(Ok(()), Err);
@@ -359,7 +359,7 @@ impl DiskFile for SimFile {
 
     fn set_len(&self, bytes: u64) -> io::Result<()> {
         let grows = self.len()? < bytes;
-        self.disk.state().mishaps.check_space(grows)?;
+        self.disk.state().faults.check_space(grows)?;
         self.with(true, |inode, durable| {
             inode.live.set_len(bytes);
             if durable {
@@ -374,7 +374,7 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let fails = std::mem::take(&mut self.disk.state().mishaps.fail_sync);
+        let fails = std::mem::take(&mut self.disk.state().faults.fail_sync);
         self.with(true, |inode, _| {
             if fails {
                 // Linux marks the pages as clean: they remain readable but are never written to disk.

@@ -23,7 +23,7 @@ pub enum Full {
 
 /// The injected faults.
 #[derive(Clone, Default)]
-pub(super) struct Mishaps {
+pub(super) struct DiskFaults {
     /// Mutating calls left before the power fails; `None` means never.
     pub(super) calls_left: Option<u64>,
     /// Whether a call has already failed from the power loss.
@@ -42,37 +42,37 @@ impl SimDisk {
     /// Lets `calls` more mutating calls (create, write, sync, rename, …) succeed; every one after them fails
     /// until the next [`SimDisk::crash`].
     pub fn power_off_after(&self, calls: u64) {
-        self.with_mishaps(|mishaps| mishaps.calls_left = Some(calls));
+        self.with_faults(|faults| faults.calls_left = Some(calls));
     }
 
     /// Makes the next file sync fail, once. The unsynced writes stay readable but never become durable.
     pub fn fail_next_sync(&self) {
-        self.with_mishaps(|mishaps| mishaps.fail_sync = true);
+        self.with_faults(|faults| faults.fail_sync = true);
     }
 
     /// Lets `calls` more calls of this kind succeed and makes the next one fail, once.
     pub fn fail_call_after(&self, call: Call, calls: u64) {
-        self.with_mishaps(|mishaps| mishaps.fail_call = Some((call, calls)));
+        self.with_faults(|faults| faults.fail_call = Some((call, calls)));
     }
 
     /// Makes the disk full, or frees it with `None`. The setting survives a crash.
     pub fn fill(&self, full: Option<Full>) {
-        self.with_mishaps(|mishaps| mishaps.full = full);
+        self.with_faults(|faults| faults.full = full);
     }
 
     /// Lets `calls` more mutating calls succeed. Then the disk is read-only, also after a crash, until
     /// [`SimDisk::make_writable`]: nothing can be changed, synced, or opened for writing.
     pub fn read_only_after(&self, calls: u64) {
-        self.with_mishaps(|mishaps| mishaps.writable_calls = Some(calls));
+        self.with_faults(|faults| faults.writable_calls = Some(calls));
     }
 
     /// Undoes [`SimDisk::read_only_after`].
     pub fn make_writable(&self) {
-        self.with_mishaps(|mishaps| mishaps.writable_calls = None);
+        self.with_faults(|faults| faults.writable_calls = None);
     }
 }
 
-impl Mishaps {
+impl DiskFaults {
     /// Clears the faults after a crash, except that a full disk stays full and a pending read-only fault takes effect.
     pub(super) fn crash(&mut self) {
         let writable_calls = self.writable_calls.map(|_| 0);

@@ -62,7 +62,7 @@ pub enum HomeError {
     },
     /// The directory has checkpoints of a second engine, which are not the leftovers of a conversion.
     #[error(
-        "the data directory {} keeps its checkpoints in {counts}, but also has {stranger} checkpoints in {}: remove the obsolete ones",
+        "the data directory {} keeps its checkpoints in {counts}, but also has {other_engine} checkpoints in {}: remove the obsolete ones",
         path.display(),
         place.display()
     )]
@@ -72,7 +72,7 @@ pub enum HomeError {
         /// The active engine.
         counts: EngineKind,
         /// The unexpected engine.
-        stranger: EngineKind,
+        other_engine: EngineKind,
         /// The unexpected engine's directory.
         place: PathBuf,
     },
@@ -237,7 +237,7 @@ impl Home<'_> {
             let known = kind == marker.active || Some(kind) == marker.left_over;
             if !known && !self.is_empty(kind)? {
                 let (path, place) = (self.dir.to_owned(), self.place(kind));
-                return Err(HomeError::Both { path, counts: marker.active, stranger: kind, place });
+                return Err(HomeError::Both { path, counts: marker.active, other_engine: kind, place });
             }
         }
         Ok(())

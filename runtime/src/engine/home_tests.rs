@@ -143,7 +143,7 @@ fn unexpected_checkpoints_are_not_removed() {
         let Err(error) = open(dir.path(), Some(kind), &ignore) else {
             panic!("the active engine is ambiguous")
         };
-        assert!(matches!(error, HomeError::Both { counts: Fjall, stranger: Sled, .. }), "{error}");
+        assert!(matches!(error, HomeError::Both { counts: Fjall, other_engine: Sled, .. }), "{error}");
         assert_eq!(error.exit_code(), 78);
     }
     std::fs::remove_dir_all(dir.path().join("engine")).expect("is there");

@@ -11,14 +11,14 @@ use trandb_cluster::system::NodeAddresses;
 
 /// Maximum size of a request or response: [`trandb_cluster::limits::NODES_MAX`] members with three addresses of up to 300 bytes each. A
 /// larger one closes the connection.
-pub(super) const ASK_BYTES_MAX: usize = 128 << 10;
+pub(super) const BOOTSTRAP_BYTES_MAX: usize = 128 << 10;
 
 /// A discovery or join request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
-    /// Requests the receiver's identity and the members that it knows. The response is [`Answer::Discovered`].
+pub enum BootstrapRequest {
+    /// Requests the receiver's identity and the members that it knows. The response is [`BootstrapResponse::Discovered`].
     Discover,
-    /// Requests to join the cluster, or updates a member's addresses. The response is any [`Answer`] other than `Discovered`.
+    /// Requests to join the cluster, or updates a member's addresses. The response is any [`BootstrapResponse`] other than `Discovered`.
     Join {
         /// The sender's data directory.
         instance: InstanceId,
@@ -35,9 +35,9 @@ pub enum Ask {
     },
 }
 
-/// The response to an [`Ask`].
+/// The response to an [`BootstrapRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum BootstrapResponse {
     /// The responder's identity and the members that it knows.
     Discovered {
         /// Its data directory.
@@ -80,5 +80,5 @@ pub enum Answer {
     Removed,
 }
 
-/// Handles an [`Ask`] from another node. Each call holds a handshake slot and runs for at most [`super::HANDSHAKE_MAX`].
-pub type AskHandler = Arc<dyn Fn(Ask) -> BoxFuture<'static, Answer> + Send + Sync>;
+/// Handles an [`BootstrapRequest`] from another node. Each call holds a handshake slot and runs for at most [`super::HANDSHAKE_MAX`].
+pub type BootstrapHandler = Arc<dyn Fn(BootstrapRequest) -> BoxFuture<'static, BootstrapResponse> + Send + Sync>;

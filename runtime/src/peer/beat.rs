@@ -48,7 +48,7 @@ pub(super) async fn run(hub: Arc<Hub>) {
         };
         gossip.refresh(&gossips.borrow_and_update());
         if is_heartbeat {
-            beat_all(&hub, &gossip);
+            send_heartbeats(&hub, &gossip);
         } else {
             paused_until = Instant::now() + EXPEDITED_PAUSE * expedite(&hub, &gossip);
         }
@@ -89,14 +89,14 @@ fn expedite(hub: &Hub, gossip: &Gossip) -> u32 {
     let (batch, mut sent) = (hub.durable.batch(), 0);
     for link in hub.peers().iter().filter_map(|peer| peer.open_link()) {
         if let Some(body) = gossip.take_for(&link) {
-            link.beat(&Kind::Beat { gossip: true, batch }, body, None);
+            link.send_heartbeat(&Kind::Beat { gossip: true, batch }, body, None);
             sent += 1;
         }
     }
     sent
 }
 
-fn beat_all(hub: &Hub, gossip: &Gossip) {
+fn send_heartbeats(hub: &Hub, gossip: &Gossip) {
     let batch = hub.durable.batch();
     let mut slowest = std::time::Duration::ZERO;
     for peer in hub.peers() {
@@ -120,7 +120,7 @@ fn beat_all(hub: &Hub, gossip: &Gossip) {
             hub.inject_false_exit(&link);
         }
         let body = gossip.take_for(&link);
-        link.beat(
+        link.send_heartbeat(
             &Kind::Beat { gossip: body.is_some(), batch },
             body.unwrap_or_default(),
             Some(hub.timing_for(&link)),

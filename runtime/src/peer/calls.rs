@@ -6,7 +6,7 @@ use super::link::{APPEAR_MAX, Link, Path, Peer};
 use super::reassembly::MESSAGE_BYTES_MAX;
 use super::registered::Request;
 use crate::fault::{Planted, is_planted};
-use crate::rpc::{PeerAnswer, PeerReply, Reply, RpcError, WireMessage};
+use crate::rpc::{PeerResponse, PeerReply, Reply, RpcError, WireMessage};
 use crate::telemetry::RoundTrips;
 use bytes::Bytes;
 use ractor::concurrency::oneshot;
@@ -74,7 +74,7 @@ impl Hub {
     pub(super) fn received_frame(self: &Arc<Self>, path: Path, Envelope { from, link, frame }: Envelope) {
         let Some(peer) = self.peer(from) else { return };
         let Some(link) = peer.link().filter(|current| current.id == link) else { return };
-        link.heard();
+        link.reset_missed();
         let mut frame = Bytes::from(frame);
         while let Some((kind, body)) = envelope::pop(&mut frame) {
             self.dispatch(&peer, &link, path, kind, body);
@@ -85,7 +85,7 @@ impl Hub {
     pub(super) fn received(self: &Arc<Self>, head: Head, body: Bytes) {
         let Some(peer) = self.peer(head.from) else { return };
         let Some(link) = peer.link().filter(|link| link.id == head.link) else { return };
-        link.heard();
+        link.reset_missed();
         self.dispatch(&peer, &link, Path::Session, head.kind, body);
     }
 
@@ -94,8 +94,8 @@ impl Hub {
             Kind::Beat { gossip, batch } => {
                 self.record_log(peer.id, LogExtent { batch, ..link.them.log() });
                 if gossip {
-                    self.heard.send_if_modified(|heard| {
-                        heard.insert(peer.id, body.clone()).is_none_or(|before| before != body)
+                    self.peer_gossip.send_if_modified(|peer_gossip| {
+                        peer_gossip.insert(peer.id, body.clone()).is_none_or(|before| before != body)
                     });
                 }
             }
@@ -142,12 +142,12 @@ impl Hub {
         let answering = link.clone();
         let reply = PeerReply::new(move |answer| {
             let (status, body) = match answer {
-                PeerAnswer::Answered(body) if body.len() > MESSAGE_BYTES_MAX => {
+                PeerResponse::Answered(body) if body.len() > MESSAGE_BYTES_MAX => {
                     (Status::TooLarge, Vec::new())
                 }
-                PeerAnswer::Answered(body) => (Status::Answered, body),
-                PeerAnswer::Undecodable => (Status::Undecodable, Vec::new()),
-                PeerAnswer::Dropped => (Status::Dropped, Vec::new()),
+                PeerResponse::Answered(body) => (Status::Answered, body),
+                PeerResponse::Undecodable => (Status::Undecodable, Vec::new()),
+                PeerResponse::Dropped => (Status::Dropped, Vec::new()),
             };
             answering.answer(path, Kind::Answer { id, status }, body, until);
             drop(slot);

@@ -9,9 +9,9 @@ const SOURCES_MAX: usize = 1024;
 
 /// The last failure reason of each source.
 #[derive(Debug, Default)]
-pub(super) struct Complaints(Mutex<BTreeMap<String, &'static str>>);
+pub(super) struct LogDeduplicator(Mutex<BTreeMap<String, &'static str>>);
 
-impl Complaints {
+impl LogDeduplicator {
     /// Records a failure, and returns whether to log it: it is the first from `source`, or its reason has changed.
     pub(super) fn should_log(&self, source: &str, reason: &'static str) -> bool {
         let mut seen = self.lock();
@@ -41,21 +41,21 @@ mod tests {
 
     #[test]
     fn repeated_failure_is_logged_once_until_reset() {
-        let complaints = Complaints::default();
-        assert!(complaints.should_log("a", "secret"));
-        assert!(!complaints.should_log("a", "secret"));
-        assert!(complaints.should_log("b", "secret"));
-        assert!(complaints.should_log("a", "timeout"));
-        complaints.reset("a");
-        assert!(complaints.should_log("a", "timeout"));
+        let deduplicator = LogDeduplicator::default();
+        assert!(deduplicator.should_log("a", "secret"));
+        assert!(!deduplicator.should_log("a", "secret"));
+        assert!(deduplicator.should_log("b", "secret"));
+        assert!(deduplicator.should_log("a", "timeout"));
+        deduplicator.reset("a");
+        assert!(deduplicator.should_log("a", "timeout"));
     }
 
     #[test]
     fn memory_is_bounded() {
-        let complaints = Complaints::default();
+        let deduplicator = LogDeduplicator::default();
         for source in 0..SOURCES_MAX * 3 {
-            complaints.should_log(&source.to_string(), "garbage");
+            deduplicator.should_log(&source.to_string(), "garbage");
         }
-        assert!(complaints.lock().len() <= SOURCES_MAX);
+        assert!(deduplicator.lock().len() <= SOURCES_MAX);
     }
 }

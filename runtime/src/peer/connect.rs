@@ -1,6 +1,6 @@
 //! Accepts peer connections and dispatches them by purpose, and redials lost links.
 
-use super::ask::ASK_BYTES_MAX;
+use super::ask::BOOTSTRAP_BYTES_MAX;
 use super::dial::{BACKOFF_MS, Dialed, dial, report_failure};
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::{Hub, lost};
@@ -43,7 +43,7 @@ pub(super) async fn listen(hub: Arc<Hub>, listener: Box<dyn Listener>) {
             }
             (slot, Err(error)) => {
                 drop(slot);
-                if hub.complaints.should_log("listener", "accept") {
+                if hub.log_deduplicator.should_log("listener", "accept") {
                     tracing::error!(%error, "cannot accept peer connections");
                 }
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -61,7 +61,7 @@ async fn handle_incoming(
 ) {
     let (mut claimed, mut is_relay, mut greeted) = (None, false, Instant::now());
     let done = timeout(HANDSHAKE_MAX, async {
-        let greeting = handshake::greet(&mut stream).await?;
+        let greeting = handshake::read_hello(&mut stream).await?;
         claimed = greeting.hello.me.node;
         (is_relay, greeted) = (matches!(greeting.hello.purpose, Purpose::Relay { .. }), Instant::now());
         greeting.hello.me.check_version(hub.oldest_version())?;
@@ -77,7 +77,7 @@ async fn handle_incoming(
     let source = source(from, claimed);
     match done {
         Ok(hello) => {
-            hub.complaints.reset(&source);
+            hub.log_deduplicator.reset(&source);
             serve(&hub, slot, stream, &hello, greeted.elapsed()).await;
         }
         // Both are routine: the target of a relay is down, or founders dial each other before they all have their ids.
@@ -85,7 +85,7 @@ async fn handle_incoming(
         Err(HandshakeError::Refused(Refusal::NotMember)) if hub.node().is_none() => {}
         Err(error) => {
             handshake_failed(error.kind());
-            if hub.complaints.should_log(&source, error.kind()) {
+            if hub.log_deduplicator.should_log(&source, error.kind()) {
                 let claimed = claimed.map(tracing::field::display);
                 tracing::warn!(from = %from.ip(), claimed, reason = %error, "peer connection refused");
             }
@@ -151,8 +151,8 @@ async fn serve(
     match (hello.purpose, admit(hub, hello)) {
         (Purpose::Ask, _) => {
             let _ = timeout(HANDSHAKE_MAX, async {
-                let ask = frame::decode(&frame::read(&mut stream, ASK_BYTES_MAX).await?)?;
-                let answer = (hub.ask)(ask).await;
+                let request = frame::decode(&frame::read(&mut stream, BOOTSTRAP_BYTES_MAX).await?)?;
+                let answer = (hub.bootstrap_handler)(request).await;
                 frame::write(&mut stream, &frame::encode(&answer)).await
             })
             .await;

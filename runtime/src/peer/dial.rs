@@ -1,6 +1,6 @@
 //! Outgoing connections.
 
-use super::ask::{ASK_BYTES_MAX, Answer, Ask};
+use super::ask::{BOOTSTRAP_BYTES_MAX, BootstrapResponse, BootstrapRequest};
 use super::frame;
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::Hub;
@@ -81,11 +81,11 @@ pub(super) async fn handshake_as_dialer(
 }
 
 /// Sends a request to the node at `addr`.
-pub(super) async fn ask(hub: &Hub, addr: &str, ask: &Ask) -> Result<Answer, PeerError> {
+pub(super) async fn bootstrap_call(hub: &Hub, addr: &str, request: &BootstrapRequest) -> Result<BootstrapResponse, PeerError> {
     let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
     let asked = timeout(HANDSHAKE_MAX, async {
-        frame::write(&mut stream, &frame::encode(ask)).await?;
-        Ok(frame::decode(&frame::read(&mut stream, ASK_BYTES_MAX).await?)?)
+        frame::write(&mut stream, &frame::encode(request)).await?;
+        Ok(frame::decode(&frame::read(&mut stream, BOOTSTRAP_BYTES_MAX).await?)?)
     });
     asked
         .await
@@ -99,7 +99,7 @@ pub(super) fn report_failure(hub: &Hub, peer: &Peer, error: &PeerError) {
         _ => "dial",
     };
     handshake_failed(kind);
-    if !hub.complaints.should_log(&peer.id.to_string(), kind) {
+    if !hub.log_deduplicator.should_log(&peer.id.to_string(), kind) {
         return;
     }
     match error {

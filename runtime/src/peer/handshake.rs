@@ -343,7 +343,7 @@ where
 }
 
 /// Reads a dialer's magic bytes and hello, which are not yet authenticated.
-pub(super) async fn greet<S>(stream: &mut S) -> Result<Greeting, HandshakeError>
+pub(super) async fn read_hello<S>(stream: &mut S) -> Result<IncomingHello, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -359,17 +359,17 @@ where
     let received = frame::read(stream, FRAME_BYTES_MAX).await?;
     let hello: Hello = frame::decode(&received)?;
     hello.me.check_version(VERSION_MIN)?;
-    Ok(Greeting { hello, received })
+    Ok(IncomingHello { hello, received })
 }
 
 /// The opening of an incoming handshake.
-pub(super) struct Greeting {
+pub(super) struct IncomingHello {
     /// The dialer's hello, not yet authenticated.
     pub(super) hello: Hello,
     received: Vec<u8>,
 }
 
-impl Greeting {
+impl IncomingHello {
     /// Runs the acceptor's side of the handshake: authenticates the dialer, consults `admit`, and sends this node's proof.
     pub(super) async fn accept<S>(
         self,

@@ -1,7 +1,7 @@
 //! The state that the tasks of a hub share.
 
-use super::ask::AskHandler;
-use super::complaints::Complaints;
+use super::ask::BootstrapHandler;
+use super::complaints::LogDeduplicator;
 use super::envelope::{Envelope, Kind};
 use super::handshake::Identity;
 use super::link::{Link, Peer, Sender};
@@ -43,7 +43,7 @@ pub(super) struct Hub {
     pub(super) net: Arc<dyn Net>,
     pub(super) random: Random,
     pub(super) secret: Vec<u8>,
-    pub(super) ask: AskHandler,
+    pub(super) bootstrap_handler: BootstrapHandler,
     pub(super) places: Places,
     pub(super) heartbeat: Duration,
     pub(super) heartbeats_missed: u32,
@@ -54,7 +54,7 @@ pub(super) struct Hub {
     /// Dials a relay that has asked for it, and serves that connection.
     pub(super) call_back: fn(&Arc<Self>, &Link, u64),
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) complaints: Complaints,
+    pub(super) log_deduplicator: LogDeduplicator,
     /// Stops all tasks of the hub when cancelled.
     pub(super) stop: CancellationToken,
     pub(super) states: watch::Sender<BTreeMap<NodeId, PeerState>>,
@@ -64,7 +64,7 @@ pub(super) struct Hub {
     pub(super) gossip: watch::Sender<Bytes>,
     /// Notified to send the gossip before the next heartbeat.
     pub(super) expedited: Notify,
-    pub(super) heard: watch::Sender<BTreeMap<NodeId, Bytes>>,
+    pub(super) peer_gossip: watch::Sender<BTreeMap<NodeId, Bytes>>,
     /// Actors of this node by short name.
     pub(super) actors: watch::Sender<BTreeMap<String, Registered>>,
     /// The handler for messages between replicas.
@@ -189,7 +189,7 @@ impl Hub {
 
     /// Records the durable extent that a peer reports for its log.
     pub(super) fn record_log(&self, node: NodeId, extent: LogExtent) {
-        lock(&self.logs).hear(node, extent);
+        lock(&self.logs).record_report(node, extent);
     }
 
     /// The known extent of a peer's log.

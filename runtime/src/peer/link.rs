@@ -286,7 +286,7 @@ impl Link {
     }
 
     /// Sends a heartbeat, through the session.
-    pub(super) fn beat(&self, kind: &Kind, gossip: &[u8], timing: Option<Kind>) {
+    pub(super) fn send_heartbeat(&self, kind: &Kind, gossip: &[u8], timing: Option<Kind>) {
         let mut frame = Vec::new();
         let pushed = envelope::push(&mut frame, kind, gossip)
             .and_then(|()| timing.map_or(Ok(()), |timing| envelope::push(&mut frame, &timing, &[])));
@@ -476,7 +476,7 @@ impl Link {
     }
 
     /// Resets the count of missed heartbeats after receiving a message.
-    pub(super) fn heard(&self) {
+    pub(super) fn reset_missed(&self) {
         self.silent.store(0, Ordering::Relaxed);
     }
 }

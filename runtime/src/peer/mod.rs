@@ -78,7 +78,7 @@ mod tests;
 mod timing;
 mod token;
 
-pub use ask::{Answer, Ask, AskHandler};
+pub use ask::{BootstrapResponse, BootstrapRequest, BootstrapHandler};
 pub use beat::GOSSIP_BYTES_MAX;
 pub use calls::CALLS;
 pub use handshake::{FRAME_BYTES_MAX, HANDSHAKE_MAX, HandshakeError, Refusal, VERSION};
@@ -96,7 +96,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use trandb_cluster::cluster_time::Reading;
+use trandb_cluster::cluster_time::ClockReading;
 use trandb_cluster::exits::Exits;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::version::ClusterVersion;
@@ -178,7 +178,7 @@ impl PeerHub {
     }
 
     /// The current clock readings of linked peers. A peer that has not reported yet is omitted.
-    pub fn clocks(&self) -> BTreeMap<NodeId, Reading> {
+    pub fn clocks(&self) -> BTreeMap<NodeId, ClockReading> {
         let links = self.hub.peers().into_iter().filter_map(|peer| peer.open_link());
         links.filter_map(|link| Some((link.peer.id, link.timing().clock()?))).collect()
     }
@@ -270,8 +270,8 @@ impl PeerHub {
     /// Sends a request to the node at `addr` over a dedicated connection. Takes at most 12 s.
     ///
     /// Errors: the node is unreachable, has a different secret or cluster, or times out.
-    pub fn ask<'a>(&'a self, addr: &'a str, ask: Ask) -> BoxFuture<'a, Result<Answer, PeerError>> {
-        Box::pin(async move { dial::ask(&self.hub, addr, &ask).await })
+    pub fn bootstrap_call<'a>(&'a self, addr: &'a str, request: BootstrapRequest) -> BoxFuture<'a, Result<BootstrapResponse, PeerError>> {
+        Box::pin(async move { dial::bootstrap_call(&self.hub, addr, &request).await })
     }
 
     /// The gossip that peers receive with the next heartbeat, and again on every new link: at most [`GOSSIP_BYTES_MAX`].
@@ -285,8 +285,8 @@ impl PeerHub {
     }
 
     /// The last gossip received from each peer, whether or not it is up.
-    pub fn heard(&self) -> watch::Receiver<BTreeMap<NodeId, Bytes>> {
-        self.hub.heard.subscribe()
+    pub fn peer_gossip(&self) -> watch::Receiver<BTreeMap<NodeId, Bytes>> {
+        self.hub.peer_gossip.subscribe()
     }
 
     /// Stops listening, cuts all links, and waits for the hub's actors to end.

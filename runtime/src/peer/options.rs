@@ -1,6 +1,6 @@
 //! A hub's options, peer states and errors.
 
-use super::ask::AskHandler;
+use super::ask::BootstrapHandler;
 use super::handshake::HandshakeError;
 use crate::clock::Clock;
 use crate::config::Transport;
@@ -55,7 +55,7 @@ pub struct PeerOptions {
     /// The addresses to suggest to clients that connect to the peer port by mistake.
     pub places: Places,
     /// Handles discovery and join requests.
-    pub ask: AskHandler,
+    pub bootstrap_handler: BootstrapHandler,
 }
 
 /// The state of a peer, as seen from this node.

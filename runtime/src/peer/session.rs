@@ -113,11 +113,11 @@ impl Hub {
             return link.cut();
         };
         link.open(port);
-        link.heard();
+        link.reset_missed();
         self.round_trip_us.fetch_max(link.timing().round_trip().as_micros() as u64, Ordering::Relaxed);
         // Timestamps wait for a clock reading, so send one before the first heartbeat. A failed link needs none.
         let _ = link.send(Path::Direct, &self.timing_for(&link), &[]);
-        self.complaints.reset(&link.peer.id.to_string());
+        self.log_deduplicator.reset(&link.peer.id.to_string());
         link.peer.metrics.up(true);
         self.change_state(link.peer.id, |_| PeerState::Up);
         tracing::info!(peer = %link.peer.id, "peer link up");

@@ -1,6 +1,6 @@
 //! Starts the hub's tasks, and follows the set of peers.
 
-use super::complaints::Complaints;
+use super::complaints::LogDeduplicator;
 use super::handshake::VERSION_MIN;
 use super::hub::{Hub, Relays};
 use super::link::Peer;
@@ -23,7 +23,7 @@ impl Hub {
             boot: options.random.next_u64(),
             random: options.random,
             secret: options.secret,
-            ask: options.ask,
+            bootstrap_handler: options.bootstrap_handler,
             places: options.places,
             heartbeat: Duration::from_millis(options.heartbeat_ms.max(1)),
             heartbeats_missed: options.heartbeats_missed.max(1),
@@ -31,13 +31,13 @@ impl Hub {
             relays: Relays::default(),
             call_back: connect::call_back,
             clock: options.clock,
-            complaints: Complaints::default(),
+            log_deduplicator: LogDeduplicator::default(),
             stop: CancellationToken::new(),
             states: watch::Sender::default(),
             exits: watch::Sender::default(),
             gossip: watch::Sender::default(),
             expedited: Notify::new(),
-            heard: watch::Sender::default(),
+            peer_gossip: watch::Sender::default(),
             actors: watch::Sender::default(),
             posts: OnceLock::new(),
             flush: Arc::default(),
@@ -136,10 +136,10 @@ impl Hub {
             }
             changed
         });
-        self.heard.send_if_modified(|heard| {
-            let before = heard.len();
-            heard.retain(|node, _| peers.contains_key(node));
-            heard.len() != before
+        self.peer_gossip.send_if_modified(|peer_gossip| {
+            let before = peer_gossip.len();
+            peer_gossip.retain(|node, _| peers.contains_key(node));
+            peer_gossip.len() != before
         });
         // Dial last: a link may be up before this function returns, and its entry in `states` must exist by then.
         for peer in to_dial {

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::cluster_time::Reading;
+use trandb_cluster::cluster_time::ClockReading;
 use trandb_cluster::round_trip::RoundTrip;
 
 /// The timing information that one end of a link sends.
@@ -67,13 +67,13 @@ impl Timing {
     }
 
     /// The peer's current clock reading; none before its first stamp.
-    pub(super) fn clock(&self) -> Option<Reading> {
+    pub(super) fn clock(&self) -> Option<ClockReading> {
         /// The clock, the age and the delay are each rounded down to a millisecond.
         const ROUNDING_MS: u64 = 3;
         let last = self.last.as_ref()?;
         let earliest_ms = last.stamp.clock_ms.saturating_add(last.at.elapsed().as_millis() as u64);
         let latest_ms = earliest_ms.saturating_add(last.delay_max.as_millis() as u64 + ROUNDING_MS);
-        Some(Reading { earliest_ms, latest_ms })
+        Some(ClockReading { earliest_ms, latest_ms })
     }
 }
 
@@ -98,6 +98,6 @@ mod tests {
         }
         assert!((ms(39)..ms(41)).contains(&near.round_trip()), "{:?}", near.round_trip());
         advance(ms(100)).await;
-        assert_eq!(near.clock(), Some(Reading { earliest_ms: 5_100, latest_ms: 5_143 }));
+        assert_eq!(near.clock(), Some(ClockReading { earliest_ms: 5_100, latest_ms: 5_143 }));
     }
 }

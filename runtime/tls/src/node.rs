@@ -23,9 +23,9 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The certificate that a node requires of an incoming connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asks {
+pub enum RequiredCertificate {
     /// None, but one that is presented must be valid.
-    Nobody,
+    Optional,
     /// A client certificate.
     Clients,
     /// A node certificate.
@@ -178,9 +178,9 @@ impl NodeTls {
     pub async fn accept<S: Io + 'static>(
         &self,
         stream: S,
-        asks: Asks,
+        required: RequiredCertificate,
     ) -> io::Result<(Box<dyn Io>, Option<String>)> {
-        self.accept_with_alpn(stream, asks, None).await.map(|(stream, user, _)| (stream, user))
+        self.accept_with_alpn(stream, required, None).await.map(|(stream, user, _)| (stream, user))
     }
 
     /// The same, offering an application protocol. Also returns when the client's certificate expires, in seconds since 1970.
@@ -190,17 +190,17 @@ impl NodeTls {
     pub async fn accept_with_alpn<S: Io + 'static>(
         &self,
         stream: S,
-        asks: Asks,
+        required: RequiredCertificate,
         alpn: Option<&str>,
     ) -> io::Result<(Box<dyn Io>, Option<String>, Option<i64>)> {
         let (configs, _) = self.configs();
-        let mut config = if asks == Asks::Nobody { configs.optional_auth } else { configs.required_auth };
+        let mut config = if required == RequiredCertificate::Optional { configs.optional_auth } else { configs.required_auth };
         if let Some(protocol) = alpn {
             Arc::make_mut(&mut config).alpn_protocols = vec![protocol.into()];
         }
         let stream = TlsAcceptor::from(config).accept(stream.compat()).await.map_err(explained)?;
         let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        if asks == Asks::Nodes && !is_node(presented) {
+        if required == RequiredCertificate::Nodes && !is_node(presented) {
             let why = "TLS: the certificate is not a node certificate";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }

@@ -21,7 +21,7 @@ fn now() -> SystemTime {
 /// Exchanges a message, and returns the outcome on each side.
 async fn talk(
     node: &NodeTls,
-    asks: Asks,
+    required: RequiredCertificate,
     opened: io::Result<TlsStream>,
     far: impl Io + 'static,
 ) -> [String; 2] {
@@ -33,7 +33,7 @@ async fn talk(
         stream.read_exact(&mut answer).await.map(drop)
     };
     let served = async {
-        let (mut stream, _) = node.accept(far, asks).await?;
+        let (mut stream, _) = node.accept(far, required).await?;
         let mut asked = [0; 4];
         stream.read_exact(&mut asked).await?;
         stream.write_all(&asked).await?;
@@ -43,10 +43,10 @@ async fn talk(
     [said(client), said(served)]
 }
 
-async fn client(node: &NodeTls, asks: Asks, certificates: &Path, host: &str) -> [String; 2] {
+async fn client(node: &NodeTls, required: RequiredCertificate, certificates: &Path, host: &str) -> [String; 2] {
     let (near, far) = duplex(4096);
     let tls = ClientTls::from_directory(certificates).expect("certificates");
-    talk(node, asks, tls.open(near, host), far).await
+    talk(node, required, tls.open(near, host), far).await
 }
 
 fn fine(said: [String; 2]) {
@@ -63,15 +63,15 @@ async fn clients_and_nodes_verify_authority_and_host() {
     let (ours, others) = (directory(now()), directory(now()));
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     for host in ["db.example.org", "localhost", "127.0.0.1", "[::1]"] {
-        fine(client(&node, Asks::Clients, ours.path(), host).await);
+        fine(client(&node, RequiredCertificate::Clients, ours.path(), host).await);
     }
-    refused(&client(&node, Asks::Clients, ours.path(), "other.example.org").await, "not valid for name");
-    refused(&client(&node, Asks::Clients, others.path(), "localhost").await, "is not signed by");
+    refused(&client(&node, RequiredCertificate::Clients, ours.path(), "other.example.org").await, "not valid for name");
+    refused(&client(&node, RequiredCertificate::Clients, others.path(), "localhost").await, "is not signed by");
 
     let anonymous = tempfile::tempdir().expect("a folder");
     std::fs::copy(ours.path().join("ca.pem"), anonymous.path().join("ca.pem")).expect("is copied");
-    fine(client(&node, Asks::Nobody, anonymous.path(), "localhost").await);
-    refused(&client(&node, Asks::Clients, anonymous.path(), "localhost").await, "certificate is required");
+    fine(client(&node, RequiredCertificate::Optional, anonymous.path(), "localhost").await);
+    refused(&client(&node, RequiredCertificate::Clients, anonymous.path(), "localhost").await, "certificate is required");
 }
 
 #[tokio::test]
@@ -79,8 +79,8 @@ async fn client_certificate_cannot_open_peer_link() {
     let ours = directory(now());
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     let (near, far) = duplex(4096);
-    fine(talk(&node, Asks::Nodes, node.dial(near), far).await);
-    refused(&client(&node, Asks::Nodes, ours.path(), NODE_NAME).await, "not a node certificate");
+    fine(talk(&node, RequiredCertificate::Nodes, node.dial(near), far).await);
+    refused(&client(&node, RequiredCertificate::Nodes, ours.path(), NODE_NAME).await, "not a node certificate");
     // A node does not start with a client certificate either.
     for kind in ["pem", "key"] {
         let file = |name: &str| ours.path().join(format!("{name}.{kind}"));
@@ -94,14 +94,14 @@ async fn client_certificate_cannot_open_peer_link() {
 async fn expired_certificate_is_refused() {
     let old = directory(now() - Duration::from_secs(60 * 86_400));
     let node = NodeTls::from_directory(old.path()).expect("certificates");
-    refused(&client(&node, Asks::Clients, old.path(), "localhost").await, "expired");
+    refused(&client(&node, RequiredCertificate::Clients, old.path(), "localhost").await, "expired");
 }
 
 #[tokio::test(start_paused = true)]
 async fn certificates_reload_without_restart() {
     let (ours, next) = (directory(now()), directory(now()));
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
-    refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "is not signed by");
+    refused(&client(&node, RequiredCertificate::Clients, next.path(), "localhost").await, "is not signed by");
     let take = |name: &str| {
         std::fs::copy(next.path().join(name), ours.path().join(name)).expect("is copied");
     };
@@ -109,14 +109,14 @@ async fn certificates_reload_without_restart() {
     take("node.key");
     tokio::time::advance(Duration::from_secs(2)).await;
     assert!(node.renew().is_some());
-    refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "is not signed by");
+    refused(&client(&node, RequiredCertificate::Clients, next.path(), "localhost").await, "is not signed by");
     take("node.pem");
     tokio::time::advance(Duration::from_secs(2)).await;
     assert!(node.renew().is_some_and(|error| error.to_string().contains("not valid under ca.pem")));
-    fine(client(&node, Asks::Clients, ours.path(), "localhost").await);
+    fine(client(&node, RequiredCertificate::Clients, ours.path(), "localhost").await);
     take("ca.pem");
     tokio::time::advance(Duration::from_secs(2)).await;
-    fine(client(&node, Asks::Clients, next.path(), "localhost").await);
+    fine(client(&node, RequiredCertificate::Clients, next.path(), "localhost").await);
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn client_certificate_identifies_user() {
     let mut users = Vec::new();
     for (opened, far) in streams {
         let mut stream = opened.expect("is a host");
-        let (_, accepted) = tokio::join!(stream.write_all(b"ping"), node.accept(far, Asks::Clients));
+        let (_, accepted) = tokio::join!(stream.write_all(b"ping"), node.accept(far, RequiredCertificate::Clients));
         users.push(accepted.expect("is accepted").1);
     }
     assert_eq!(users, [Some("ada".to_owned()), None]);

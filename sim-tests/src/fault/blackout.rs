@@ -1,6 +1,6 @@
 //! All nodes lose their power at once and get it back at once.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,14 +10,14 @@ pub(super) const FAULT: Fault = Fault {
     about: "all nodes lose their power",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     for node in 0..cluster.nodes() {
         cluster.crash(node).await;
     }
-    sleep(strike.lasts).await;
+    sleep(injection.lasts).await;
     for node in 0..cluster.nodes() {
         cluster.bounce(node).await;
     }

@@ -1,6 +1,6 @@
 //! All clocks of a machine run fast, including those of its timers. Leases tolerate a drift of 10 % between any two machines.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -11,7 +11,7 @@ pub(super) const FAULT: Fault = Fault {
     about: "a machine's clocks run fast, those of its timers too",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
 /// The amount that a clock gains in one step.
@@ -19,9 +19,9 @@ const GAIN: Duration = Duration::from_millis(1);
 /// The shortest interval between two steps, for a drift of 6 %.
 const EVERY_MS_MIN: u64 = 17;
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let every = Duration::from_millis(EVERY_MS_MIN + strike.random % 30);
-    let (host, end) = (cluster.host(strike.node), Instant::now() + strike.lasts);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let every = Duration::from_millis(EVERY_MS_MIN + injection.random % 30);
+    let (host, end) = (cluster.host(injection.node), Instant::now() + injection.lasts);
     while Instant::now() < end {
         sleep(every).await;
         host.leap(GAIN);

@@ -1,6 +1,6 @@
 //! A wall clock jumps, ahead or back, and later returns.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,13 +10,13 @@ pub(super) const FAULT: Fault = Fault {
     about: "a wall clock jumps ahead or back",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     const JUMP_MS_MAX: u64 = 10_000;
-    let ahead = (strike.random % (2 * JUMP_MS_MAX)) as i64 - JUMP_MS_MAX as i64;
-    cluster.host(strike.node).clock().jump(ahead);
-    sleep(strike.lasts).await;
-    cluster.host(strike.node).clock().jump(-ahead);
+    let ahead = (injection.random % (2 * JUMP_MS_MAX)) as i64 - JUMP_MS_MAX as i64;
+    cluster.host(injection.node).clock().jump(ahead);
+    sleep(injection.lasts).await;
+    cluster.host(injection.node).clock().jump(-ahead);
 }

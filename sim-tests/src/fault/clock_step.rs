@@ -1,6 +1,6 @@
 //! A wall clock is set wrong by minutes or hours, in either direction, and is later corrected.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,7 +10,7 @@ pub(super) const FAULT: Fault = Fault {
     about: "a wall clock is set minutes or hours ahead or back, then corrected",
     lane: Lane::Machine,
     nodes_min: 3,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
 const MINUTE_MS: i64 = 60_000;
@@ -18,12 +18,12 @@ const MINUTE_MS: i64 = 60_000;
 /// The steps of one storm add up to less than the day for which outcomes of transactions are kept.
 const STEPS_MINUTES: [i64; 4] = [-240, -2, 2, 240];
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let step_ms = STEPS_MINUTES[strike.random as usize % STEPS_MINUTES.len()] * MINUTE_MS;
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let step_ms = STEPS_MINUTES[injection.random as usize % STEPS_MINUTES.len()] * MINUTE_MS;
     // Timestamps come from the system group's leader, so it is struck more often than other nodes.
-    let leader = if (strike.random >> 8).is_multiple_of(2) { cluster.leader_of(0).await } else { None };
-    let clock = cluster.host(leader.unwrap_or(strike.node)).clock();
+    let leader = if (injection.random >> 8).is_multiple_of(2) { cluster.leader_of(0).await } else { None };
+    let clock = cluster.host(leader.unwrap_or(injection.node)).clock();
     clock.jump(step_ms);
-    sleep(strike.lasts).await;
+    sleep(injection.lasts).await;
     clock.jump(-step_ms);
 }

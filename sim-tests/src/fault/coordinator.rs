@@ -1,9 +1,9 @@
 //! A node's coordinators die at one step of their commits, leaving only the prepares, decisions and notifications already sent.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
-use trandb_runtime::fault::{DEATHS, Happens, choose, remove_fault};
+use trandb_runtime::fault::{DEATHS, InjectedFault, choose, remove_fault};
 
 /// The fault. It has no effect in release builds.
 pub(super) const FAULT: Fault = Fault {
@@ -11,13 +11,13 @@ pub(super) const FAULT: Fault = Fault {
     about: "coordinators of a node die at one step of their commits (debug builds)",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let Some(node) = cluster.host(strike.node).member() else { return };
-    let step = DEATHS[strike.random as usize % DEATHS.len()];
-    choose(Some(node), step, Happens::Death);
-    sleep(strike.lasts).await;
-    remove_fault(Some(node), step, Happens::Death);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let Some(node) = cluster.host(injection.node).member() else { return };
+    let step = DEATHS[injection.random as usize % DEATHS.len()];
+    choose(Some(node), step, InjectedFault::Death);
+    sleep(injection.lasts).await;
+    remove_fault(Some(node), step, InjectedFault::Death);
 }

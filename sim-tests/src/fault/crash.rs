@@ -1,6 +1,6 @@
 //! A node loses power, and with it its unsynced writes.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,11 +10,11 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node loses its power",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.crash(strike.node).await;
-    sleep(strike.lasts).await;
-    cluster.bounce(strike.node).await;
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.crash(injection.node).await;
+    sleep(injection.lasts).await;
+    cluster.bounce(injection.node).await;
 }

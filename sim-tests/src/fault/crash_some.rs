@@ -1,6 +1,6 @@
 //! Some nodes lose their power at once, a majority perhaps, and come back one by one.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,17 +10,17 @@ pub(super) const FAULT: Fault = Fault {
     about: "some nodes lose their power",
     lane: Lane::Machine,
     nodes_min: 3,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let struck = |node: usize| node == strike.node || strike.random >> node & 1 == 1;
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let struck = |node: usize| node == injection.node || injection.random >> node & 1 == 1;
     let struck: Vec<usize> = (0..cluster.nodes()).filter(|&node| struck(node)).collect();
     for &node in &struck {
         cluster.crash(node).await;
     }
     for &node in &struck {
-        sleep(strike.lasts / struck.len() as u32).await;
+        sleep(injection.lasts / struck.len() as u32).await;
         cluster.bounce(node).await;
     }
 }

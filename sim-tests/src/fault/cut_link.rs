@@ -1,6 +1,6 @@
 //! The link between two nodes is cut, in one direction or both. Each of them still reaches all other nodes.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,17 +10,17 @@ pub(super) const FAULT: Fault = Fault {
     about: "the link between two nodes is cut, in one direction or both",
     lane: Lane::Network,
     nodes_min: 3,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     let nodes = cluster.nodes();
-    let other = (strike.node + 1 + (strike.random / 2) as usize % (nodes - 1)) % nodes;
-    if strike.random.is_multiple_of(2) {
-        cluster.part(strike.node, other);
+    let other = (injection.node + 1 + (injection.random / 2) as usize % (nodes - 1)) % nodes;
+    if injection.random.is_multiple_of(2) {
+        cluster.part(injection.node, other);
     } else {
-        cluster.silence(strike.node, other);
+        cluster.silence(injection.node, other);
     }
-    sleep(strike.lasts).await;
+    sleep(injection.lasts).await;
     cluster.heal_all();
 }

@@ -1,6 +1,6 @@
 //! A node is repeatedly cut off and reconnected, faster than links can be established.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -11,16 +11,16 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node is cut off and back, over and over",
     lane: Lane::Network,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     const EACH: Duration = Duration::from_millis(150);
-    let mut left = strike.lasts;
+    let mut left = injection.lasts;
     while !left.is_zero() {
-        cluster.isolate(strike.node);
+        cluster.isolate(injection.node);
         sleep(EACH).await;
-        cluster.heal(strike.node);
+        cluster.heal(injection.node);
         sleep(EACH).await;
         left = left.saturating_sub(EACH * 2);
     }

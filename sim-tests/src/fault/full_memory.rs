@@ -1,6 +1,6 @@
 //! A node's memory is exhausted for a while, so that it accepts no new values.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,12 +10,12 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node has no memory for more values",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let memory = cluster.host(strike.node).memory();
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let memory = cluster.host(injection.node).memory();
     memory.fill(true);
-    sleep(strike.lasts).await;
+    sleep(injection.lasts).await;
     memory.fill(false);
 }

@@ -1,6 +1,6 @@
 //! Messages to and from a node are held back and then delivered all at once, as after a pause.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,11 +10,11 @@ pub(super) const FAULT: Fault = Fault {
     about: "messages to and from a node stand still, then all arrive",
     lane: Lane::Network,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.hold(strike.node);
-    sleep(strike.lasts).await;
-    cluster.release(strike.node);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.hold(injection.node);
+    sleep(injection.lasts).await;
+    cluster.release(injection.node);
 }

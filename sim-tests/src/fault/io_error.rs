@@ -1,6 +1,6 @@
 //! A disk write fails, or a read during startup. The node must not treat a failed write as complete, nor unreadable data as absent.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use trandb_runtime::disk::Call;
 
@@ -10,20 +10,20 @@ pub(super) const FAULT: Fault = Fault {
     about: "a read or a write of the log fails, and the node restarts",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     const CALLS_MAX: u64 = 60;
-    let disk = cluster.host(strike.node).disk();
-    if strike.random.is_multiple_of(2) {
-        disk.fail_call_after(Call::Write, strike.random / 2 % CALLS_MAX);
-        cluster.fails_and_restarts(strike.node, strike.lasts).await;
+    let disk = cluster.host(injection.node).disk();
+    if injection.random.is_multiple_of(2) {
+        disk.fail_call_after(Call::Write, injection.random / 2 % CALLS_MAX);
+        cluster.fails_and_restarts(injection.node, injection.lasts).await;
     } else {
         // Running nodes rarely read their disk, so the read fails during startup.
-        cluster.crash(strike.node).await;
-        disk.fail_call_after(Call::Read, strike.random / 2 % CALLS_MAX);
-        cluster.boots_or_fails(strike.node).await;
-        cluster.fails_and_restarts(strike.node, strike.lasts).await;
+        cluster.crash(injection.node).await;
+        disk.fail_call_after(Call::Read, injection.random / 2 % CALLS_MAX);
+        cluster.boots_or_fails(injection.node).await;
+        cluster.fails_and_restarts(injection.node, injection.lasts).await;
     }
 }

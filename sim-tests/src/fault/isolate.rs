@@ -1,6 +1,6 @@
 //! A node is cut off from all others, in both directions.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,11 +10,11 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node is cut off from the others",
     lane: Lane::Network,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.isolate(strike.node);
-    sleep(strike.lasts).await;
-    cluster.heal(strike.node);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.isolate(injection.node);
+    sleep(injection.lasts).await;
+    cluster.heal(injection.node);
 }

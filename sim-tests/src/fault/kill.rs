@@ -1,6 +1,6 @@
 //! A node's process is killed. Its machine stays up and refuses connections, so the other nodes know that it has exited.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,11 +10,11 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node's process is killed, and its machine refuses connections",
     lane: Lane::Machine,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.kill(strike.node).await;
-    sleep(strike.lasts).await;
-    cluster.host(strike.node).set_killed(false);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.kill(injection.node).await;
+    sleep(injection.lasts).await;
+    cluster.host(injection.node).set_killed(false);
 }

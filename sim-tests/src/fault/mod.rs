@@ -49,7 +49,7 @@ pub enum Lane {
 
 /// The target and duration of a fault.
 #[derive(Debug, Clone, Copy)]
-pub struct Strike {
+pub struct Injection {
     /// The node, by index.
     pub node: usize,
     /// The duration.
@@ -70,7 +70,7 @@ pub struct Fault {
     /// The smallest cluster to which it applies.
     pub nodes_min: usize,
     /// Injects the fault and undoes it.
-    pub inflict: fn(Cluster, Strike) -> Work,
+    pub inflict: fn(Cluster, Injection) -> Work,
 }
 
 /// All faults.

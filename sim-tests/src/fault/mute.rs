@@ -1,6 +1,6 @@
 //! A node receives and executes its clients' requests, but its responses are lost.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,11 +10,11 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node's answers to its clients are lost",
     lane: Lane::Network,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.mute(strike.node);
-    sleep(strike.lasts).await;
-    cluster.unmute(strike.node);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.mute(injection.node);
+    sleep(injection.lasts).await;
+    cluster.unmute(injection.node);
 }

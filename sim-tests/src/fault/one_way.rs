@@ -1,6 +1,6 @@
 //! A node's messages to the other nodes are lost, while it still receives theirs.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,13 +10,13 @@ pub(super) const FAULT: Fault = Fault {
     about: "what a node says reaches no other node",
     lane: Lane::Network,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    for other in (0..cluster.nodes()).filter(|&other| other != strike.node) {
-        cluster.silence(strike.node, other);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    for other in (0..cluster.nodes()).filter(|&other| other != injection.node) {
+        cluster.silence(injection.node, other);
     }
-    sleep(strike.lasts).await;
+    sleep(injection.lasts).await;
     cluster.heal_all();
 }

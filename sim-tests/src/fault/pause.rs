@@ -4,7 +4,7 @@
 //! clocks have caught up. Its actions in between are invisible. The pause lasts at least one lease, so no lease that it granted earlier
 //! ends sooner for it than for the holder.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -14,14 +14,14 @@ pub(super) const FAULT: Fault = Fault {
     about: "a process stands still, and its timers then all fire at once",
     lane: Lane::Network,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let host = cluster.host(strike.node);
-    let lasts = strike.lasts.max(host.lease() * 11 / 10);
-    cluster.hold_all(strike.node);
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let host = cluster.host(injection.node);
+    let lasts = injection.lasts.max(host.lease() * 11 / 10);
+    cluster.hold_all(injection.node);
     host.leap(lasts);
     sleep(lasts).await;
-    cluster.release_all(strike.node);
+    cluster.release_all(injection.node);
 }

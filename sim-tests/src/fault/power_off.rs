@@ -1,6 +1,6 @@
 //! The power fails in the middle of a node's disk operations: writes are torn, and directory changes are incomplete.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 
 /// The fault.
@@ -9,11 +9,11 @@ pub(super) const FAULT: Fault = Fault {
     about: "the power goes between two calls to the disk",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     const CALLS_MAX: u64 = 60;
-    cluster.host(strike.node).disk().power_off_after(strike.random % CALLS_MAX);
-    cluster.fails_and_restarts(strike.node, strike.lasts).await;
+    cluster.host(injection.node).disk().power_off_after(injection.random % CALLS_MAX);
+    cluster.fails_and_restarts(injection.node, injection.lasts).await;
 }

@@ -1,6 +1,6 @@
 //! A node loses its power, and comes back at another peer address.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,15 +10,15 @@ pub(super) const FAULT: Fault = Fault {
     about: "a node loses its power, and comes back at another peer address",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.crash(strike.node).await;
-    if cluster.host(strike.node).may_move() {
-        cluster.host(strike.node).move_peer_port();
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.crash(injection.node).await;
+    if cluster.host(injection.node).may_move() {
+        cluster.host(injection.node).move_peer_port();
     }
-    sleep(strike.lasts / 2).await;
-    cluster.bounce(strike.node).await;
-    sleep(strike.lasts / 2).await;
+    sleep(injection.lasts / 2).await;
+    cluster.bounce(injection.node).await;
+    sleep(injection.lasts / 2).await;
 }

@@ -1,6 +1,6 @@
 //! A disk stalls or becomes slow, while its node keeps running and sending heartbeats.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -11,7 +11,7 @@ pub(super) const STALLED: Fault = Fault {
     about: "a disk completes no operation",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(stall(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(stall(cluster, injection)) },
 };
 
 /// A node's disk is slow.
@@ -20,17 +20,17 @@ pub(super) const SLOW: Fault = Fault {
     about: "every operation of a disk takes 120 to 600 ms",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(slow(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(slow(cluster, injection)) },
 };
 
 /// The disk of the oracle's node stalls.
 pub(super) const STALLED_ORACLE: Fault = Fault {
     name: "stalled-oracle-disk",
     about: "the disk of the system group's leader stalls",
-    inflict: |cluster, strike| -> Work {
+    inflict: |cluster, injection| -> Work {
         Box::pin(async move {
-            let strike = at_oracle(&cluster, strike).await;
-            stall(cluster, strike).await;
+            let injection = at_oracle(&cluster, injection).await;
+            stall(cluster, injection).await;
         })
     },
     ..STALLED
@@ -40,27 +40,27 @@ pub(super) const STALLED_ORACLE: Fault = Fault {
 pub(super) const SLOW_ORACLE: Fault = Fault {
     name: "slow-oracle-disk",
     about: "the disk of the system group's leader is slow",
-    inflict: |cluster, strike| -> Work {
+    inflict: |cluster, injection| -> Work {
         Box::pin(async move {
-            let strike = at_oracle(&cluster, strike).await;
-            slow(cluster, strike).await;
+            let injection = at_oracle(&cluster, injection).await;
+            slow(cluster, injection).await;
         })
     },
     ..SLOW
 };
 
-async fn at_oracle(cluster: &Cluster, strike: Strike) -> Strike {
-    Strike { node: cluster.leader_of(0).await.unwrap_or(strike.node), ..strike }
+async fn at_oracle(cluster: &Cluster, injection: Injection) -> Injection {
+    Injection { node: cluster.leader_of(0).await.unwrap_or(injection.node), ..injection }
 }
 
-async fn stall(cluster: Cluster, strike: Strike) {
-    cluster.host(strike.node).disk_delay().stall(strike.lasts);
-    sleep(strike.lasts).await;
+async fn stall(cluster: Cluster, injection: Injection) {
+    cluster.host(injection.node).disk_delay().stall(injection.lasts);
+    sleep(injection.lasts).await;
 }
 
-async fn slow(cluster: Cluster, strike: Strike) {
-    let delay = cluster.host(strike.node).disk_delay();
-    delay.slow(Duration::from_millis(120 + strike.random % 480));
-    sleep(strike.lasts).await;
+async fn slow(cluster: Cluster, injection: Injection) {
+    let delay = cluster.host(injection.node).disk_delay();
+    delay.slow(Duration::from_millis(120 + injection.random % 480));
+    sleep(injection.lasts).await;
     delay.slow(Duration::ZERO);
 }

@@ -1,6 +1,6 @@
 //! Messages to and from a node are slow, and are reordered relative to those of other connections.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -11,13 +11,13 @@ pub(super) const FAULT: Fault = Fault {
     about: "messages to and from a node take long",
     lane: Lane::Network,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
+async fn inflict(cluster: Cluster, injection: Injection) {
     const LATENCY_MAX_MS: u64 = 120;
-    let latency = Duration::from_millis(20 + strike.random % LATENCY_MAX_MS);
-    cluster.slow(strike.node, Some(latency)).await;
-    sleep(strike.lasts).await;
-    cluster.slow(strike.node, None).await;
+    let latency = Duration::from_millis(20 + injection.random % LATENCY_MAX_MS);
+    cluster.slow(injection.node, Some(latency)).await;
+    sleep(injection.lasts).await;
+    cluster.slow(injection.node, None).await;
 }

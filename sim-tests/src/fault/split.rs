@@ -1,6 +1,6 @@
 //! The network splits the nodes into two sets that cannot reach each other.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -10,16 +10,16 @@ pub(super) const FAULT: Fault = Fault {
     about: "the nodes fall into two parts",
     lane: Lane::Network,
     nodes_min: 2,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    let in_one = |node: usize| strike.random >> node & 1 == 1;
+async fn inflict(cluster: Cluster, injection: Injection) {
+    let in_one = |node: usize| injection.random >> node & 1 == 1;
     for one in (0..cluster.nodes()).filter(|&node| in_one(node)) {
         for other in (0..cluster.nodes()).filter(|&node| !in_one(node)) {
             cluster.part(one, other);
         }
     }
-    sleep(strike.lasts).await;
+    sleep(injection.lasts).await;
     cluster.heal_all();
 }

@@ -1,6 +1,6 @@
 //! A sync of the log fails: the node must stop and not trust what it wrote.
 
-use super::{Fault, Lane, Strike, Work};
+use super::{Fault, Lane, Injection, Work};
 use crate::cluster::Cluster;
 
 /// The fault.
@@ -9,10 +9,10 @@ pub(super) const FAULT: Fault = Fault {
     about: "a sync of the log fails, and the node restarts",
     lane: Lane::Machine,
     nodes_min: 1,
-    inflict: |cluster, strike| -> Work { Box::pin(inflict(cluster, strike)) },
+    inflict: |cluster, injection| -> Work { Box::pin(inflict(cluster, injection)) },
 };
 
-async fn inflict(cluster: Cluster, strike: Strike) {
-    cluster.host(strike.node).disk().fail_next_sync();
-    cluster.fails_and_restarts(strike.node, strike.lasts).await;
+async fn inflict(cluster: Cluster, injection: Injection) {
+    cluster.host(injection.node).disk().fail_next_sync();
+    cluster.fails_and_restarts(injection.node, injection.lasts).await;
 }

@@ -3,7 +3,7 @@
 use super::Evidence;
 use std::panic::{set_hook, take_hook};
 use std::sync::{Mutex, PoisonError};
-use trandb_runtime::fault::ASKED_TO;
+use trandb_runtime::fault::INJECTED_PANIC;
 
 /// The first unexpected panics of this process.
 static SEEN: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -17,7 +17,7 @@ pub fn watch() {
     set_hook(Box::new(move |panic| {
         let what = panic.to_string();
         let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-        if !what.contains(ASKED_TO) && seen.len() < SEEN_MAX {
+        if !what.contains(INJECTED_PANIC) && seen.len() < SEEN_MAX {
             seen.push(what);
         }
         drop(seen);

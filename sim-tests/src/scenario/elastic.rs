@@ -3,7 +3,7 @@
 use super::{Scenario, Script, storm};
 use crate::cluster::Cluster;
 use crate::draw;
-use crate::fault::{self, Strike};
+use crate::fault::{self, Injection};
 use crate::plan::{Plan, Planned};
 use crate::workload::{Board, REGISTERS, ROWS_READY, WORKLOADS, register};
 use rand::rngs::StdRng;
@@ -70,9 +70,9 @@ pub(super) fn with_reshapes(mut plan: Plan) -> Plan {
 }
 
 fn calm_plan(seed: u64) -> Plan {
-    let strike = Strike { node: seed as usize % 3, lasts: Duration::from_secs(4), random: seed };
+    let injection = Injection { node: seed as usize % 3, lasts: Duration::from_secs(4), random: seed };
     let slow =
-        fault::find("slow").into_iter().map(|fault| Planned { fault, strike, after: Duration::from_secs(1) });
+        fault::find("slow").into_iter().map(|fault| Planned { fault, injection, after: Duration::from_secs(1) });
     let places = WORKLOADS
         .iter()
         .enumerate()
@@ -206,7 +206,7 @@ async fn read(cluster: &Cluster, plan: &Plan, board: &Board) -> Infallible {
     let reader = async |node: usize| -> Result<(), Error> {
         let mut random = StdRng::seed_from_u64(plan.seed.wrapping_add(300 + node as u64));
         let client = cluster.user(node, random.random()).await?;
-        while board.goes_on(&mut random).await {
+        while board.should_continue(&mut random).await {
             board.get_nearby(&client, &register(random.random_range(0..REGISTERS))).await;
         }
         Ok(())

@@ -7,7 +7,7 @@
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
-use crate::fault::{Strike, false_exit};
+use crate::fault::{Injection, false_exit};
 use crate::liveness::Liveness;
 use crate::plan::{COLOCATED, Plan};
 use crate::workload::{Board, Session, places};
@@ -85,7 +85,7 @@ async fn run(session: &mut Session, sql: &str) -> turmoil::Result<Vec<Vec<String
 async fn misreport(cluster: &Cluster, node: usize) -> turmoil::Result {
     let [mut holder, mut rival] = [node, (node + 1) % NODES].map(|node| Session::new(cluster, node));
     run(&mut holder, &format!("SELECT pg_advisory_lock({node})")).await?;
-    (false_exit::FAULT.inflict)(cluster.clone(), Strike { node, lasts: MISREPORTED, random: 0 }).await;
+    (false_exit::FAULT.inflict)(cluster.clone(), Injection { node, lasts: MISREPORTED, random: 0 }).await;
     if run(&mut rival, &format!("SELECT pg_try_advisory_lock({node})")).await? != [["f"]] {
         return Err(format!("n{} lost an advisory lock to a false report of its exit", node + 1).into());
     }

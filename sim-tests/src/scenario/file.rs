@@ -2,7 +2,7 @@
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
-use crate::fault::{self, Strike};
+use crate::fault::{self, Injection};
 use crate::history::now;
 use crate::liveness::{CUT_OFF_KNOWN, Liveness};
 use crate::plan::{NODES_MAX, Plan};
@@ -173,8 +173,8 @@ impl Run {
             }
             Step::Fault { name, node, ms } => {
                 let lasts = Duration::from_millis(*ms);
-                let strike = Strike { node: node - 1, lasts, random: random.random() };
-                (fault::find(name)?.inflict)(cluster.clone(), strike).await;
+                let injection = Injection { node: node - 1, lasts, random: random.random() };
+                (fault::find(name)?.inflict)(cluster.clone(), injection).await;
             }
             Step::ExpectService { nodes } => {
                 liveness.serves(indexes(nodes), &format!("in step {number}")).await?;

@@ -43,7 +43,7 @@ fn plan(seed: u64) -> Plan {
     Plan {
         partitions: 1,
         workloads: places(&["bank", "lists", "skew", "fork", "cycle", "steps"]),
-        patience: Duration::from_secs(10),
+        client_timeout: Duration::from_secs(10),
         ..Plan::calm(seed, NODES)
     }
 }

@@ -37,7 +37,7 @@ fn plan(seed: u64) -> Plan {
     Plan {
         partitions: 1,
         workloads: places(&["register"]),
-        patience: REQUEST_TIMEOUT,
+        client_timeout: REQUEST_TIMEOUT,
         ..Plan::calm(seed, NODES)
     }
 }

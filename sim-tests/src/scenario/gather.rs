@@ -2,7 +2,7 @@
 
 use super::{Scenario, Script, storm};
 use crate::cluster::Cluster;
-use crate::fault::{self, Strike};
+use crate::fault::{self, Injection};
 use crate::plan::{Plan, Planned};
 use crate::workload::{Board, places};
 use std::convert::Infallible;
@@ -32,9 +32,9 @@ const SETTLE_MAX: Duration = Duration::from_secs(60);
 
 fn plan(seed: u64) -> Plan {
     let planned = |name, nth: u64, after_ms, lasts_ms| {
-        let strike =
-            Strike { node: (seed + nth) as usize % 3, lasts: Duration::from_millis(lasts_ms), random: seed };
-        fault::find(name).map(|fault| Planned { fault, strike, after: Duration::from_millis(after_ms) })
+        let injection =
+            Injection { node: (seed + nth) as usize % 3, lasts: Duration::from_millis(lasts_ms), random: seed };
+        fault::find(name).map(|fault| Planned { fault, injection, after: Duration::from_millis(after_ms) })
     };
     let faults = [planned("slow", 0, 4000, 5000), planned("crash", seed / 3, 4000 + seed % 16 * 250, 500)];
     Plan {

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use trandb_client::{
     Client, Compression, Error, KeyKind, KeyspaceRequest, KeyspaceSettings, NewKeyspace, Placement,
 };
-use trandb_runtime::fault::{Happens, choose, remove_fault};
+use trandb_runtime::fault::{InjectedFault, choose, remove_fault};
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -47,7 +47,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         change(&operator, make()).await?;
         user.put("before", "it knows the keyspace").await?;
         let router = cluster.host(behind).member();
-        choose(router, "router", Happens::Slow(STALL));
+        choose(router, "router", InjectedFault::Slow(STALL));
         sleep(Duration::from_secs(1)).await;
         change(&operator, KeyspaceRequest::Drop { name: SHOP.to_owned() }).await?;
         change(&operator, make()).await?;
@@ -57,7 +57,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
                 return Err(format!("{key} was acknowledged in round {round}, and is not there").into());
             }
         }
-        remove_fault(router, "router", Happens::Slow(STALL));
+        remove_fault(router, "router", InjectedFault::Slow(STALL));
         sleep(STALL).await;
         liveness.whole("with the keyspace made anew").await?;
         change(&operator, KeyspaceRequest::Drop { name: SHOP.to_owned() }).await?;

@@ -29,7 +29,7 @@ const NODES: usize = 3;
 const ROUNDS: usize = 4;
 
 /// The maximum time until a node has stored an address that it has learned, in milliseconds.
-const HEARD_MS: u64 = 20;
+const ADDRESS_STORED_MS: u64 = 20;
 
 fn plan(seed: u64) -> Plan {
     Plan {
@@ -54,7 +54,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         cluster.host(first).move_peer_port();
         cluster.bounce(first).await;
         liveness.found_at(&(0..NODES).map(|node| cluster.host(node).peer_port()).collect()).await?;
-        sleep(Duration::from_millis(random.random_range(HEARD_MS..4 * HEARD_MS))).await;
+        sleep(Duration::from_millis(random.random_range(ADDRESS_STORED_MS..4 * ADDRESS_STORED_MS))).await;
 
         let others = [(first + 1) % NODES, (first + 2) % NODES];
         for node in others {

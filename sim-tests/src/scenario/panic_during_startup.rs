@@ -11,7 +11,7 @@ use crate::workload::{Board, places};
 use std::time::Duration;
 use tokio::time::sleep;
 use trandb_cluster::NodeId;
-use trandb_runtime::fault::{Happens, choose};
+use trandb_runtime::fault::{InjectedFault, choose};
 
 /// The scenario. In release builds no actor panics.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -41,7 +41,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             cluster.crash(node).await;
             // A founder's ID is its position in the list of seeds.
             let id = NodeId(node as u64 + 1);
-            (0..panics).for_each(|_| choose(Some(id), "partition", Happens::Panic));
+            (0..panics).for_each(|_| choose(Some(id), "partition", InjectedFault::Panic));
             cluster.bounce(node).await;
             liveness.whole("after a start").await?;
         }

@@ -11,7 +11,7 @@ use crate::workload::{Board, places};
 use std::time::Duration;
 use tokio::time::sleep;
 use trandb_cluster::NodeId;
-use trandb_runtime::fault::{Happens, choose};
+use trandb_runtime::fault::{InjectedFault, choose};
 
 /// The scenario. In release builds no actor panics.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -48,7 +48,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     for _ in 0..ROUNDS {
         for node in 1..=NODES as u64 {
             sleep(CALM).await;
-            choose(Some(NodeId(node)), "partition", Happens::Panic);
+            choose(Some(NodeId(node)), "partition", InjectedFault::Panic);
         }
     }
     sleep(CALM).await;

@@ -36,7 +36,7 @@ const OBSERVED: Duration = Duration::from_secs(5);
 fn plan(seed: u64) -> Plan {
     let primaries = if seed.is_multiple_of(3) { 1 } else { 3 };
     Plan {
-        strangers: primaries,
+        uninvited: primaries,
         has_second_cluster: true,
         partitions: 2,
         sync_max: Duration::from_millis(4),

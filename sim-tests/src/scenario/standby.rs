@@ -40,7 +40,7 @@ type State = BTreeMap<Bytes, Bytes>;
 fn plan(seed: u64) -> Plan {
     let standbys = if seed.is_multiple_of(4) { 1 } else { 3 };
     Plan {
-        strangers: standbys,
+        uninvited: standbys,
         has_second_cluster: true,
         partitions: 3,
         sync_max: Duration::from_millis(4),

@@ -69,8 +69,8 @@ async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Bo
         let (changed, (), (), ()) = futures_util::join!(
             membership::join_and_remove(cluster, plan, liveness),
             membership::lose_disk(cluster, plan),
-            strike(cluster, plan, Lane::Network),
-            strike(cluster, plan, Lane::Machine)
+            inject_lane(cluster, plan, Lane::Network),
+            inject_lane(cluster, plan, Lane::Machine)
         );
         // A node gets a vote only after its links have been up without a break.
         cluster.background_faults().set_enabled(false);
@@ -96,11 +96,11 @@ async fn pace(plan: &Plan, board: &Board) -> Infallible {
 }
 
 /// Injects the faults of one lane in sequence.
-async fn strike(cluster: &Cluster, plan: &Plan, lane: Lane) {
+async fn inject_lane(cluster: &Cluster, plan: &Plan, lane: Lane) {
     for planned in plan.lane(lane) {
         sleep(planned.after).await;
-        tracing::info!(fault = planned.fault.name, node = planned.strike.node + 1, "fault begins");
-        (planned.fault.inflict)(cluster.clone(), planned.strike).await;
+        tracing::info!(fault = planned.fault.name, node = planned.injection.node + 1, "fault begins");
+        (planned.fault.inflict)(cluster.clone(), planned.injection).await;
         tracing::info!(fault = planned.fault.name, "fault over");
     }
 }

@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use trandb_client::{Batch, Client, Error, ErrorCode, ScanRequest};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec, JobState, JobView, Primary};
 use trandb_cluster::switchover::{Awaited, FENCE_MS, PromotionRequest};
-use trandb_runtime::fault::{Happens, SWITCHOVER_STEPS, choose, is_chosen};
+use trandb_runtime::fault::{InjectedFault, SWITCHOVER_STEPS, choose, is_chosen};
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const DURATIONS_MS: [u64; 5] = [2_500, 300, 7_000, 1_200, FENCE_MS + 2_000];
 
 /// Gives the script time to inject its fault.
-const LINGER: Happens = Happens::Slow(Duration::from_millis(40));
+const LINGER: InjectedFault = InjectedFault::Slow(Duration::from_millis(40));
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -70,7 +70,7 @@ const FAULTS: [Fault; 9] = [
 fn plan(seed: u64) -> Plan {
     let standbys = if seed.is_multiple_of(4) { 1 } else { 3 };
     Plan {
-        strangers: standbys,
+        uninvited: standbys,
         has_second_cluster: true,
         partitions: 3,
         sync_max: Duration::from_millis(4),

@@ -31,7 +31,7 @@ const ROUNDS: usize = 4;
 fn plan(seed: u64) -> Plan {
     let members = if seed.is_multiple_of(2) { 1 } else { 3 };
     Plan {
-        strangers: UNINVITED,
+        uninvited: UNINVITED,
         sync_max: Duration::from_millis(4),
         workloads: places(&["register", "bank"]),
         clients: 1,

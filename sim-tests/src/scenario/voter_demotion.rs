@@ -27,7 +27,7 @@ fn plan(seed: u64) -> Plan {
         clocks_ms: (0..NODES as i64).map(ahead).collect(),
         workloads: places(&["register", "scans"]),
         clients: NODES,
-        patience: Duration::from_secs(2),
+        client_timeout: Duration::from_secs(2),
         joins: Vec::new(),
         awaits_votes: false,
         removal: None,

@@ -40,7 +40,7 @@ impl Workload for Bank {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let (name, mut ledger, mut nth) = (format!("bank-ledger-{node}"), Ledger::default(), 0);
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 if random.random_ratio(1, 3) {
                     self.audit(&client).await;
                     continue;

@@ -34,7 +34,7 @@ impl Workload for Counter {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let counter = random.random_range(0..COUNTERS);
                 let key = format!("counter-{counter}");
                 let Ok(found) = self.board.get(&client, &key).await else { continue };

@@ -32,7 +32,7 @@ impl Workload for Cycle {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 if random.random_ratio(1, 3) {
                     self.audit(&client).await;
                 } else {

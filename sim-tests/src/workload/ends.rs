@@ -39,9 +39,9 @@ impl Value {
     /// Checks a read between `first` and `last` that found the value (`saw`) or did not. Returns the violation, if any.
     fn check(&self, how: &str, saw: bool, first: Timestamp, last: Timestamp) -> Option<String> {
         let Self { key, from, until } = self;
-        let is_wrong = if saw { first >= *until } else { last < *until };
+        let reports_divergence = if saw { first >= *until } else { last < *until };
         let what = if saw { "was there" } else { "was not there" };
-        is_wrong.then(|| format!("{key}, from {from} until {until}, {what} for {how} at {first} to {last}"))
+        reports_divergence.then(|| format!("{key}, from {from} until {until}, {what} for {how} at {first} to {last}"))
     }
 
     /// Reads the value with a randomly chosen kind of read.
@@ -83,7 +83,7 @@ impl Workload for Ends {
             let new_key = |random: &mut StdRng| format!("end-{}", random.random::<u32>());
             let mut key = new_key(&mut random);
             let mut value = None;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let Some(known) = value.take() else {
                     // These are never read, so they expire or are overwritten while evicted. The replicas' digests check them.
                     for _ in 0..UNREAD_PER_VALUE {
@@ -125,9 +125,9 @@ mod tests {
     #[test]
     fn detects_early_and_late_expiry() {
         let value = Value { key: "k".to_owned(), from: Timestamp(10), until: Timestamp(20) };
-        let is_wrong =
+        let reports_divergence =
             |saw, first, last| value.check("a test", saw, Timestamp(first), Timestamp(last)).is_some();
-        assert!(!is_wrong(true, 19, 25) && !is_wrong(false, 19, 20) && !is_wrong(false, 25, 30));
-        assert!(is_wrong(true, 20, 25) && is_wrong(false, 10, 19));
+        assert!(!reports_divergence(true, 19, 25) && !reports_divergence(false, 19, 20) && !reports_divergence(false, 25, 30));
+        assert!(reports_divergence(true, 20, 25) && reports_divergence(false, 10, 19));
     }
 }

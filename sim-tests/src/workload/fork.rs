@@ -34,7 +34,7 @@ impl Workload for Fork {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let mut process = self.record.process();
-            while self.record.board().goes_on(&mut random).await {
+            while self.record.board().should_continue(&mut random).await {
                 if random.random_ratio(1, 3) {
                     self.mirrors.run(&client, &mut random).await;
                     continue;

@@ -52,7 +52,7 @@ impl Workload for Imports {
 impl Imports {
     async fn import(&self, client: &Client, owner: u64, mut random: StdRng) -> Result<(), String> {
         let mut round = 0;
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             round += 1;
             let keys: Vec<String> = match random.random_ratio(1, 4) {
                 true => (0..NEW_KEYS).map(|nth| format!("import-{owner:x}-new-{round:06}-{nth}")).collect(),
@@ -78,7 +78,7 @@ impl Imports {
     }
 
     async fn read(&self, client: &Client, owner: u64, mut random: StdRng) -> Result<(), String> {
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             let key = shared_key(owner, &mut random);
             // It is often in another partition, so that the read needs a guard.
             let written = format!("import-{owner:x}-copy-{}", random.random_range(0..8));

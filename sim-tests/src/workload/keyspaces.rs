@@ -68,7 +68,7 @@ impl Workload for Keyspaces {
             let operator = cluster.client((node + 1) % cluster.clients(), random.random())?;
             let user = cluster.user(node, random.random()).await?;
             let (mut older, mut free_name) = (self.create(&operator, None).await?, None);
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let newer = self.create(&operator, free_name).await?;
                 let names = [older.name.clone(), newer.name.clone()];
                 let count = random.random_range(1..=TRANSACTIONS_MAX);

@@ -28,7 +28,7 @@ impl Workload for Large {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let mut writes = 0u32;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 // Large values are infrequent, because their effect on other requests is what matters.
                 tokio::time::sleep(std::time::Duration::from_millis(random.random_range(50..200))).await;
                 let key = format!("large-{}", random.random_range(0..KEYS));

@@ -62,7 +62,7 @@ impl Workload for Lifetimes {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let mut values: [Option<Value>; TTLS_MS.len()] = Default::default();
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let (slot, began) = (pick(&mut random, &[0, 0, 1, 1, 2, 3]), now());
                 let Some(value) = &values[slot] else {
                     let key = format!("lifetime-{:x}", random.random::<u64>());
@@ -104,10 +104,10 @@ mod tests {
     fn early_and_late_expiry_are_found() {
         let seconds = Duration::from_secs;
         let value = Value { key: "k".to_owned(), ttl: seconds(12), written: seconds(1)..seconds(2) };
-        let is_wrong = |is_present, at, error| {
+        let reports_divergence = |is_present, at, error| {
             value.check(is_present, &(seconds(at)..seconds(at)), seconds(error)).is_some()
         };
-        assert!(is_wrong(false, 10, 0) && !is_wrong(false, 10, 3) && !is_wrong(false, 13, 0));
-        assert!(is_wrong(true, 60, 0) && !is_wrong(true, 14, 0));
+        assert!(reports_divergence(false, 10, 0) && !reports_divergence(false, 10, 3) && !reports_divergence(false, 13, 0));
+        assert!(reports_divergence(true, 60, 0) && !reports_divergence(true, 14, 0));
     }
 }

@@ -32,7 +32,7 @@ impl Workload for Lists {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let (mut process, mut nth) = (self.record.process(), 0);
-            while self.record.board().goes_on(&mut random).await {
+            while self.record.board().should_continue(&mut random).await {
                 let generation = nth / TRANSACTIONS_PER_LIST;
                 nth += 1;
                 let steps = (0..random.random_range(1..=4)).map(|_| {

@@ -30,7 +30,7 @@ impl Workload for Locks {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let counter = random.random_range(0..COUNTERS);
                 let rests = if random.random_ratio(1, 50) { HELD } else { Duration::ZERO };
                 let result = client.transact(|txn| step(txn, counter, rests)).await;

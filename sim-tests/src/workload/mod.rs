@@ -183,7 +183,7 @@ impl Board {
     }
 
     /// Waits up to 30 ms and for the end of any quiet period, then returns whether clients should continue.
-    pub async fn goes_on(&self, random: &mut StdRng) -> bool {
+    pub async fn should_continue(&self, random: &mut StdRng) -> bool {
         tokio::time::sleep(Duration::from_millis(random.random_range(1..30))).await;
         // The board owns the sender, so waiting cannot fail.
         let _ = self.is_resting.subscribe().wait_for(|is_resting| !is_resting).await;

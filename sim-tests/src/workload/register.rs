@@ -25,7 +25,7 @@ pub fn register(index: usize) -> String {
 }
 
 /// The number of concurrent operations per client, so that one waiting for a leaderless partition does not block the others.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 struct Register {
     board: Board,
@@ -36,7 +36,7 @@ impl Register {
     async fn one(&self, client: &Client, node: usize, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut writes = 0u64;
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             let key = register(random.random_range(0..REGISTERS));
             // The history records each outcome.
             if random.random_bool(0.5) {
@@ -54,7 +54,7 @@ impl Workload for Register {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            let seeds: Vec<u64> = (0..AT_ONCE).map(|_| random.random()).collect();
+            let seeds: Vec<u64> = (0..CONCURRENCY).map(|_| random.random()).collect();
             let turns = seeds.iter().map(|&seed| self.one(&client, node, seed));
             futures_util::future::join_all(turns).await;
             Ok(())

@@ -39,7 +39,7 @@ impl Workload for Scans {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let mut inserts = 0u64;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 if random.random_bool(0.7) {
                     inserts += 1;
                     let key = format!("{PREFIX}{:08x}-{node}-{inserts}", random.random::<u32>());

@@ -29,7 +29,7 @@ impl Workload for Skew {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
             let mut process = self.record.process();
-            while self.record.board().goes_on(&mut random).await {
+            while self.record.board().should_continue(&mut random).await {
                 let pair = random.random_range(0..PAIRS);
                 let mut keys = ["left", "right"].map(|side| format!("skew-{pair}-{side}"));
                 if random.random_bool(0.5) {

@@ -70,7 +70,7 @@ impl Workload for Steps {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let counter = random.random_range(0..COUNTERS);
                 let mine = format!("steps-of-{node}");
                 let result = client.transact(|txn| step(txn, counter, mine.clone())).await;

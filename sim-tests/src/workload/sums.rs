@@ -21,12 +21,12 @@ pub(super) const KIND: Kind = Kind {
 struct Sums {
     board: Board,
     tally: Tally,
-    answers: RefCell<Vec<Answer>>,
+    answers: RefCell<Vec<CounterResult>>,
 }
 
 /// The result of an increment or a read.
 #[derive(Debug, Clone, Copy)]
-struct Answer {
+struct CounterResult {
     counter: usize,
     began: Duration,
     ended: Duration,
@@ -39,7 +39,7 @@ impl Workload for Sums {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let counter = random.random_range(0..COUNTERS);
                 let key = format!("sum-{counter}");
                 let (began, is_read) = (now(), random.random_ratio(1, 4));
@@ -52,7 +52,7 @@ impl Workload for Sums {
                     let Ok(sum) = result else { continue };
                     sum
                 };
-                self.answers.borrow_mut().push(Answer { counter, began, ended: now(), number, is_read });
+                self.answers.borrow_mut().push(CounterResult { counter, began, ended: now(), number, is_read });
             }
             Ok(())
         })
@@ -66,7 +66,7 @@ impl Workload for Sums {
 }
 
 /// Finds a result that is too low, given a result that was returned before it was requested.
-fn disorder(answers: &[Answer]) -> Option<String> {
+fn disorder(answers: &[CounterResult]) -> Option<String> {
     answers.iter().find_map(|later| {
         let before =
             answers.iter().filter(|answer| answer.counter == later.counter && answer.ended < later.began);
@@ -85,7 +85,7 @@ mod tests {
     fn detects_decreasing_results() {
         let answer = |began, ended, number, is_read| {
             let [began, ended] = [began, ended].map(Duration::from_millis);
-            Answer { counter: 0, began, ended, number, is_read }
+            CounterResult { counter: 0, began, ended, number, is_read }
         };
         let good =
             [answer(0, 5, 1, false), answer(3, 9, 3, false), answer(4, 6, 2, false), answer(10, 11, 3, true)];

@@ -79,7 +79,7 @@ pub fn build_key(table: &Table, index: &Index, values: &[Value], key: &mut KeyBu
 #[inline]
 pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) -> (Bytes, Bytes) {
     let mut key = index_key(table, index, values);
-    if is_alone(table, index, values) {
+    if must_be_unique(table, index, values) {
         return (key.finish(), row.clone());
     }
     key.push_row(row);
@@ -88,7 +88,7 @@ pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) ->
 
 /// Whether no other row may have the same entry.
 #[inline]
-pub fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
+pub fn must_be_unique(table: &Table, index: &Index, values: &[Value]) -> bool {
     let is_null = |column: u32| table.place(column).is_none_or(|place| values[place].is_null());
     index.is_unique
         && table.is_in(index, values)
@@ -239,7 +239,7 @@ impl RowReader {
     }
 
     /// Whether it decodes a column that can have large values.
-    pub fn may_meet_pointers(&self) -> bool {
+    pub fn may_decode_pointers(&self) -> bool {
         self.columns.iter().flatten().any(|(_, ty)| ty.size() < 0)
     }
 

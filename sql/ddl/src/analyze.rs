@@ -17,7 +17,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 /// Rows that are read together.
-const ROWS_AT_ONCE: usize = 4096;
+const ROWS_PER_BATCH: usize = 4096;
 
 /// Collects the statistics of a table.
 ///
@@ -32,11 +32,11 @@ pub fn sample_table<'f>(
         let mut sample = Sample::default();
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
-            let (keyspace, how) = (table.rows.keyspace.clone(), ReadMode::Snapshot);
+            let (keyspace, read_mode) = (table.rows.keyspace.clone(), ReadMode::Snapshot);
             let page = trandb_sql_exec::kv::rows::scan_columns(
                 host.store_mut(),
                 table,
-                Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how },
+                Range { keyspace, start, end: None, limit: ROWS_PER_BATCH, read_mode },
                 &|_| false,
             )
             .await?;

@@ -20,7 +20,7 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 const KEY_OVERHEAD_BYTES: usize = 96;
 
 /// The keys that are looked up in one request. Fewer are not worth a scan.
-const KEYS_AT_ONCE: usize = 1024;
+const KEYS_PER_REQUEST: usize = 1024;
 
 /// A lookup costs about as much as scanning this many entries.
 const ENTRIES_PER_LOOKUP: usize = 8;
@@ -29,7 +29,7 @@ const ENTRIES_PER_LOOKUP: usize = 8;
 struct Parents {
     table: Table,
     index: Index,
-    how: ReadMode,
+    read_mode: ReadMode,
     /// All entries, if the index is not filled yet.
     unindexed: BTreeSet<Bytes>,
     /// The entries to look up next.
@@ -81,17 +81,17 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         key: &ForeignKey,
-        how: ReadMode,
+        read_mode: ReadMode,
     ) -> Result<()> {
         let (mut all, mut next) = (BTreeMap::new(), Some(Bytes::new()));
         while let Some(start) = next.clone() {
-            self.collect_keys(table, key, (&mut next, how), &mut all, false).await?;
+            self.collect_keys(table, key, (&mut next, read_mode), &mut all, false).await?;
             for parents in all.values_mut() {
                 self.remove_present(parents).await?;
             }
             if all.values().any(|parents| !parents.wanted.is_empty()) {
                 // Keys do not hold the values for the message, so the batch is read again.
-                self.collect_keys(table, key, (&mut Some(start), how), &mut all, true).await?;
+                self.collect_keys(table, key, (&mut Some(start), read_mode), &mut all, true).await?;
                 return Err(SqlError::new(
                     state::SERIALIZATION_FAILURE,
                     "the table changed during its validation",
@@ -106,7 +106,7 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         key: &ForeignKey,
-        (next, how): (&mut Option<Bytes>, ReadMode),
+        (next, read_mode): (&mut Option<Bytes>, ReadMode),
         all: &mut BTreeMap<ObjectId, Parents>,
         reports: bool,
     ) -> Result<()> {
@@ -118,7 +118,7 @@ impl Schema<'_> {
 
         let (mut row, mut values, mut bytes) = (Row::new(), Row::new(), 0);
         while (reports || bytes < BATCH_BYTES_MAX)
-            && let Some(entries) = self.next_entries(table, next, how, |id| reader.reads(id)).await?
+            && let Some(entries) = self.next_entries(table, next, read_mode, |id| reader.reads(id)).await?
         {
             for (row_key, value) in entries {
                 reader.read_into((&row_key, &value), &value, &mut row)?;
@@ -162,7 +162,7 @@ impl Schema<'_> {
                 )
             })?;
         table.check_collation_version()?;
-        let how = self.prepare_scan(&table, LockMode::ShareRowExclusive, ReadMode::Checked).await?;
+        let read_mode = self.prepare_scan(&table, LockMode::ShareRowExclusive, ReadMode::Checked).await?;
         let (mut unindexed, mut next) = (BTreeSet::new(), index.is_building.then(Bytes::new));
         while let Some(rows) = self.next_rows(&table, &mut next, ReadMode::Checked).await? {
             for row in rows {
@@ -172,7 +172,7 @@ impl Schema<'_> {
                 )?;
             }
         }
-        Ok(Parents { table, index, how, unindexed, wanted: Vec::new() })
+        Ok(Parents { table, index, read_mode, unindexed, wanted: Vec::new() })
     }
 
     /// Sorts the wanted keys, and leaves those that have no row. It scans the index as long as enough of its entries are wanted.
@@ -183,10 +183,10 @@ impl Schema<'_> {
         let end = wanted.last().map(|last| Bytes::from([&last[..], &[0]].concat()));
 
         let (keyspace, mut rest, mut is_dense) = (&parents.index.keyspace, &wanted[..], true);
-        while is_dense && rest.len() >= KEYS_AT_ONCE {
+        while is_dense && rest.len() >= KEYS_PER_REQUEST {
             let (keyspace, start, end) = (keyspace.clone(), rest[0].clone(), end.clone());
             let page =
-                self.store.scan(Range { keyspace, start, end, limit: PAGE_ROWS, how: parents.how }).await?;
+                self.store.scan(Range { keyspace, start, end, limit: PAGE_ROWS, read_mode: parents.read_mode }).await?;
             spend(page.entries.len() * STEP)?;
             let covered = page.next.map_or(rest.len(), |next| rest.partition_point(|key| *key < next));
             let mut entries = page.entries.iter().map(|(key, _)| key).peekable();
@@ -199,8 +199,8 @@ impl Schema<'_> {
             (rest, is_dense) = (&rest[covered..], covered * ENTRIES_PER_LOOKUP >= page.entries.len());
         }
 
-        for keys in rest.chunks(KEYS_AT_ONCE) {
-            let found = self.store.get_all(keyspace, keys.to_vec(), parents.how).await?;
+        for keys in rest.chunks(KEYS_PER_REQUEST) {
+            let found = self.store.get_all(keyspace, keys.to_vec(), parents.read_mode).await?;
             spend(keys.len() * STEP)?;
             parents.wanted.extend(
                 keys.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(key, _)| key.clone()),
@@ -210,9 +210,9 @@ impl Schema<'_> {
     }
 
     /// Checks a table's rows against its deferrable unique constraints, whose indexes allow duplicates.
-    pub(super) async fn check_deferrable_keys(&mut self, table: &Table, how: ReadMode) -> Result<()> {
+    pub(super) async fn check_deferrable_keys(&mut self, table: &Table, read_mode: ReadMode) -> Result<()> {
         let (mut seen, mut next) = (vec![BTreeSet::new(); table.indexes.len()], Some(Bytes::new()));
-        while let Some(rows) = self.next_rows(table, &mut next, how).await? {
+        while let Some(rows) = self.next_rows(table, &mut next, read_mode).await? {
             for (index, seen) in table.indexes.iter().zip(&mut seen) {
                 for key in rows.iter().filter_map(|row| deferrable_key(table, index, &row.values)) {
                     if !remember(seen, key)? {

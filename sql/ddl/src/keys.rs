@@ -96,7 +96,7 @@ impl Schema<'_> {
 
     pub(super) fn check_key_name(&self, table: &Table, name: &str) -> Result<()> {
         if self.catalog.is_taken(table.schema, name) || name == table.name {
-            return Err(self.already_there(name));
+            return Err(self.already_exists(name));
         }
         if table.has_constraint(name) { Err(duplicate_constraint(table, name)) } else { Ok(()) }
     }

@@ -65,7 +65,7 @@ pub use analyze::sample_table;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
 pub use index::{
-    Backfill, ROWS_AT_ONCE, duplicate, fill_next, has_expressions, indexed_columns, limit_rows,
+    Backfill, ROWS_PER_BATCH, duplicate, fill_next, has_expressions, indexed_columns, limit_rows,
     new_index_keyspace, push_entries, rows_from, scan_indexed, write_entries,
 };
 pub use oids::OidAllocator;
@@ -330,7 +330,7 @@ impl Schema<'_> {
         (0..).map(name).find(is_free).unwrap_or_else(|| unreachable!("there are more numbers than names"))
     }
 
-    fn already_there(&self, name: &str) -> SqlError {
+    fn already_exists(&self, name: &str) -> SqlError {
         SqlError::new(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
     }
 }

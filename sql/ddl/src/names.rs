@@ -200,7 +200,7 @@ impl Schema<'_> {
         if let Object::Table(table) = &object
             && let Some(index) = table.all_indexes().find(|index| self.catalog.is_taken(schema, &index.name))
         {
-            return Err(self.already_there(&index.name));
+            return Err(self.already_exists(&index.name));
         }
         for sequence in self.sequences_of(object.id()) {
             self.move_relation(&Object::Sequence(sequence.clone()), schema, &sequence.name)?;
@@ -210,7 +210,7 @@ impl Schema<'_> {
 
     pub(super) fn move_relation(&mut self, object: &Object, schema: ObjectId, name: &str) -> Result<()> {
         if self.catalog.is_taken(schema, name) {
-            return Err(self.already_there(name));
+            return Err(self.already_exists(name));
         }
         let (mut object, name) = (object.clone(), name.to_owned());
         match &mut object {

@@ -102,7 +102,7 @@ impl Schema<'_> {
             // One that a job is loading is loaded again.
             let index = &table.indexes[place];
             if index.load_state == LoadState::None {
-                self.fill_here(table, index).await?;
+                self.fill_in_transaction(table, index).await?;
             }
         }
         table.statistics = None;
@@ -195,8 +195,8 @@ impl Schema<'_> {
     /// A page of the rows that are rewritten, which must not change before the commit.
     async fn old_rows(&mut self, table: &Table, start: Bytes) -> Result<Page> {
         let is_latest = self.store.has_single_snapshot() && !self.is_own(table);
-        let how = if is_latest { ReadMode::Current } else { ReadMode::Checked };
-        let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
+        let read_mode = if is_latest { ReadMode::Current } else { ReadMode::Checked };
+        let range = Range { read_mode, ..rows_from(table, start, BULK_PAGE_ROWS) };
         let page = scan_rows(&mut self.store, table, range).await?;
         spend(page.entries.len() * STEP)?;
         Ok(page)

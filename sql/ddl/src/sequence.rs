@@ -20,7 +20,7 @@ impl Schema<'_> {
     ) -> Result<()> {
         let (schema, name) = self.place(&self.catalog.object_name(name)?, is_temporary)?;
         if self.catalog.is_taken(schema, &name) {
-            return self.skip_if(if_not_exists, self.already_there(&name));
+            return self.skip_if(if_not_exists, self.already_exists(&name));
         }
         let ty = self.sequence_type(options, Type::Int8)?;
         let new = Sequence { is_unlogged, ..new_sequence(self.next_id().await?, schema, name, ty) };
@@ -186,7 +186,7 @@ impl Schema<'_> {
             .iter()
             .find_map(|option| if let SequenceOption::Name(name) = option { Some(name) } else { None });
         let name = match named.map(|name| name.name().to_owned()) {
-            Some(name) if self.catalog.is_taken(table.schema, &name) => return Err(self.already_there(&name)),
+            Some(name) if self.catalog.is_taken(table.schema, &name) => return Err(self.already_exists(&name)),
             Some(name) => name,
             None => self.free_name(table.schema, &[&table.name, &column.name], "seq", &[]),
         };

@@ -121,7 +121,7 @@ impl Schema<'_> {
             return invalid_table("only temporary relations may be created in temporary schemas");
         }
         if self.catalog.is_taken(schema, &name) {
-            return self.skip_if(create.if_not_exists, self.already_there(&name)).map(|()| None);
+            return self.skip_if(create.if_not_exists, self.already_exists(&name)).map(|()| None);
         }
 
         let id = self.next_id().await?;

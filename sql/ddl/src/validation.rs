@@ -64,16 +64,16 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         next: &mut Option<Bytes>,
-        how: ReadMode,
+        read_mode: ReadMode,
         is_wanted: impl Fn(u32) -> bool + Send + Sync,
     ) -> Result<Option<Vec<(Bytes, Bytes)>>> {
         let Some(start) = next.take() else { return Ok(None) };
-        let (keyspace, how) =
-            (table.rows.keyspace.clone(), self.prepare_scan(table, LockMode::Share, how).await?);
+        let (keyspace, read_mode) =
+            (table.rows.keyspace.clone(), self.prepare_scan(table, LockMode::Share, read_mode).await?);
         let page = trandb_sql_exec::kv::rows::scan_columns(
             &mut self.store,
             table,
-            Range { keyspace, start, end: None, limit: PAGE_ROWS, how },
+            Range { keyspace, start, end: None, limit: PAGE_ROWS, read_mode },
             &is_wanted,
         )
         .await?;
@@ -87,9 +87,9 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         next: &mut Option<Bytes>,
-        how: ReadMode,
+        read_mode: ReadMode,
     ) -> Result<Option<Vec<StoredRow>>> {
-        let Some(entries) = self.next_entries(table, next, how, |id| !table.has_dropped(id)).await? else {
+        let Some(entries) = self.next_entries(table, next, read_mode, |id| !table.has_dropped(id)).await? else {
             return Ok(None);
         };
         entries.into_iter().map(|(key, value)| read_row(table, key, value)).collect::<Result<_>>().map(Some)
@@ -120,7 +120,7 @@ impl Schema<'_> {
         &'f mut self,
         before: &'f Table,
         table: &'f Table,
-        how: ReadMode,
+        read_mode: ReadMode,
     ) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             if table.is_partitioned() {
@@ -141,16 +141,16 @@ impl Schema<'_> {
                 }
             }
             if !checks.is_empty() || !before.has_not_nulls_of(table) {
-                self.check_rows(before, table, &checks, how, &environment).await?;
+                self.check_rows(before, table, &checks, read_mode, &environment).await?;
             }
 
             for key in table.foreign_keys.iter().filter(|key| !key.is_not_valid) {
                 if before.foreign_keys.iter().all(|old| old.id != key.id || old.is_not_valid) {
-                    self.check_foreign_key(table, key, how).await?;
+                    self.check_foreign_key(table, key, read_mode).await?;
                 }
             }
             if !before.has_deferrable_keys_of(table) {
-                self.check_deferrable_keys(table, how).await?;
+                self.check_deferrable_keys(table, read_mode).await?;
             }
             Ok(())
         })
@@ -162,7 +162,7 @@ impl Schema<'_> {
         before: &Table,
         table: &Table,
         checks: &[(&String, Expr)],
-        how: ReadMode,
+        read_mode: ReadMode,
         environment: &Environment,
     ) -> Result<()> {
         let is_required = |place: &usize| {
@@ -184,7 +184,7 @@ impl Schema<'_> {
             required.into_iter().map(|place| (place, position(place))).collect();
 
         let (mut next, mut row) = (Some(Bytes::new()), Row::new());
-        while let Some(entries) = self.next_entries(table, &mut next, how, |id| reader.reads(id)).await? {
+        while let Some(entries) = self.next_entries(table, &mut next, read_mode, |id| reader.reads(id)).await? {
             for (key, value) in entries {
                 reader.read_into((&key, &value), &value, &mut row)?;
                 if let Some((place, _)) = required.iter().find(|(_, position)| row[*position].is_null()) {

@@ -68,7 +68,7 @@ impl Schema<'_> {
                     self.notices.push(format!("relation \"{name}\" already exists, skipping"));
                     return Ok(());
                 }
-                return Err(self.already_there(&name));
+                return Err(self.already_exists(&name));
             }
             _ => None,
         };

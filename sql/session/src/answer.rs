@@ -32,7 +32,7 @@ pub trait Receiver: Send {
 
 /// The result of a statement.
 #[derive(Debug)]
-pub enum Answer {
+pub enum StatementResult {
     /// Rows.
     Rows {
         /// Their columns.
@@ -83,8 +83,8 @@ pub(crate) fn text_field(name: &str) -> Vec<Field> {
     vec![Field::new(name, Type::Text, Modifier::NONE)]
 }
 
-pub(crate) fn done(tag: &str) -> Result<Answer> {
-    Ok(Answer::Done(tag.to_owned()))
+pub(crate) fn done(tag: &str) -> Result<StatementResult> {
+    Ok(StatementResult::Done(tag.to_owned()))
 }
 
 pub(crate) type Typed = (Value, Type);

@@ -167,7 +167,7 @@ impl Shared {
 
         let mut store = self
             .database
-            .begin(Begin { read_only: true, once: Some(ReadScope::Key), ..Begin::default() })
+            .begin(Begin { read_only: true, read_scope: Some(ReadScope::Key), ..Begin::default() })
             .await?;
         let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
         store.abort().await;
@@ -191,7 +191,7 @@ impl Shared {
         let known = self.copy().catalog.clone();
         let mut store = self
             .database
-            .begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() })
+            .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
             .await?;
         let found = match read_version(&mut store).await {
             Ok(version) if version == known.version => Ok(known),

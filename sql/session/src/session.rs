@@ -24,7 +24,7 @@ use trandb_sql_catalog::definitions::{Catalog, RetainedTypes};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_exec::locks::Locks;
-use trandb_sql_exec::sequences::Given;
+use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_expr::functions::names::number_of;
 use trandb_sql_expr::functions::seeded::SeededRandom;
@@ -69,7 +69,7 @@ pub struct Session {
     pub(crate) settings: Settings,
     pub(crate) open: Option<Open>,
     pub(crate) is_failed: bool,
-    pub(crate) sequence_values: Given,
+    pub(crate) sequence_values: SessionSequences,
     pub(crate) locks: Locks,
     /// None until its first table lock.
     pub(crate) table_user: Option<Registration>,
@@ -123,7 +123,7 @@ impl Session {
             settings,
             open: None,
             is_failed: false,
-            sequence_values: Given::default(),
+            sequence_values: SessionSequences::default(),
             locks: Locks::default(),
             table_user: None,
             building_for: None,
@@ -178,7 +178,7 @@ impl Session {
 
     /// Makes `currval` and `lastval` undefined again.
     pub fn discard_sequence_values(&mut self) {
-        self.sequence_values = Given::default();
+        self.sequence_values = SessionSequences::default();
     }
 
     /// Rolls back and releases all resources, after the client has disconnected.

@@ -3,7 +3,7 @@
 use super::memory::Memory;
 use futures_util::FutureExt;
 use std::sync::Arc;
-use trandb_sql::session::{Answer, Session, Shared, shown as shown_value};
+use trandb_sql::session::{StatementResult, Session, Shared, shown as shown_value};
 
 /// Nothing here waits for anybody.
 pub(crate) fn shared(statement_bytes_max: usize) -> Shared {
@@ -19,7 +19,7 @@ pub(crate) fn now<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-pub(crate) fn run(session: &mut Session, text: &str) -> trandb_sql::Result<Answer> {
+pub(crate) fn run(session: &mut Session, text: &str) -> trandb_sql::Result<StatementResult> {
     let zone = session.zone.clone();
     now(zone.within(async {
         let prepared = session.prepare(text, Vec::new()).await?;
@@ -34,10 +34,10 @@ pub(crate) fn shown(session: &mut Session, text: &str) -> String {
     now(zone.within(async { lines(result) }))
 }
 
-fn lines(result: trandb_sql::Result<Answer>) -> String {
+fn lines(result: trandb_sql::Result<StatementResult>) -> String {
     match result {
         Err(error) => format!("ERROR:  {}\n", error.code()),
-        Ok(Answer::Rows { fields, rows, names, .. }) => {
+        Ok(StatementResult::Rows { fields, rows, names, .. }) => {
             let line = |row: &Vec<_>| {
                 let cells = row.iter().zip(&fields).map(|(value, field): (&trandb_sql::value::Value, _)| {
                     if value.is_null() {

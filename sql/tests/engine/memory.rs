@@ -18,7 +18,7 @@ use trandb_sql::kv::{
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
-    Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+    FragmentResults, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{
     Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, Range, ReadMode,
@@ -39,7 +39,7 @@ const PARENTS_PER_PAGE: usize = 150;
 /// The results of fragments, as other nodes would return them.
 struct Brought(Vec<(Bytes, Count)>);
 
-impl Answers for Brought {
+impl FragmentResults for Brought {
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>> {
         let next = self.0.pop().map(|(rows, count)| Ok(Found { rows: rows_from_bytes(&rows)?, count }));
         ready(next.transpose())
@@ -193,7 +193,7 @@ impl Memory {
             start: Bytes::new(),
             end: None,
             limit: usize::MAX,
-            how: ReadMode::Snapshot,
+            read_mode: ReadMode::Snapshot,
         };
         match self.keyspace_id(keyspace) {
             Some(_) => Reader { memory: self.clone(), at }.stored_page(all).entries,
@@ -313,11 +313,11 @@ impl SnapshotReader for Reader {
     }
 
     /// Every fourth fragment is refused. A refused aggregate is followed by its scan's fragment, so alternating would refuse all aggregates.
-    fn send(
+    fn push_down(
         &mut self,
         range: Range,
         fragment: Arc<Fragment>,
-    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+    ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>> {
         if self.memory.fragments.fetch_add(1, Ordering::Relaxed) % 4 == 3 {
             return ready(Ok(None));
         }
@@ -352,7 +352,7 @@ impl SnapshotReader for Reader {
             Ok((rows_to_bytes(&rows), run.count()))
         };
         let brought: Result<Vec<_>> = (0..NODES).rev().map(run).collect();
-        ready(brought.map(|brought| Some(Box::new(Brought(brought)) as Box<dyn Answers>)))
+        ready(brought.map(|brought| Some(Box::new(Brought(brought)) as Box<dyn FragmentResults>)))
     }
 }
 

@@ -6,7 +6,7 @@
 use crate::harness::{now, run, shared, shown};
 use std::path::Path;
 use std::sync::Arc;
-use trandb_sql::session::{Answer, Session};
+use trandb_sql::session::{StatementResult, Session};
 use trandb_sql::value::Value;
 
 fn check(name: &str) {
@@ -41,7 +41,7 @@ fn session_after(statements: &[&str]) -> Session {
 fn aliases_name_their_columns() {
     let mut session = session_after(&[]);
     let text = "SELECT 1 month, 2 AS 'One', count(*) 'n', INTERVAL '7' DAYS, INTERVAL '7' AS days, a 'Z' FROM (SELECT 1 a) t GROUP BY a";
-    let Ok(Answer::Rows { fields, .. }) = run(&mut session, text) else { panic!("{text}") };
+    let Ok(StatementResult::Rows { fields, .. }) = run(&mut session, text) else { panic!("{text}") };
     let names: Vec<&str> = fields.iter().map(|field| &*field.name).collect();
     assert_eq!(names, ["month", "One", "n", "interval", "days", "Z"]);
 }
@@ -58,7 +58,7 @@ fn parameters_get_the_types_of_the_reading_that_succeeds() {
     let prepared =
         now(session.prepare("SELECT 1 day WHERE 'ab' ~ $1 || 'b'", Vec::new())).expect("is prepared");
     let answer = now(session.execute(&prepared, &[Value::text("^a")], true, None));
-    assert!(matches!(&answer, Ok(Answer::Rows { rows, .. }) if rows == &[[Value::Int(1)]]), "{answer:?}");
+    assert!(matches!(&answer, Ok(StatementResult::Rows { rows, .. }) if rows == &[[Value::Int(1)]]), "{answer:?}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::harness::{now, run, shared, shown};
 use crate::memory::Memory;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use trandb_sql::session::{Answer, Session, Shared};
+use trandb_sql::session::{StatementResult, Session, Shared};
 use trandb_sql::value::Value;
 
 #[test]
@@ -32,7 +32,7 @@ fn rows_are_compared_with_parameters_of_unknown_types() {
         let prepared = session.prepare(text, Vec::new()).await.expect("is prepared");
         session.execute(&prepared, &[Value::Int(4), Value::text("a")], true, None).await
     });
-    let Ok(Answer::Rows { rows, .. }) = rows else { panic!("{rows:?}") };
+    let Ok(StatementResult::Rows { rows, .. }) = rows else { panic!("{rows:?}") };
     assert_eq!(rows, [[Value::Int(4)], [Value::Int(5)]]);
 }
 
@@ -232,13 +232,13 @@ fn binary_copies_are_read_again_however_they_are_cut() {
     done(&mut session, "CREATE TABLE t (a bigint, b text, c numeric)");
     done(&mut session, "INSERT INTO t VALUES (1, 'ä', 1.50), (-2, NULL, NULL)");
     done(&mut session, "CREATE TABLE u (a bigint, b text, c numeric)");
-    let Answer::CopyOut { messages, .. } = done(&mut session, "COPY t TO STDOUT (FORMAT binary)") else {
+    let StatementResult::CopyOut { messages, .. } = done(&mut session, "COPY t TO STDOUT (FORMAT binary)") else {
         panic!("rows were due")
     };
     assert_eq!(messages.len(), 3, "each row is a message of its own");
     let bytes = messages.concat();
     for size in [1, 7, bytes.len()] {
-        let Answer::CopyIn(mut copy) = done(&mut session, "COPY u FROM STDIN BINARY") else {
+        let StatementResult::CopyIn(mut copy) = done(&mut session, "COPY u FROM STDIN BINARY") else {
             panic!("rows are due")
         };
         for part in bytes.chunks(size) {

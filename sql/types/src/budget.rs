@@ -60,9 +60,9 @@ impl Account {
 }
 
 /// Restores an account from the thread-local state, also after a panic.
-struct Lent<'a>(&'a mut Account);
+struct AccountGuard<'a>(&'a mut Account);
 
-impl Drop for Lent<'_> {
+impl Drop for AccountGuard<'_> {
     fn drop(&mut self) {
         self.0.swap_with_thread();
     }
@@ -80,7 +80,7 @@ pub fn watched<F: Future + Unpin>(
             (watching.polled_at, watching.aside_after) = (*spent, 2 * TURN as u64);
         }
         account.swap_with_thread();
-        let _lent = Lent(&mut account);
+        let _lent = AccountGuard(&mut account);
         Pin::new(&mut work).poll(context)
     })
 }
@@ -132,11 +132,11 @@ fn count(units: usize, bytes: usize) -> Result<()> {
     let (spent, due) = COUNT.get();
     let spent = spent.saturating_add(units as u64);
     COUNT.set((spent, due));
-    if spent < due { Ok(()) } else { ask_watch(spent, bytes) }
+    if spent < due { Ok(()) } else { poll_watch(spent, bytes) }
 }
 
 #[cold]
-fn ask_watch(spent: u64, bytes: usize) -> Result<()> {
+fn poll_watch(spent: u64, bytes: usize) -> Result<()> {
     WATCHING.with_borrow_mut(|watching| {
         if let Some(Watching { watch, polled_at, aside_after, refusal }) = watching {
             *refusal = refusal.take().or_else(|| watch.check(bytes).err());

@@ -226,7 +226,7 @@ impl Round<'_> {
     /// Polls a statement of TranDB until it has come as far as in PostgreSQL. The two queue differently for rows.
     fn expect(&mut self, session: usize, expected: &Progress) -> Result<(), Stop> {
         let (began, is_advisory) = (Instant::now(), self.sessions[session].running == Some(Locks::Advisory));
-        let patience = if self.may_race { STATEMENT_MAX / 40 } else { STATEMENT_MAX };
+        let wait_max = if self.may_race { STATEMENT_MAX / 40 } else { STATEMENT_MAX };
         loop {
             let found = self.tested.poll(session);
             match (&found, expected) {
@@ -241,7 +241,7 @@ impl Round<'_> {
                 {
                     return Err(Stop::LongerWait);
                 }
-                (Progress::Blocked(_), _) if began.elapsed() < patience => {}
+                (Progress::Blocked(_), _) if began.elapsed() < wait_max => {}
                 _ if is_failure(&found, "40001") => return Err(Stop::SerializationFailure),
                 _ => return Err(self.differ(format!("{session}: PostgreSQL {expected:?}, TranDB {found:?}"))),
             }

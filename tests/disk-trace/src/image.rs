@@ -1,6 +1,6 @@
 //! The possible states of a disk after a power cut.
 
-use crate::recording::{Clock, Event, FileId, Recording, Step, What, rename};
+use crate::recording::{Clock, Event, FileId, Recording, Step, DiskOperation, rename};
 use bytes::Bytes;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -58,14 +58,14 @@ impl Synced {
         // A completed sync covers the events that had completed when it began.
         for event in events.iter().filter(|event| event.ended.is_some_and(|ended| ended <= cut)) {
             match &event.what {
-                What::Sync(file) => {
+                DiskOperation::Sync(file) => {
                     synced.files.insert(*file, event.begun);
                 }
-                What::SyncDir(dir) => {
+                DiskOperation::SyncDir(dir) => {
                     synced.dirs.insert(dir.clone(), event.begun);
                 }
                 // Engine calls are sequential, so a commit also covers itself.
-                What::Engine(partition, Step::Commit(_) | Step::Drop | Step::Run(..)) => {
+                DiskOperation::Engine(partition, Step::Commit(_) | Step::Drop | Step::Run(..)) => {
                     synced.engine.insert(*partition, event.begun + 1);
                 }
                 _ => {}
@@ -77,15 +77,15 @@ impl Synced {
     fn has(&self, event: &Event) -> bool {
         let parent = |path: &Path| path.parent().and_then(|dir| self.dirs.get(dir)).copied();
         let until = match &event.what {
-            What::MakeDir(path) | What::Create(_, path) | What::Remove(path) => parent(path),
-            What::Rename(from, to) => parent(from).max(parent(to)),
-            What::Write { file, .. } | What::Length { file, .. } | What::Allocate { file, .. } => {
+            DiskOperation::MakeDir(path) | DiskOperation::Create(_, path) | DiskOperation::Remove(path) => parent(path),
+            DiskOperation::Rename(from, to) => parent(from).max(parent(to)),
+            DiskOperation::Write { file, .. } | DiskOperation::Length { file, .. } | DiskOperation::Allocate { file, .. } => {
                 self.files.get(file).copied()
             }
-            What::Engine(partition, _) => {
+            DiskOperation::Engine(partition, _) => {
                 return self.engine.get(partition).is_some_and(|&until| event.begun < until);
             }
-            What::Sync(_) | What::SyncDir(_) => return true,
+            DiskOperation::Sync(_) | DiskOperation::SyncDir(_) => return true,
         };
         event.ended.is_some_and(|ended| until.is_some_and(|until| ended < until))
     }
@@ -124,31 +124,31 @@ impl Image {
     }
 
     /// The file that a name referred to at the time of the event. If an earlier event is lost, the name may refer to another file.
-    fn live_file(&self, live: &mut BTreeMap<PathBuf, FileId>, what: &What) -> Option<FileId> {
+    fn live_file(&self, live: &mut BTreeMap<PathBuf, FileId>, what: &DiskOperation) -> Option<FileId> {
         match what {
-            What::Create(file, path) => {
+            DiskOperation::Create(file, path) => {
                 live.insert(path.clone(), *file);
                 Some(*file)
             }
-            What::Rename(from, to) => {
+            DiskOperation::Rename(from, to) => {
                 let file = live.get(from).copied();
                 rename(live, from, to);
                 file
             }
-            What::Remove(path) => live.remove(path),
+            DiskOperation::Remove(path) => live.remove(path),
             _ => None,
         }
     }
 
-    fn apply(&mut self, what: &What, file: Option<FileId>) {
+    fn apply(&mut self, what: &DiskOperation, file: Option<FileId>) {
         match what {
-            What::MakeDir(path) => {
+            DiskOperation::MakeDir(path) => {
                 self.dirs.insert(path.clone(), ());
             }
-            What::Create(file, path) => {
+            DiskOperation::Create(file, path) => {
                 self.names.insert(path.clone(), *file);
             }
-            What::Rename(from, to) => {
+            DiskOperation::Rename(from, to) => {
                 if file.is_some() && self.names.get(from) == file.as_ref() {
                     rename(&mut self.names, from, to);
                 } else if self.dirs.contains_key(from) {
@@ -156,19 +156,19 @@ impl Image {
                     rename(&mut self.names, from, to);
                 }
             }
-            What::Remove(path) => {
+            DiskOperation::Remove(path) => {
                 if file.is_some() && self.names.get(path) == file.as_ref() {
                     self.names.remove(path);
                 }
             }
-            What::Write { file, offset, data } => self.write(*file, *offset as usize, data),
-            What::Length { file, bytes } => self.content(*file).resize(*bytes as usize, 0),
-            What::Allocate { file, bytes } => {
+            DiskOperation::Write { file, offset, data } => self.write(*file, *offset as usize, data),
+            DiskOperation::Length { file, bytes } => self.content(*file).resize(*bytes as usize, 0),
+            DiskOperation::Allocate { file, bytes } => {
                 let content = self.content(*file);
                 let bytes = content.len().max(*bytes as usize);
                 content.resize(bytes, 0);
             }
-            What::Engine(partition, step) => {
+            DiskOperation::Engine(partition, step) => {
                 let engine = &self.engine;
                 let done = match step {
                     Step::Put(versions) => engine.put(*partition, versions),
@@ -180,14 +180,14 @@ impl Image {
                 };
                 done.expect("memory does not fail");
             }
-            What::Sync(_) | What::SyncDir(_) => {}
+            DiskOperation::Sync(_) | DiskOperation::SyncDir(_) => {}
         }
     }
 
     /// Applies an event completely, partly, or not at all.
-    fn tear(&mut self, what: &What, file: Option<FileId>, share: f64, random: &mut StdRng) {
+    fn tear(&mut self, what: &DiskOperation, file: Option<FileId>, share: f64, random: &mut StdRng) {
         match what {
-            What::Write { file, offset, data } => {
+            DiskOperation::Write { file, offset, data } => {
                 let mut from = 0;
                 let whole = random.random_bool(0.5);
                 let keep_whole = random.random_bool(share);
@@ -202,16 +202,16 @@ impl Image {
                 }
             }
             // Any subset of an engine's puts or removals may survive; other events are atomic.
-            What::Engine(partition, Step::Put(versions)) => {
+            DiskOperation::Engine(partition, Step::Put(versions)) => {
                 let kept = versions.iter().filter(|_| random.random_bool(share)).cloned().collect();
-                self.apply(&What::Engine(*partition, Step::Put(kept)), file);
+                self.apply(&DiskOperation::Engine(*partition, Step::Put(kept)), file);
             }
-            What::Engine(partition, Step::Remove(names)) => {
+            DiskOperation::Engine(partition, Step::Remove(names)) => {
                 let gone = names.iter().filter(|_| random.random_bool(share)).cloned().collect();
-                self.apply(&What::Engine(*partition, Step::Remove(gone)), file);
+                self.apply(&DiskOperation::Engine(*partition, Step::Remove(gone)), file);
             }
             // An unsynced commit is dropped, because a surviving one would imply all earlier changes.
-            What::Engine(_, Step::Commit(_)) => {}
+            DiskOperation::Engine(_, Step::Commit(_)) => {}
             other => {
                 if random.random_bool(share) {
                     self.apply(other, file);
@@ -300,7 +300,7 @@ mod tests {
     use rand::SeedableRng;
     use std::collections::BTreeSet;
 
-    fn record(steps: Vec<What>) -> Recording {
+    fn record(steps: Vec<DiskOperation>) -> Recording {
         let mut recording = Recording::default();
         for what in steps {
             let event = recording.begin(what);
@@ -309,8 +309,8 @@ mod tests {
         recording
     }
 
-    fn write(file: FileId, offset: u64, data: &'static [u8]) -> What {
-        What::Write { file, offset, data: data.into() }
+    fn write(file: FileId, offset: u64, data: &'static [u8]) -> DiskOperation {
+        DiskOperation::Write { file, offset, data: data.into() }
     }
 
     fn content(image: &Image, path: &str) -> Option<Vec<u8>> {
@@ -322,14 +322,14 @@ mod tests {
     fn synced_changes_survive_and_unsynced_ones_may() {
         let path = PathBuf::from("a/b");
         let recording = record(vec![
-            What::MakeDir("a".into()),
-            What::SyncDir("".into()),
-            What::Create(1, path.clone()),
+            DiskOperation::MakeDir("a".into()),
+            DiskOperation::SyncDir("".into()),
+            DiskOperation::Create(1, path.clone()),
             write(1, 0, b"one"),
-            What::Sync(1),
-            What::SyncDir("a".into()),
+            DiskOperation::Sync(1),
+            DiskOperation::SyncDir("a".into()),
             write(1, 3, b"two"),
-            What::Rename(path, "a/c".into()),
+            DiskOperation::Rename(path, "a/c".into()),
         ]);
         let mut random = StdRng::seed_from_u64(1);
         let mut after = |cut, left| Image::after(&recording, cut, left, &mut random);
@@ -352,15 +352,15 @@ mod tests {
     #[test]
     fn renaming_a_directory_moves_its_contents() {
         let recording = record(vec![
-            What::MakeDir("a".into()),
-            What::MakeDir("a/b".into()),
-            What::Create(1, "a/b/f".into()),
-            What::Create(2, "a/g".into()),
-            What::SyncDir("".into()),
-            What::SyncDir("a".into()),
-            What::SyncDir("a/b".into()),
-            What::Rename("a".into(), "z".into()),
-            What::Remove("z/g".into()),
+            DiskOperation::MakeDir("a".into()),
+            DiskOperation::MakeDir("a/b".into()),
+            DiskOperation::Create(1, "a/b/f".into()),
+            DiskOperation::Create(2, "a/g".into()),
+            DiskOperation::SyncDir("".into()),
+            DiskOperation::SyncDir("a".into()),
+            DiskOperation::SyncDir("a/b".into()),
+            DiskOperation::Rename("a".into(), "z".into()),
+            DiskOperation::Remove("z/g".into()),
         ]);
         let mut random = StdRng::seed_from_u64(1);
         let mut after = |left| Image::after(&recording, recording.now(), left, &mut random);
@@ -375,9 +375,9 @@ mod tests {
 
     #[test]
     fn a_sync_covers_only_writes_completed_before_it_began() {
-        let mut recording = record(vec![What::Create(1, "f".into()), What::SyncDir("".into())]);
+        let mut recording = record(vec![DiskOperation::Create(1, "f".into()), DiskOperation::SyncDir("".into())]);
         let first = recording.begin(write(1, 0, b"x"));
-        let sync = recording.begin(What::Sync(1));
+        let sync = recording.begin(DiskOperation::Sync(1));
         recording.end(first);
         recording.end(sync);
         let mut random = StdRng::seed_from_u64(1);
@@ -389,10 +389,10 @@ mod tests {
     fn writes_are_torn_at_sectors() {
         static DATA: [u8; 2000] = [7; 2000];
         let recording = record(vec![
-            What::Create(1, "f".into()),
-            What::SyncDir("".into()),
-            What::Allocate { file: 1, bytes: 4096 },
-            What::Sync(1),
+            DiskOperation::Create(1, "f".into()),
+            DiskOperation::SyncDir("".into()),
+            DiskOperation::Allocate { file: 1, bytes: 4096 },
+            DiskOperation::Sync(1),
             write(1, 100, &DATA),
         ]);
         let mut torn = 0;

@@ -14,7 +14,7 @@ pub type Clock = u64;
 
 /// The operation of an event. Paths are relative to the recorded directory.
 #[derive(Debug, Clone)]
-pub enum What {
+pub enum DiskOperation {
     MakeDir(PathBuf),
     Create(FileId, PathBuf),
     Rename(PathBuf, PathBuf),
@@ -51,7 +51,7 @@ pub enum Step {
     Drop,
 }
 
-impl What {
+impl DiskOperation {
     /// Whether this is one of the rare operations that are critical for recovery, as opposed to one of the many writes.
     pub fn is_turning_point(&self) -> bool {
         match self {
@@ -74,7 +74,7 @@ pub struct Event {
     pub begun: Clock,
     /// `None` if the operation did not complete within the recording.
     pub ended: Option<Clock>,
-    pub what: What,
+    pub what: DiskOperation,
 }
 
 /// Events in the order in which they began.
@@ -110,7 +110,7 @@ impl Recording {
     }
 
     /// Records the start of an event, and returns the index to pass to [`Self::end`].
-    pub fn begin(&mut self, what: What) -> usize {
+    pub fn begin(&mut self, what: DiskOperation) -> usize {
         let begun = self.tick();
         self.events.push(Event { begun, ended: None, what });
         self.events.len() - 1
@@ -123,14 +123,14 @@ impl Recording {
         let Some(event) = self.events.get_mut(event) else { return };
         event.ended = Some(ended);
         match &event.what {
-            What::Rename(from, to) => {
+            DiskOperation::Rename(from, to) => {
                 rename(&mut self.names, from, to);
                 rename(&mut self.dirs, from, to);
             }
-            What::MakeDir(path) => {
+            DiskOperation::MakeDir(path) => {
                 self.dirs.insert(path.clone(), ());
             }
-            What::Remove(path) => {
+            DiskOperation::Remove(path) => {
                 self.names.remove(path);
             }
             _ => {}
@@ -160,20 +160,20 @@ impl Recording {
         let mut bytes = 0;
         for event in &self.events {
             let kind = match &event.what {
-                What::MakeDir(_) => "directories made",
-                What::Create(..) => "files created",
-                What::Rename(..) => "renamed",
-                What::Remove(_) => "removed",
-                What::Write { data, .. } => {
+                DiskOperation::MakeDir(_) => "directories made",
+                DiskOperation::Create(..) => "files created",
+                DiskOperation::Rename(..) => "renamed",
+                DiskOperation::Remove(_) => "removed",
+                DiskOperation::Write { data, .. } => {
                     bytes += data.len();
                     "writes"
                 }
-                What::Length { .. } => "lengths set",
-                What::Allocate { .. } => "allocations",
-                What::Sync(_) => "syncs",
-                What::SyncDir(_) => "directory syncs",
-                What::Engine(_, Step::Commit(_)) => "engine commits",
-                What::Engine(..) => "engine calls",
+                DiskOperation::Length { .. } => "lengths set",
+                DiskOperation::Allocate { .. } => "allocations",
+                DiskOperation::Sync(_) => "syncs",
+                DiskOperation::SyncDir(_) => "directory syncs",
+                DiskOperation::Engine(_, Step::Commit(_)) => "engine commits",
+                DiskOperation::Engine(..) => "engine calls",
             };
             *counts.entry(kind).or_default() += 1;
         }

@@ -4,7 +4,7 @@
 //! `unfinished` and `resumed`. A call may take effect from its first line on, and is complete at its last. Any call that could change a
 //! file in an unsupported way fails the run.
 
-use crate::recording::{Clock, FileId, Recording, What};
+use crate::recording::{Clock, FileId, Recording, DiskOperation};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -168,11 +168,11 @@ impl Reader {
     }
 
     /// Updates a file's length after an operation.
-    fn measure(&mut self, what: Option<&What>) {
+    fn measure(&mut self, what: Option<&DiskOperation>) {
         let (file, bytes, shrinks) = match what {
-            Some(What::Write { file, offset, data }) => (*file, offset + data.len() as u64, false),
-            Some(What::Allocate { file, bytes }) => (*file, *bytes, false),
-            Some(What::Length { file, bytes }) => (*file, *bytes, true),
+            Some(DiskOperation::Write { file, offset, data }) => (*file, offset + data.len() as u64, false),
+            Some(DiskOperation::Allocate { file, bytes }) => (*file, *bytes, false),
+            Some(DiskOperation::Length { file, bytes }) => (*file, *bytes, true),
             _ => return,
         };
         let length = self.lengths.entry(file).or_default();
@@ -180,7 +180,7 @@ impl Reader {
     }
 
     /// The effect of a call on the recorded directory.
-    fn effect(&mut self, name: &str, arguments: &str) -> Option<What> {
+    fn effect(&mut self, name: &str, arguments: &str) -> Option<DiskOperation> {
         let opened = || self.open.get(&fd(arguments)).map(|&at| self.opened[at].clone());
         let file = || match opened() {
             Some(Open::File { id, .. }) => Some(id),
@@ -198,35 +198,35 @@ impl Reader {
                 } else {
                     at as u64
                 };
-                Some(What::Write { file: id, offset, data: data.into() })
+                Some(DiskOperation::Write { file: id, offset, data: data.into() })
             }
-            "ftruncate" => Some(What::Length { file: file()?, bytes: last() }),
+            "ftruncate" => Some(DiskOperation::Length { file: file()?, bytes: last() }),
             "fallocate" => {
                 let file = file()?;
                 let parts: Vec<&str> = arguments.split(", ").collect();
                 assert_eq!(parts[1], "0", "the file is allocated in a way of its own: {arguments}");
-                Some(What::Allocate { file, bytes: (number(parts[2]) + number(parts[3])) as u64 })
+                Some(DiskOperation::Allocate { file, bytes: (number(parts[2]) + number(parts[3])) as u64 })
             }
             "fsync" | "fdatasync" => match opened()? {
-                Open::File { id, .. } => Some(What::Sync(id)),
-                Open::Dir(path) => Some(What::SyncDir(path)),
+                Open::File { id, .. } => Some(DiskOperation::Sync(id)),
+                Open::Dir(path) => Some(DiskOperation::SyncDir(path)),
             },
             "rename" | "renameat" | "renameat2" => {
                 let paths = strings(arguments);
                 let path = |at: usize| self.path(&paths[at]);
                 match (path(0), path(1)) {
-                    (Some(from), Some(to)) => Some(What::Rename(from, to)),
+                    (Some(from), Some(to)) => Some(DiskOperation::Rename(from, to)),
                     (None, None) => None,
                     _ => panic!("a file comes or goes: {arguments}"),
                 }
             }
             "unlink" | "unlinkat" | "rmdir" => {
                 let path = strings(arguments).pop().expect("a path");
-                self.path_at(name, arguments, &path).map(What::Remove)
+                self.path_at(name, arguments, &path).map(DiskOperation::Remove)
             }
             "mkdir" | "mkdirat" => {
                 let path = strings(arguments).pop().expect("a path");
-                self.path_at(name, arguments, &path).map(What::MakeDir)
+                self.path_at(name, arguments, &path).map(DiskOperation::MakeDir)
             }
             "truncate" | "link" | "linkat" | "symlink" | "symlinkat" => {
                 let ours = strings(arguments).iter().any(|path| self.path(path).is_some());
@@ -263,11 +263,11 @@ impl Reader {
                     start(&arguments)
                 );
                 // The call had no effect, so its event becomes a no-op that never ends.
-                self.trace.recording.events[event].what = What::SyncDir(PathBuf::from("/"));
+                self.trace.recording.events[event].what = DiskOperation::SyncDir(PathBuf::from("/"));
                 return;
             }
             let whole = match &self.trace.recording.events[event].what {
-                What::Write { data, .. } => data.len() as i64,
+                DiskOperation::Write { data, .. } => data.len() as i64,
                 _ => 0,
             };
             if result != whole {
@@ -306,12 +306,12 @@ impl Reader {
             let id = recording.file(&path).unwrap_or_else(|| {
                 assert!(arguments.contains("O_CREAT"), "a file comes from nowhere: {path:?}");
                 let id = recording.name(&path);
-                let event = recording.begin(What::Create(id, path.clone()));
+                let event = recording.begin(DiskOperation::Create(id, path.clone()));
                 recording.end(event);
                 id
             });
             if arguments.contains("O_TRUNC") {
-                let event = recording.begin(What::Length { file: id, bytes: 0 });
+                let event = recording.begin(DiskOperation::Length { file: id, bytes: 0 });
                 recording.end(event);
                 self.lengths.insert(id, 0);
             }

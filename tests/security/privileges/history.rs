@@ -2,7 +2,7 @@
 
 use super::storage::http;
 use super::{PASSWORD, ask, connect, expect, run, superuser};
-use crate::harness::{Cluster, Node, PATIENCE, eventually};
+use crate::harness::{Cluster, Node, TEST_TIMEOUT, eventually};
 use postgres::Client;
 use trandb_client::Timestamp;
 
@@ -44,7 +44,7 @@ fn expect_past(client: &mut Client, moment: &[String; 2], cases: &[(&str, &str)]
 fn first_change(node: &Node, user: &str, cursor: Timestamp) -> String {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("starts");
     runtime.block_on(async {
-        let builder = trandb_client::Client::builder().timeout(PATIENCE).user(user, PASSWORD);
+        let builder = trandb_client::Client::builder().timeout(TEST_TIMEOUT).user(user, PASSWORD);
         let client = builder.build(&node.ports.native).expect("is an address");
         let mut feed = client.watch_table(Some("app"), "app.public.staff").after(cursor);
         loop {

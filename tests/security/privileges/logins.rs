@@ -3,14 +3,14 @@
 use super::owners::refusal;
 use super::storage::http;
 use super::{PASSWORD, expect, run, sign_in, superuser};
-use crate::harness::{Cluster, Node, PATIENCE};
+use crate::harness::{Cluster, Node, TEST_TIMEOUT};
 use serde_json::json;
 use trandb_client::blocking::Client;
 use trandb_client::{AccessRequest, AccessResponse, Error, ErrorCode};
 
 fn native(node: &Node, user: &str) -> Result<Client, Error> {
     Client::connect_with(
-        trandb_client::Client::builder().timeout(PATIENCE).user(user, PASSWORD),
+        trandb_client::Client::builder().timeout(TEST_TIMEOUT).user(user, PASSWORD),
         &node.ports.native,
     )
 }

@@ -49,7 +49,7 @@ pub trait RemoteSql {
     ) -> BoxFuture<'_, Result<Option<Bytes>, Error>>;
 
     /// Asks a node about its SQL sessions.
-    fn ask_sessions(
+    fn query_sessions(
         &self,
         node: NodeId,
         request: SessionRequest,
@@ -57,5 +57,5 @@ pub trait RemoteSql {
     ) -> BoxFuture<'static, Result<Vec<Activity>, Error>>;
 
     /// Another node's [`SqlService::workload`](crate::SqlService::workload), if it answers in time.
-    fn ask_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>>;
+    fn query_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>>;
 }

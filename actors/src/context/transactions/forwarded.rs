@@ -15,7 +15,7 @@ const SERVED_MAX: usize = 256;
 #[derive(Debug)]
 struct Pending {
     is_cancelled: Option<Arc<AtomicBool>>,
-    heard_at: Instant,
+    last_contact: Instant,
     result: Option<Bytes>,
     anchor: Option<PartitionId>,
 }
@@ -79,7 +79,7 @@ impl Forwarding {
     /// Lists a call until the result is dropped.
     pub(crate) fn register(&self, call: u64, is_cancelled: Option<Arc<AtomicBool>>) -> PendingCall<'_> {
         self.pending()
-            .insert(call, Pending { is_cancelled, heard_at: Instant::now(), result: None, anchor: None });
+            .insert(call, Pending { is_cancelled, last_contact: Instant::now(), result: None, anchor: None });
         PendingCall { forwarding: self, call }
     }
 
@@ -87,7 +87,7 @@ impl Forwarding {
     pub(crate) fn progress(&self, ProgressCall { call, result, anchor }: ProgressCall) -> bool {
         let mut all = self.pending();
         let Some(pending) = all.get_mut(&call) else { return false };
-        pending.heard_at = Instant::now();
+        pending.last_contact = Instant::now();
         pending.result = result.or(pending.result.take());
         pending.anchor = anchor.or(pending.anchor);
         !pending.is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
@@ -102,8 +102,8 @@ pub(crate) struct PendingCall<'a> {
 
 impl PendingCall<'_> {
     /// When it was sent, or the leader last reported on it.
-    pub(crate) fn heard_at(&self) -> Option<Instant> {
-        self.forwarding.pending().get(&self.call).map(|pending| pending.heard_at)
+    pub(crate) fn last_contact(&self) -> Option<Instant> {
+        self.forwarding.pending().get(&self.call).map(|pending| pending.last_contact)
     }
 
     /// Returns the result and the anchor that the leader has reported. No later ones are acknowledged.

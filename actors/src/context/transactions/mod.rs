@@ -22,7 +22,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use trandb_cluster::access::UserId;
-use trandb_cluster::txn::{Names, TxnOutcome};
+use trandb_cluster::txn::{IdBlock, TxnOutcome};
 use trandb_cluster::{Error, Timestamp, TxnId};
 
 /// Ended transactions that a node remembers, about 100 bytes each. The oldest are evicted first.
@@ -77,7 +77,7 @@ pub(crate) struct Transactions {
     pub(crate) forwarding: forwarded::Forwarding,
     committing: exits::Committing,
     pub(crate) revoking: revocations::Revoking,
-    id_block: Mutex<Names>,
+    id_block: Mutex<IdBlock>,
     snapshots: Mutex<snapshots::Snapshots>,
     pub(crate) from_peers: std::sync::atomic::AtomicUsize,
 }
@@ -125,7 +125,7 @@ impl Transactions {
     }
 
     /// The block of IDs for transactions that read nothing.
-    pub(crate) fn id_block(&self) -> MutexGuard<'_, Names> {
+    pub(crate) fn id_block(&self) -> MutexGuard<'_, IdBlock> {
         self.id_block.lock().expect("no holder of the lock panics")
     }
 

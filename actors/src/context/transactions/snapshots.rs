@@ -34,7 +34,7 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    fn oldest_here(&self) -> Option<Timestamp> {
+    fn oldest_local(&self) -> Option<Timestamp> {
         self.here.keys().next().copied()
     }
 }
@@ -67,22 +67,22 @@ impl Transactions {
     }
 
     /// The oldest read timestamp of this node's transactions. Records it as reported to other nodes.
-    pub(crate) fn oldest_snapshot_here(&self) -> Option<Timestamp> {
+    pub(crate) fn oldest_local_snapshot(&self) -> Option<Timestamp> {
         let mut snapshots = self.snapshots();
-        snapshots.reported = snapshots.oldest_here();
+        snapshots.reported = snapshots.oldest_local();
         snapshots.reported
     }
 
     /// Whether the oldest snapshot has changed since it was last reported.
     pub(crate) fn has_snapshot_news(&self) -> bool {
         let snapshots = self.snapshots();
-        snapshots.reported != snapshots.oldest_here()
+        snapshots.reported != snapshots.oldest_local()
     }
 
     /// Records the snapshots that other nodes have reported.
-    pub(crate) fn record_peer_snapshots(&self, heard: BTreeMap<NodeId, Option<Timestamp>>, now: Duration) {
+    pub(crate) fn record_peer_snapshots(&self, reported: BTreeMap<NodeId, Option<Timestamp>>, now: Duration) {
         let mut snapshots = self.snapshots();
-        for (node, oldest) in heard {
+        for (node, oldest) in reported {
             snapshots.elsewhere.entry(node).or_insert((oldest, now)).0 = oldest;
             snapshots.leased = snapshots.leased.map(|leased| leased.min(oldest.unwrap_or(Timestamp::MAX)));
         }
@@ -118,15 +118,15 @@ impl NodeContext {
         let oldest = snapshots
             .leased
             .unwrap_or(Timestamp::ZERO)
-            .min(snapshots.oldest_here().unwrap_or(Timestamp::MAX));
+            .min(snapshots.oldest_local().unwrap_or(Timestamp::MAX));
         Some(oldest).filter(|oldest| *oldest < Timestamp::MAX)
     }
 
     /// A time before which no open transaction has begun. Zero while a member is down, whose transactions are not known.
     pub(crate) fn open_since(&self) -> Timestamp {
-        let is_heard =
+        let is_enabled =
             |node| self.transactions.snapshots().elsewhere.contains_key(&node) && self.is_node_up(node);
-        match self.system().members().all(|(node, _)| node == self.node || is_heard(node)) {
+        match self.system().members().all(|(node, _)| node == self.node || is_enabled(node)) {
             true => self.oldest_snapshot().unwrap_or(Timestamp::MAX),
             false => Timestamp::ZERO,
         }

@@ -26,7 +26,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(2);
 const RENEW_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Partitions that are copied concurrently.
-const PARTITIONS_AT_ONCE: usize = 4;
+const CONCURRENT_PARTITIONS: usize = 4;
 
 /// Stands for the keyspace of the position among those of the primary, none of which has this number.
 const POSITION_SOURCE: KeyspaceId = KeyspaceId(0);
@@ -86,7 +86,7 @@ impl Standby<'_> {
 
     /// Stages a snapshot of the primary, and the position after it.
     async fn load(&self, catalog_offset: i64) -> Result<(Loader<'_>, Box<Baseline>, Following), Error> {
-        let begun = persist(|_| Box::pin(self.ask(ReplicationRequest::Begin(self.cluster), None))).await?;
+        let begun = persist(|_| Box::pin(self.call_primary(ReplicationRequest::Begin(self.cluster), None))).await?;
         let ReplicationResponse::Baseline(baseline) = begun else { return Err(unexpected()) };
         if self.run.job()?.standby.resync.is_some_and(|accepted| accepted != baseline.cluster) {
             return Err(Error::with_remedy(
@@ -111,7 +111,7 @@ impl Standby<'_> {
         self.run.phase("copying the primary", baseline.bytes);
         let copies = stream::iter(baseline.partitions.clone())
             .map(|id| self.copy_partition(&loader, id, &baseline, shifted.as_ref()));
-        let copies = copies.buffer_unordered(self.run.context.streams(PARTITIONS_AT_ONCE));
+        let copies = copies.buffer_unordered(self.run.context.streams(CONCURRENT_PARTITIONS));
         tokio::select! {
             biased;
             copied = copies.try_collect::<()>() => copied?,
@@ -119,7 +119,7 @@ impl Standby<'_> {
         }
         // This fails if the hold was lost meanwhile, in which case a dropped keyspace may be missing from the copy.
         let changes = self.changes(&following, FeedPosition::after(baseline.at), baseline.origin);
-        persist(|_| Box::pin(self.ask(changes.clone(), None))).await?;
+        persist(|_| Box::pin(self.call_primary(changes.clone(), None))).await?;
 
         let position = StandbyPosition { applied: baseline.at, origin: baseline.origin, is_promoted: false };
         let entries = [
@@ -142,7 +142,7 @@ impl Standby<'_> {
             tokio::time::sleep(RENEW_INTERVAL).await;
             let hold = ReplicationRequest::Hold(self.cluster, Some((baseline.at, baseline.journal_next)));
             // The hold outlasts many failures.
-            let _ = self.ask(hold, None).await;
+            let _ = self.call_primary(hold, None).await;
         }
     }
 
@@ -169,7 +169,7 @@ impl Standby<'_> {
         loop {
             let copy = &ReplicationRequest::Copy { partition, at: baseline.at, start, version };
             let ReplicationResponse::Copy(mut page) =
-                persist(|_| Box::pin(self.ask(copy.clone(), None))).await?
+                persist(|_| Box::pin(self.call_primary(copy.clone(), None))).await?
             else {
                 return Err(unexpected());
             };

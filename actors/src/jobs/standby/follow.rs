@@ -88,7 +88,7 @@ impl Standby<'_> {
             *held = (Instant::now(), journal_next);
             // A failure leaves the hold at its older position.
             let _ =
-                self.ask(ReplicationRequest::Hold(self.cluster, Some((applied, journal_next))), None).await;
+                self.call_primary(ReplicationRequest::Hold(self.cluster, Some((applied, journal_next))), None).await;
         }
     }
 
@@ -101,8 +101,8 @@ impl Standby<'_> {
     /// Only a baseline has all users. It is taken under another ID, because it would move this standby's hold.
     async fn adopt_access(&self) -> Result<(), Error> {
         let other = ClusterId(!self.cluster.0);
-        let begun = self.ask(ReplicationRequest::Begin(other), None).await;
-        self.ask(ReplicationRequest::Hold(other, None), None).await?;
+        let begun = self.call_primary(ReplicationRequest::Begin(other), None).await;
+        self.call_primary(ReplicationRequest::Hold(other, None), None).await?;
         let ReplicationResponse::Baseline(baseline) = begun? else { return Err(unexpected()) };
         let step = JobStep::AdoptAccess(baseline.journal_next, Box::new(baseline.metadata.access));
         self.run.step(step).await.map(drop)
@@ -141,7 +141,7 @@ impl Standby<'_> {
             (FeedPosition::after(start.applied), start.origin, false);
         loop {
             let (versions, now) = match self
-                .ask(self.changes(&following, from.clone(), origin), *node)
+                .call_primary(self.changes(&following, from.clone(), origin), *node)
                 .await?
             {
                 ReplicationResponse::Changes { versions, position, origin: next, now, node: answered } => {

@@ -71,7 +71,7 @@ impl Standby<'_> {
         }
     }
 
-    async fn ask(
+    async fn call_primary(
         &self,
         asked: ReplicationRequest,
         node: Option<NodeId>,

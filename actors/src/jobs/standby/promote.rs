@@ -1,7 +1,7 @@
 //! Ends replication, after which the cluster accepts writes. A promotion that fails leaves it a standby.
 
 use super::{REACH_MAX, RETRY, Standby};
-use crate::jobs::run::{PATIENCE, PAUSE, is_transient};
+use crate::jobs::run::{RETRY_TIMEOUT, PAUSE, is_transient};
 use crate::jobs::transaction::Transaction;
 use crate::replication::StandbyPosition;
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Standby<'_> {
         let is_decided = self.read_position().await.is_ok_and(|position| position.is_promoted);
         let tries_to_drain = !is_decided && answers().await;
         let drained = match tries_to_drain {
-            true => match timeout(PATIENCE, Box::pin(self.drain_quiet_primary())).await {
+            true => match timeout(RETRY_TIMEOUT, Box::pin(self.drain_quiet_primary())).await {
                 Ok(drained) => drained,
                 Err(_) => Err(Error::unavailable("the standby is too far behind")),
             },
@@ -137,7 +137,7 @@ impl Standby<'_> {
             Ok(()) => {
                 // Otherwise the hold expires.
                 let _ =
-                    timeout(REACH_MAX, self.ask(ReplicationRequest::Hold(self.cluster, None), None)).await;
+                    timeout(REACH_MAX, self.call_primary(ReplicationRequest::Hold(self.cluster, None), None)).await;
                 format!(
                     "{result}, which includes all that it had acknowledged by then; it was not made read-only, and its later writes \
                     are not replicated"
@@ -150,7 +150,7 @@ impl Standby<'_> {
     /// Whether any node of the primary answers. The client also knows the nodes that the configured addresses omit.
     async fn answers(&self, primary: &Primary) -> bool {
         let (is_probed, reached) =
-            tokio::join!(biased; self.run.context.answers_at(&primary.addresses, REACH_MAX), self.reach());
+            tokio::join!(biased; self.run.context.is_reachable_at(&primary.addresses, REACH_MAX), self.reach());
         let is_refusal = |error: &Error| matches!(error.code, ErrorCode::Unauthenticated | ErrorCode::Denied);
         is_probed || reached.as_ref().err().is_none_or(is_refusal)
     }
@@ -187,7 +187,7 @@ impl Standby<'_> {
         let is_data = |version: &KeyVersion| {
             following.keyspaces.get(&version.key.keyspace()).is_some_and(|name| !is_hidden(name))
         };
-        Ok(match self.ask(request, None).await? {
+        Ok(match self.call_primary(request, None).await? {
             ReplicationResponse::Changes { versions, position, now, .. } => {
                 position.at >= now && !versions.iter().any(is_data)
             }

@@ -14,7 +14,7 @@ use trandb_cluster::access::SignedIn;
 use trandb_cluster::calls::{ForwardCall, Forwarded, Work};
 use trandb_cluster::settings::FORWARDING;
 use trandb_cluster::txn::TxnOutcome;
-use trandb_cluster::txn::commit::PURSUE_MAX;
+use trandb_cluster::txn::commit::RETRY_MAX;
 use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
@@ -119,7 +119,7 @@ impl Forwarder<'_> {
         is_cancelled: Option<Arc<AtomicBool>>,
     ) -> Result<Ended, Error> {
         let (context, is_batch) = (self.context, matches!(work, Work::Batch { .. }));
-        if !self.still_leads(leader) {
+        if !self.is_still_leader(leader) {
             return Ok(Ended::NotExecuted);
         }
         let txn = match may_write {
@@ -166,7 +166,7 @@ impl Forwarder<'_> {
         }
     }
 
-    fn still_leads(self, leader: Leader) -> bool {
+    fn is_still_leader(self, leader: Leader) -> bool {
         self.context.routes.borrow().leader(leader.partition) == Some(leader.node)
     }
 
@@ -178,12 +178,12 @@ impl Forwarder<'_> {
     ) {
         loop {
             sleep(PROGRESS_INTERVAL).await;
-            let limit = match self.still_leads(leader) {
+            let limit = match self.is_still_leader(leader) {
                 true if is_cancelled() => CANCELLED_WAIT_MAX + self.context.hub.round_trip(),
                 true => SILENCE_MAX,
                 false => DEPOSED_SILENCE_MAX,
             };
-            if pending.heard_at().is_none_or(|at| at.elapsed() >= limit) {
+            if pending.last_contact().is_none_or(|at| at.elapsed() >= limit) {
                 return;
             }
         }
@@ -219,7 +219,7 @@ impl Forwarder<'_> {
         anchor: Option<PartitionId>,
         delivered: Option<Bytes>,
     ) -> Result<Ended, Error> {
-        let request = RequestContext::until(Instant::now() + PURSUE_MAX);
+        let request = RequestContext::until(Instant::now() + RETRY_MAX);
         loop {
             match Txns::of(self.kv).inquire_with_result(txn, anchor, &request).await {
                 // It has only validated its reads.

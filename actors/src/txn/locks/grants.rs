@@ -6,7 +6,7 @@
 use super::Locks;
 use crate::context::find_deadlocks;
 use crate::kv::{no_map, restore_value};
-use crate::mailboxes::{DeadlockCall, LockAnswer, LockAsk};
+use crate::mailboxes::{DeadlockCall, LockResponse, LockOperation};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -177,7 +177,7 @@ impl Locks<'_> {
     }
 
     /// Locks and reads the first keys of a partition that this node leads, as far as that needs no waiting.
-    pub(super) fn grant_at_once(
+    pub(super) fn grant_inline(
         self,
         txn: TxnId,
         partition: PartitionId,
@@ -187,7 +187,7 @@ impl Locks<'_> {
         let context = self.context;
         let Some(replica) = context.replicas.get(partition) else { return Ok(Vec::new()) };
         let (now, lease) = (context.time.now(), context.granted_lease());
-        let outcomes = replica.change_now(|core| core.lock_and_read_at_once(txn, locks, floor, now, lease));
+        let outcomes = replica.change_now(|core| core.lock_and_read_inline(txn, locks, floor, now, lease));
         let mut outcomes = outcomes.unwrap_or_default();
         if !outcomes.is_empty() {
             replica.load().read(outcomes.len(), locks.first().map(|lock| &lock.key));
@@ -200,7 +200,7 @@ impl Locks<'_> {
     }
 
     /// Locks the first keys of a partition without waiting for other transactions. None of them if the very first is busy.
-    /// `committing` gets the holders of a [`LockAnswer::Committing`].
+    /// `committing` gets the holders of a [`LockResponse::Committing`].
     async fn take_free(
         self,
         txn: TxnId,
@@ -210,7 +210,7 @@ impl Locks<'_> {
         committing: &mut Vec<TxnId>,
         context: &RequestContext,
     ) -> Result<Vec<KeyOutcome>, Error> {
-        let outcomes = self.grant_at_once(txn, partition, locks, floor)?;
+        let outcomes = self.grant_inline(txn, partition, locks, floor)?;
         if !outcomes.is_empty() {
             return Ok(outcomes);
         }
@@ -220,18 +220,18 @@ impl Locks<'_> {
         let (wanted, now, lease) = (keys.len(), self.context.time.now(), self.context.granted_lease());
         let local = self.context.replicas.get(partition);
         let response = match local
-            .and_then(|local| local.change_now(|core| core.lock_at_once(txn, &keys, mode, now, lease))?)
+            .and_then(|local| local.change_now(|core| core.lock_inline(txn, &keys, mode, now, lease))?)
         {
             Some(response) => response,
             None => {
-                Box::pin(self.kv.lock_call(partition, txn, &LockAsk::Free { keys, mode }, context)).await?
+                Box::pin(self.kv.lock_call(partition, txn, &LockOperation::Free { keys, mode }, context)).await?
             }
         };
         match response {
-            LockAnswer::Granted { count, term, serial } if count <= wanted => {
+            LockResponse::Granted { count, term, serial } if count <= wanted => {
                 Ok(vec![unread(partition, Grant { term, serial }); count])
             }
-            LockAnswer::Committing(holders) => {
+            LockResponse::Committing(holders) => {
                 *committing = holders;
                 Ok(Vec::new())
             }
@@ -255,7 +255,7 @@ impl Locks<'_> {
         let within = until.map_or(within, |until| within.min(until.saturating_duration_since(began) + kept));
         let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
         let message =
-            LockAsk::Lock { key: key.clone(), mode: *mode, within_ms: within.as_millis() as u64, keep_ms };
+            LockOperation::Lock { key: key.clone(), mode: *mode, within_ms: within.as_millis() as u64, keep_ms };
         let leader_wait = Duration::from_millis(self.context.live.get().limits.leader_wait_ms);
         let waiting = async {
             loop {
@@ -276,15 +276,15 @@ impl Locks<'_> {
             () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => return Ok(None),
         };
         match response {
-            LockAnswer::Granted { term, serial, .. } => Ok(Some(Grant { term, serial })),
-            LockAnswer::TimedOut { holder } if until.is_none() => {
+            LockResponse::Granted { term, serial, .. } => Ok(Some(Grant { term, serial })),
+            LockResponse::TimedOut { holder } if until.is_none() => {
                 tracing::debug!(target: LOG_TARGET, %txn, %holder, "a key's lock was not had in time");
                 let key = key.user_key();
                 let key = key.escape_ascii();
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
-            LockAnswer::TimedOut { .. } | LockAnswer::Done => Ok(None),
-            LockAnswer::Committing(_) => Err(unexpected()),
+            LockResponse::TimedOut { .. } | LockResponse::Done => Ok(None),
+            LockResponse::Committing(_) => Err(unexpected()),
         }
     }
 
@@ -325,7 +325,7 @@ impl Locks<'_> {
         }
         for (partition, keys) in unwanted {
             // If the request does not reach the leader, the locks stay until the transaction ends.
-            let _ = self.kv.lock_call(partition, txn, &LockAsk::Lower(keys), context).await;
+            let _ = self.kv.lock_call(partition, txn, &LockOperation::Lower(keys), context).await;
         }
         Ok(())
     }

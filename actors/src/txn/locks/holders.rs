@@ -4,7 +4,7 @@
 
 use super::Locks;
 use crate::context::{GATHER_MAX, Gathered, follow_map, gather_locks};
-use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
+use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockOperation};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -201,7 +201,7 @@ impl Locks<'_> {
         let ended: Vec<TxnId> = join_all(questions).await.into_iter().flatten().flatten().collect();
         for &txn in &ended {
             // After an error, the next request finds the key busy or fails in the same way.
-            let _ = self.kv.lock_call(partition, txn, &LockAsk::Release, request).await;
+            let _ = self.kv.lock_call(partition, txn, &LockOperation::Release, request).await;
         }
         !ended.is_empty()
     }

@@ -13,7 +13,7 @@ pub(crate) use queued::QueuedLock;
 use super::trace::phase;
 use crate::context::NodeContext;
 use crate::kv::{KvClient, handles, no_map};
-use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockAsk};
+use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockOperation};
 use futures_util::future::join_all;
 use grants::MARGIN;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,17 +59,17 @@ pub(super) fn keep_locks(context: &Arc<NodeContext>) {
 }
 
 /// The messages that repeat escalated locks. Below cluster version 12, also those that renew the leases of other locks.
-fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockAsk)> {
+fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockOperation)> {
     let table = context.routing_table();
     let has_leases = !context.cluster_version().has(Feature::LockRevocation);
     let held = &mut context.transactions.locking().held;
     held.follow(table.map());
     let due = held.leases().filter(|(.., spans)| has_leases || spans.is_some());
-    due.map(|(txn, partition, spans)| (txn, partition, spans.cloned().map_or(LockAsk::Keep, LockAsk::Spans)))
+    due.map(|(txn, partition, spans)| (txn, partition, spans.cloned().map_or(LockOperation::Keep, LockOperation::Spans)))
         .collect()
 }
 
-fn send(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, message: LockAsk) -> JoinHandle<()> {
+fn send(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, message: LockOperation) -> JoinHandle<()> {
     let kv = KvClient::new(context.clone());
     tokio::spawn(async move {
         let request = RequestContext::until(Instant::now() + MESSAGE_MAX);
@@ -174,7 +174,7 @@ impl Locks<'_> {
         // The replica serves others between two parts.
         let mut reply = LockReply::default();
         for part in keys.chunks(KEYS_MAX) {
-            let mut outcomes = self.grant_at_once(*txn, partition, part, *floor).ok()?;
+            let mut outcomes = self.grant_inline(*txn, partition, part, *floor).ok()?;
             if outcomes.len() < part.len() {
                 return None;
             }
@@ -188,7 +188,7 @@ impl Locks<'_> {
 
     /// Must precede a request for a lock, so that the leader's check finds the transaction.
     fn note_request(self, txn: TxnId, partition: PartitionId) {
-        self.context.transactions.locking().held.asks(txn, partition, || self.context.lock_time(txn));
+        self.context.transactions.locking().held.record_request(txn, partition, || self.context.lock_time(txn));
     }
 
     async fn lock_at_leaders(
@@ -314,7 +314,7 @@ impl Locks<'_> {
         self.forget_blockers(request.txn);
         let keys = request.keys.iter().map(|lock| (lock.key.clone(), Some(LockMode::Exclusive)));
         for (partition, keys) in self.by_partition(keys) {
-            send(self.context, partition, request.txn, LockAsk::Lower(keys));
+            send(self.context, partition, request.txn, LockOperation::Lower(keys));
         }
     }
 
@@ -372,7 +372,7 @@ impl Locks<'_> {
             for keys in keys.chunks(LOWERED_MAX) {
                 self.context.transactions.locking().held.lower(txn, keys);
                 // It is awaited, so that the next request for one of these locks cannot overtake it.
-                let _ = self.kv.lock_call(partition, txn, &LockAsk::Lower(keys.to_vec()), request).await;
+                let _ = self.kv.lock_call(partition, txn, &LockOperation::Lower(keys.to_vec()), request).await;
             }
         }
     }
@@ -395,10 +395,10 @@ impl Locks<'_> {
         let (partitions, mut releases) = (self.forget_holder(txn), Releases::default());
         for (partition, _) in partitions {
             let context = self.context.clone();
-            releases.0.push(send(&context, partition, txn, LockAsk::Release));
+            releases.0.push(send(&context, partition, txn, LockOperation::Release));
             tokio::spawn(async move {
                 sleep(IN_FLIGHT_MAX).await;
-                send(&context, partition, txn, LockAsk::Release);
+                send(&context, partition, txn, LockOperation::Release);
             });
         }
         releases
@@ -409,8 +409,8 @@ impl Locks<'_> {
         let (context, mut releases) = (self.context, Releases::default());
         for (partition, has_locks) in self.forget_holder(txn) {
             let local = context.replicas.get(partition);
-            if local.and_then(|local| local.change_now(|core| core.unlock_at_once(txn))) != Some(true) {
-                let release = send(context, partition, txn, LockAsk::Release);
+            if local.and_then(|local| local.change_now(|core| core.unlock_inline(txn))) != Some(true) {
+                let release = send(context, partition, txn, LockOperation::Release);
                 releases.0.extend(has_locks.then_some(release));
             }
         }

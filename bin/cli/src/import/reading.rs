@@ -77,7 +77,7 @@ impl Rules {
 /// Reads to the end of the file, or until the receiver is dropped.
 pub(super) fn read(mut rows: Box<dyn ReadRows>, rules: &Rules, sender: &mpsc::Sender<Event>) {
     let mut reading =
-        Reading { rules, sender, hasher: Xxh3::new(), end: Mark::default(), rows: Vec::new(), bytes: 0 };
+        ChunkReader { rules, sender, hasher: Xxh3::new(), end: Mark::default(), rows: Vec::new(), bytes: 0 };
     while let Some(row) = rows.next() {
         if rows.take_note().is_some_and(|note| sender.blocking_send(Event::Note(note)).is_err()) {
             return;
@@ -97,7 +97,7 @@ pub(super) fn read(mut rows: Box<dyn ReadRows>, rules: &Rules, sender: &mpsc::Se
     let _ = sender.blocking_send(event);
 }
 
-struct Reading<'a> {
+struct ChunkReader<'a> {
     rules: &'a Rules,
     sender: &'a mpsc::Sender<Event>,
     hasher: Xxh3,
@@ -106,7 +106,7 @@ struct Reading<'a> {
     bytes: usize,
 }
 
-impl Reading<'_> {
+impl ChunkReader<'_> {
     /// Processes one row. Returns none if reading must stop.
     fn take(&mut self, row: Result<Row, Fault>) -> Option<()> {
         match &row {

@@ -7,7 +7,7 @@ use crate::output::escaped;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// By object and property.
-type Facts = BTreeMap<(String, String), BTreeSet<String>>;
+type Properties = BTreeMap<(String, String), BTreeSet<String>>;
 
 /// The two servers print an expression differently, but its string literals alike.
 fn literals(expression: &str) -> String {
@@ -161,8 +161,8 @@ fn privileges() -> Vec<String> {
     objects.into_iter().flat_map(of_object).chain([of_columns, of_policies, defaults]).collect()
 }
 
-fn read(queries: &[String], database: &mut Connection) -> Result<Facts> {
-    let mut facts = Facts::new();
+fn read(queries: &[String], database: &mut Connection) -> Result<Properties> {
+    let mut facts = Properties::new();
     for query in queries {
         for [object, property, value] in database.rows(query)? {
             if !names_import_object(&object) && !names_import_object(&value) {

@@ -38,9 +38,9 @@ PRIMARY REFERENCES RETURNING REVOKE RIGHT ROLLBACK SELECT SET TABLE THEN TRUE UN
 
 /// Names of tables and columns, as of the last change.
 #[derive(Clone, Default)]
-struct Names(Arc<Mutex<BTreeSet<String>>>);
+struct CatalogNames(Arc<Mutex<BTreeSet<String>>>);
 
-impl Names {
+impl CatalogNames {
     fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -59,7 +59,7 @@ impl Names {
     }
 }
 
-impl Completer for Names {
+impl Completer for CatalogNames {
     fn complete(&mut self, line: &str, at: usize) -> CompletionResult {
         let is_part = |c: char| c.is_alphanumeric() || c == '_';
         let start = line[..at]
@@ -118,7 +118,7 @@ impl Prompt for Mark {
     }
 }
 
-fn editor(names: &Names, history: Option<PathBuf>) -> Reedline {
+fn editor(names: &CatalogNames, history: Option<PathBuf>) -> Reedline {
     let mut keys = default_emacs_keybindings();
     let complete = vec![ReedlineEvent::Menu(MENU.to_owned()), ReedlineEvent::MenuNext];
     keys.add_binding(KeyModifiers::NONE, KeyCode::Tab, ReedlineEvent::UntilFound(complete));
@@ -148,7 +148,7 @@ fn cancel_on_ctrl_c(client: &Client, tls: Tls) -> Result<(), Failure> {
 /// Runs the entered statements until ctrl-d.
 pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> Result<ExitCode, Failure> {
     cancel_on_ctrl_c(&session.client, tls)?;
-    let names = Names::default();
+    let names = CatalogNames::default();
     names.reload(&mut session.client);
     let mut editor = editor(&names, history);
     let mut shows_time = false;
@@ -232,9 +232,9 @@ mod tests {
 
     #[test]
     fn names_complete_the_word_at_the_cursor() {
-        let mut names = Names::default();
+        let mut names = CatalogNames::default();
         names.lock().extend(["orders", "order_lines", "SELECT"].map(str::to_owned));
-        let found = |names: &mut Names, line: &str| -> Vec<String> {
+        let found = |names: &mut CatalogNames, line: &str| -> Vec<String> {
             let suggestions = names.complete(line, line.len());
             suggestions.suggestions().iter().map(|suggestion| suggestion.value.clone()).collect()
         };

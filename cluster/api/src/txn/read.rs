@@ -40,7 +40,7 @@ pub struct Range {
     /// The maximum number of keys.
     pub limit: usize,
     /// The read mode.
-    pub how: ReadMode,
+    pub read_mode: ReadMode,
 }
 
 /// What a scan returns of its range.

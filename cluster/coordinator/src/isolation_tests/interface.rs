@@ -28,8 +28,8 @@ fn versioned(values: Values) -> TxnResponse {
     TxnResponse::Values(values.into_iter().map(|value| value.map(version)).collect())
 }
 
-fn all_keys(how: ReadMode) -> Range {
-    Range { keyspace: KEYSPACE.into(), start: "k".into(), end: Some("l".into()), limit: 10, how }
+fn all_keys(read_mode: ReadMode) -> Range {
+    Range { keyspace: KEYSPACE.into(), start: "k".into(), end: Some("l".into()), limit: 10, read_mode }
 }
 
 struct Driver<'a> {

@@ -12,7 +12,7 @@ use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::keyspace::{KeyKind, Placement};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::commit::{Effect, PURSUE_MAX};
+use trandb_cluster::txn::commit::{Effect, RETRY_MAX};
 use trandb_cluster::txn::{
     Bounds, Commit, Coordinator, Grant, Isolation, KeyLock, KeyLockRequest, KeyOutcome, LockMode, LockReply,
     LockedValue, SeenRows, SpillPage, SpillRead, TxnEntry, TxnStep,
@@ -84,7 +84,7 @@ impl State {
         let (mut effects, mut committed) = (VecDeque::from(commit.begin()), None);
         while let Some(effect) = effects.pop_front() {
             match effect {
-                Effect::Answer(result) => committed = Some(result),
+                Effect::Respond(result) => committed = Some(result),
                 Effect::Send(call) => {
                     let (timestamp, steps) = (self.tick(), vec![TxnStep::clone(&call.step)]);
                     let entry = TxnEntry {
@@ -100,7 +100,7 @@ impl State {
                     else {
                         panic!("a step has an answer")
                     };
-                    effects.extend(commit.answered(PURSUE_MAX, call.id, Ok(answers.remove(0))));
+                    effects.extend(commit.handle_response(RETRY_MAX, call.id, Ok(answers.remove(0))));
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! The append operation.
 
-use super::{Kind, Made, Misfit};
+use super::{Kind, Made, ChangeError};
 use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,10 +13,10 @@ pub struct Append {
 }
 
 impl Kind for Append {
-    fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit> {
+    fn make(&self, value: Option<&[u8]>) -> Result<Made, ChangeError> {
         let value = value.unwrap_or_default();
         if value.len() + self.bytes.len() > VALUE_BYTES_MAX {
-            return Err(Misfit::TooLong);
+            return Err(ChangeError::TooLong);
         }
         Ok(Made::bytes([value, &self.bytes].concat()))
     }

@@ -1,6 +1,6 @@
 //! The increment operation.
 
-use super::{Kind, Made, Misfit};
+use super::{Kind, Made, ChangeError};
 use serde::{Deserialize, Serialize};
 
 /// Adds to a value that is a decimal integer. A missing value counts as zero.
@@ -11,12 +11,12 @@ pub struct Increment {
 }
 
 impl Kind for Increment {
-    fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit> {
+    fn make(&self, value: Option<&[u8]>) -> Result<Made, ChangeError> {
         let before = match value {
             None => 0,
-            Some(value) => number(value).ok_or(Misfit::NoNumber)?,
+            Some(value) => number(value).ok_or(ChangeError::NoNumber)?,
         };
-        let result = before.checked_add(self.by).ok_or(Misfit::OutOfRange)?;
+        let result = before.checked_add(self.by).ok_or(ChangeError::OutOfRange)?;
         Ok(Made { value: result.to_string().into(), result })
     }
 

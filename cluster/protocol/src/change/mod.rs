@@ -33,7 +33,7 @@ pub enum Change {
 /// The behavior of a kind of change. It must be deterministic across replicas.
 trait Kind {
     /// Computes the new value from the current one.
-    fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit>;
+    fn make(&self, value: Option<&[u8]>) -> Result<Made, ChangeError>;
 
     fn bytes(&self) -> usize;
 
@@ -58,7 +58,7 @@ impl Made {
 
 /// Why a change cannot be applied to the current value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Misfit {
+pub enum ChangeError {
     /// The value is not an integer.
     NoNumber,
     /// The number would not fit 64 bits.
@@ -71,24 +71,24 @@ pub enum Misfit {
     Damaged,
 }
 
-impl From<Misfit> for trandb_api::wire::Error {
-    fn from(misfit: Misfit) -> Self {
+impl From<ChangeError> for trandb_api::wire::Error {
+    fn from(misfit: ChangeError) -> Self {
         Error::from(misfit).into()
     }
 }
 
-impl From<Misfit> for Error {
-    fn from(misfit: Misfit) -> Self {
+impl From<ChangeError> for Error {
+    fn from(misfit: ChangeError) -> Self {
         match misfit {
-            Misfit::NoNumber => Self::invalid("the value is not a 64-bit integer"),
-            Misfit::OutOfRange => Self::invalid("the result is out of range for a 64-bit integer"),
-            Misfit::TooLong => {
+            ChangeError::NoNumber => Self::invalid("the value is not a 64-bit integer"),
+            ChangeError::OutOfRange => Self::invalid("the result is out of range for a 64-bit integer"),
+            ChangeError::TooLong => {
                 Self::too_large(format!("the value would have more than {VALUE_BYTES_MAX} bytes, the limit"))
             }
-            Misfit::OtherBytes => {
+            ChangeError::OtherBytes => {
                 Self::condition_failed("the bytes to be replaced do not match the expected bytes")
             }
-            Misfit::Damaged => Self::internal("the value is damaged"),
+            ChangeError::Damaged => Self::internal("the value is damaged"),
         }
     }
 }
@@ -106,9 +106,9 @@ impl Change {
     ///
     /// # Errors
     /// The reason why the change cannot be applied.
-    pub fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit> {
+    pub fn make(&self, value: Option<&[u8]>) -> Result<Made, ChangeError> {
         let made = self.kind().make(value)?;
-        if made.value.len() > VALUE_BYTES_MAX { Err(Misfit::TooLong) } else { Ok(made) }
+        if made.value.len() > VALUE_BYTES_MAX { Err(ChangeError::TooLong) } else { Ok(made) }
     }
 
     /// Like [`Self::make`], but takes and returns the value in its keyspace's stored format.
@@ -116,9 +116,9 @@ impl Change {
     /// # Errors
     /// The reason why the change cannot be applied.
     #[doc(hidden)]
-    pub fn make_stored(&self, keyspace: KeyspaceId, value: Option<&[u8]>) -> Result<Made, Misfit> {
+    pub fn make_stored(&self, keyspace: KeyspaceId, value: Option<&[u8]>) -> Result<Made, ChangeError> {
         let value = value.map(|value| compression::look(keyspace, value)).transpose();
-        let made = self.make(value.map_err(|_| Misfit::Damaged)?.as_deref())?;
+        let made = self.make(value.map_err(|_| ChangeError::Damaged)?.as_deref())?;
         Ok(Made { value: compression::stored_plain(keyspace, made.value), ..made })
     }
 
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
     use crate::ErrorCode;
 
-    fn made(change: &Change, value: &str) -> Result<(String, i64), Misfit> {
+    fn made(change: &Change, value: &str) -> Result<(String, i64), ChangeError> {
         let made = change.make(Some(value.as_bytes()).filter(|value| !value.is_empty()))?;
         Ok((String::from_utf8_lossy(&made.value).into_owned(), made.result))
     }
@@ -150,12 +150,12 @@ mod tests {
         assert_eq!(made(&by(1), ""), is("1", 1), "a missing value counts as zero");
         assert_eq!(made(&by(-5), "3"), is("-2", -2));
         assert_eq!(made(&by(-1), &i64::MAX.to_string()), is("9223372036854775806", i64::MAX - 1));
-        assert_eq!(made(&by(1), &i64::MAX.to_string()), Err(Misfit::OutOfRange));
-        assert_eq!(made(&by(-1), &i64::MIN.to_string()), Err(Misfit::OutOfRange));
+        assert_eq!(made(&by(1), &i64::MAX.to_string()), Err(ChangeError::OutOfRange));
+        assert_eq!(made(&by(-1), &i64::MIN.to_string()), Err(ChangeError::OutOfRange));
         for text in ["one", "1.5", " 1", "+1", "01", "-0", "9223372036854775808"] {
-            assert_eq!(made(&by(1), text), Err(Misfit::NoNumber), "{text}");
+            assert_eq!(made(&by(1), text), Err(ChangeError::NoNumber), "{text}");
         }
-        assert_eq!(Error::from(Misfit::NoNumber).code, ErrorCode::Invalid);
+        assert_eq!(Error::from(ChangeError::NoNumber).code, ErrorCode::Invalid);
     }
 
     #[test]
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(made(&overwrite(2, "X", None), ""), Ok(("\0\0X".to_owned(), 3)));
         assert_eq!(made(&overwrite(1, "XY", Some("bc")), "abcd"), Ok(("aXYd".to_owned(), 4)));
         for (offset, expected) in [(1, "bd"), (3, "de"), (9, "a")] {
-            assert_eq!(made(&overwrite(offset, "XY", Some(expected)), "abcd"), Err(Misfit::OtherBytes));
+            assert_eq!(made(&overwrite(offset, "XY", Some(expected)), "abcd"), Err(ChangeError::OtherBytes));
         }
         assert_eq!(made(&overwrite(9, "X", Some("")), ""), Ok(("\0\0\0\0\0\0\0\0\0X".to_owned(), 10)));
     }
@@ -181,10 +181,10 @@ mod tests {
         let full = vec![b'v'; VALUE_BYTES_MAX];
         let append = |bytes| Change::Append(Append { bytes });
         assert!(append(Bytes::new()).make(Some(&full)).is_ok());
-        assert_eq!(append("x".into()).make(Some(&full)), Err(Misfit::TooLong));
+        assert_eq!(append("x".into()).make(Some(&full)), Err(ChangeError::TooLong));
         for offset in [VALUE_BYTES_MAX as u32, u32::MAX] {
             let change = Change::Overwrite(Overwrite { offset, bytes: "x".into(), expected: None });
-            assert_eq!(change.make(None), Err(Misfit::TooLong));
+            assert_eq!(change.make(None), Err(ChangeError::TooLong));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The overwrite operation.
 
-use super::{Kind, Made, Misfit};
+use super::{Kind, Made, ChangeError};
 use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -19,17 +19,17 @@ pub struct Overwrite {
 }
 
 impl Kind for Overwrite {
-    fn make(&self, value: Option<&[u8]>) -> Result<Made, Misfit> {
+    fn make(&self, value: Option<&[u8]>) -> Result<Made, ChangeError> {
         let value = value.unwrap_or_default();
         let start = self.offset as usize;
         if let Some(expected) = &self.expected
             && !value.get(start..).unwrap_or_default().starts_with(expected)
         {
-            return Err(Misfit::OtherBytes);
+            return Err(ChangeError::OtherBytes);
         }
         let end = start + self.bytes.len();
         if end > VALUE_BYTES_MAX {
-            return Err(Misfit::TooLong);
+            return Err(ChangeError::TooLong);
         }
         let mut value = value.to_vec();
         value.resize(value.len().max(end), 0);

@@ -17,7 +17,7 @@ use trandb_cluster::raft::{
 use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
-use trandb_replica::{Answer, Effects, Input, LockAsk, Now, Replica, Reply, Stamps};
+use trandb_replica::{LeaderResponse, Effects, Input, LockOperation, Now, Replica, Reply, Stamps};
 
 const LEASE: Duration = Duration::from_millis(600);
 
@@ -148,10 +148,10 @@ fn show_result(result: &Result<KeyResult, trandb_cluster::Error>) -> String {
 
 fn show_reply(reply: &Reply) -> String {
     match reply {
-        Reply::Keys(Answer::Done(results)) => results.iter().map(show_result).collect::<Vec<_>>().join(", "),
-        Reply::Keys(Answer::NotLeader { leader: Some(leader) }) => format!("ask {leader}"),
-        Reply::Keys(Answer::NotLeader { leader: None }) => "no leader".to_owned(),
-        Reply::Keys(Answer::CutOff(why) | Answer::Failed(why)) => why.to_string(),
+        Reply::Keys(LeaderResponse::Done(results)) => results.iter().map(show_result).collect::<Vec<_>>().join(", "),
+        Reply::Keys(LeaderResponse::NotLeader { leader: Some(leader) }) => format!("ask {leader}"),
+        Reply::Keys(LeaderResponse::NotLeader { leader: None }) => "no leader".to_owned(),
+        Reply::Keys(LeaderResponse::CutOff(why) | LeaderResponse::Failed(why)) => why.to_string(),
         Reply::Group(Ok(())) => "done".to_owned(),
         Reply::Group(Err(why)) => why.clone(),
         other => format!("{other:?}"),
@@ -190,10 +190,10 @@ impl Runner {
         let node = self.at(id);
         let inputs = std::mem::take(&mut node.inputs);
         let effects = node.replica.turn(&now, inputs).expect("nothing is damaged");
-        self.carry_out(id, effects)
+        self.execute_effects(id, effects)
     }
 
-    fn carry_out(&mut self, id: NodeId, effects: Effects<u64>) -> String {
+    fn execute_effects(&mut self, id: NodeId, effects: Effects<u64>) -> String {
         let mut text = String::new();
         for (caller, reply) in effects.answers {
             let _ = writeln!(text, "{id} answers #{caller}: {}", show_reply(&reply));
@@ -320,7 +320,7 @@ impl goldenscript::Runner for Runner {
                 let (id, name) = (node(&next(&mut args)?)?, next(&mut args)?);
                 let at = args.next_pos().map(str::parse).transpose()?.map(Timestamp);
                 let ops = vec![KeyOp::Get { key: key(&name), at }];
-                let at_once = self.nodes[&id].replica.read_at_once(&ops, self.time, LEASE);
+                let at_once = self.nodes[&id].replica.read_inline(&ops, self.time, LEASE);
                 let at_once = at_once
                     .map(|results| format!("{id} could answer at once: {}\n", show_result(&results[0])));
                 at_once.unwrap_or_default() + &self.keys(id, ops)
@@ -372,10 +372,10 @@ impl goldenscript::Runner for Runner {
             "lock" => {
                 let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
                 let (keys, mode, time) = (vec![key(&next(&mut args)?)], LockMode::Exclusive, self.time);
-                match self.at(id).replica.lock_at_once(txn, &keys, mode, time, LEASE) {
+                match self.at(id).replica.lock_inline(txn, &keys, mode, time, LEASE) {
                     Some(answer) => format!("{id} answers at once: {answer:?}\n"),
                     None => {
-                        self.call(id, |caller| Input::Lock { txn, ask: LockAsk::Free { keys, mode }, caller })
+                        self.call(id, |caller| Input::Lock { txn, operation: LockOperation::Free { keys, mode }, caller })
                     }
                 }
             }

@@ -160,7 +160,7 @@ impl Subject {
     /// Runs the next leveled merge. Returns whether there was one.
     pub(super) fn merge_levels(&mut self) -> bool {
         let Some(header) = &self.header else { return false };
-        let policy = Policy { floor: header.gc_floor, cold_before_ms: None, room_bytes: u64::MAX };
+        let policy = Policy { floor: header.gc_floor, cold_before_ms: None, free_disk_bytes: u64::MAX };
         let runs = self.manifest.runs.iter().zip(&self.runs);
         let runs: Vec<_> =
             runs.map(|(&info, run)| Candidate { info, keys: run.keys(), ..Candidate::default() }).collect();

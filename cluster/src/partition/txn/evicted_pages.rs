@@ -3,7 +3,7 @@
 use super::super::PartitionState;
 use super::super::chain::Chain;
 use super::super::needs::{Need, Visitor};
-use super::outcome::{ABORTS, COMMITS, PAGE, PAGES_AT_ONCE, all_of};
+use super::outcome::{ABORTS, COMMITS, PAGE, PAGES_PER_ROUND, all_of};
 use super::records::name;
 use crate::key::{EncodedKey, is_internal};
 use crate::txn::TxnStep;
@@ -53,7 +53,7 @@ impl PartitionState {
         if beyond_multiple == 0 || beyond_multiple + steps.len() >= PAGE {
             for kind in [COMMITS, ABORTS] {
                 let pages = || self.keys.range(all_of(kind)).filter(is_live);
-                pages().take(PAGES_AT_ONCE * steps.len()).chain(pages().next_back()).for_each(&mut need);
+                pages().take(PAGES_PER_ROUND * steps.len()).chain(pages().next_back()).for_each(&mut need);
             }
         }
     }

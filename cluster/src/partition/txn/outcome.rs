@@ -46,7 +46,7 @@ pub(super) const ABORTS: u8 = b'q';
 pub(super) const PAGE: usize = 256;
 
 /// Pages that may be created and discarded per [`PAGE`] new outcomes: one more than needed, so that a backlog shrinks.
-pub(super) const PAGES_AT_ONCE: usize = 2;
+pub(super) const PAGES_PER_ROUND: usize = 2;
 
 /// Aborts are kept this much longer than a transaction may live, because the timestamps come from different leaders' clocks.
 pub(super) const MARGIN_MS: u64 = 60_000;
@@ -198,12 +198,12 @@ impl PartitionState {
         }
         self.forget_loose(now);
         if self.outcomes.loose.is_multiple_of(PAGE) {
-            for _ in 0..PAGES_AT_ONCE {
+            for _ in 0..PAGES_PER_ROUND {
                 self.forget_page(COMMITS, now);
                 self.forget_page(ABORTS, now);
             }
             self.outcomes.packed_upto = self.last_packed();
-            for _ in 0..PAGES_AT_ONCE {
+            for _ in 0..PAGES_PER_ROUND {
                 self.pack(now);
             }
         }

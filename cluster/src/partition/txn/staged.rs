@@ -139,12 +139,12 @@ impl Stages {
 
     /// Another transaction that may use the key in this way.
     #[inline]
-    pub(super) fn user(&self, key: &EncodedKey, how: Use, own: Option<TxnId>) -> Option<TxnId> {
+    pub(super) fn user(&self, key: &EncodedKey, usage: Use, own: Option<TxnId>) -> Option<TxnId> {
         if self.all.is_empty() || is_planted(Planted::StagedPartsUnguarded) {
             return None;
         }
         let covers =
-            |staged: &Staged| staged.spans.get(&(key.keyspace(), how)).is_some_and(|span| span.contains(key));
+            |staged: &Staged| staged.spans.get(&(key.keyspace(), usage)).is_some_and(|span| span.contains(key));
         self.all.iter().find(|(txn, staged)| Some(**txn) != own && covers(staged)).map(|(&txn, _)| txn)
     }
 
@@ -157,7 +157,7 @@ impl Stages {
         };
         let first_in = |(&txn, staged): (&TxnId, &Staged)| {
             let mut spans = staged.spans.range((start.keyspace(), Use::Writes)..);
-            let (_, span) = spans.find(|((_, how), span)| *how == Use::Writes && *start <= span.last)?;
+            let (_, span) = spans.find(|((_, usage), span)| *usage == Use::Writes && *start <= span.last)?;
             let first = start.max(&span.first);
             (is_before_end(first) && !is_planted(Planted::StagedPartsUnguarded)).then(|| (first.clone(), txn))
         };
@@ -181,8 +181,8 @@ impl Stages {
     /// Stages a transaction's next part, in the entry at `index`. Returns the bytes that the next checkpoint has to write for it.
     pub(super) fn add(&mut self, txn: TxnId, effects: Effects, index: u64) -> u64 {
         let staged = self.all.entry(txn).or_default();
-        for (key, how) in uses(&effects) {
-            staged.spans.entry((key.keyspace(), how)).or_insert_with(|| KeySpan::of(key)).include(key);
+        for (key, usage) in uses(&effects) {
+            staged.spans.entry((key.keyspace(), usage)).or_insert_with(|| KeySpan::of(key)).include(key);
         }
         if let Some(highest) = uses(&effects).map(|(key, _)| key).max() {
             staged.highest = Some(highest.clone());

@@ -238,7 +238,7 @@ impl Levels<'_> {
     /// Merges a run into the level below, or cuts it into pieces if it overlaps too much of that.
     fn push(&self, run: usize, level: usize) -> Option<Compaction> {
         let below = self.overlapping(level - 1, self.runs[run].keys);
-        let bytes_max = (OVERLAP_RUNS_MAX * self.run_bytes).min(self.policy.room_bytes / 2);
+        let bytes_max = (OVERLAP_RUNS_MAX * self.run_bytes).min(self.policy.free_disk_bytes / 2);
         if below.len() < 2 || self.bytes(below) <= bytes_max {
             return self.checked(self.merge(&[below, &[run]].concat(), level - 1));
         }
@@ -291,7 +291,7 @@ impl Levels<'_> {
         let last = self.runs.last()?.info;
         let kept = if last.until <= self.policy.floor { stored.min(last.live_bytes) } else { stored };
         let is_possible =
-            kept <= self.policy.room_bytes && merge.inputs(self.runs).all(|run| !run.is_excluded);
+            kept <= self.policy.free_disk_bytes && merge.inputs(self.runs).all(|run| !run.is_excluded);
         is_possible.then_some(merge)
     }
 }

@@ -56,7 +56,7 @@ pub struct Policy {
     /// Runs last touched before this are cold; none without a cold tier.
     pub cold_before_ms: Option<u64>,
     /// The size above which a merge might not fit on the disk.
-    pub room_bytes: u64,
+    pub free_disk_bytes: u64,
 }
 
 impl Policy {
@@ -73,7 +73,7 @@ impl Policy {
         runs.iter().position(|run| {
             let RunInfo { summary, stored_bytes, .. } = run.info;
             let kept = summary.bytes.saturating_sub(run.dropped_bytes).min(stored_bytes);
-            !run.is_excluded && run.dropped_bytes * 4 > summary.bytes && kept <= self.room_bytes
+            !run.is_excluded && run.dropped_bytes * 4 > summary.bytes && kept <= self.free_disk_bytes
         })
     }
 
@@ -99,7 +99,7 @@ impl Policy {
         let settled = runs.iter().take_while(|run| !run.is_excluded && run.info.until <= self.floor).count();
         let fits = |&count: &usize| {
             let stored: u64 = runs[..count].iter().map(|run| run.info.stored_bytes).sum();
-            stored.min(runs[count - 1].info.live_bytes) <= self.room_bytes
+            stored.min(runs[count - 1].info.live_bytes) <= self.free_disk_bytes
         };
         let infos = runs[..settled.min(INPUTS_MAX)].iter().map(|run| &run.info);
         prefixes(infos, is_due).filter(fits).last().map(|count| 0..count)
@@ -117,7 +117,7 @@ impl Policy {
                     (total + bytes, bytes.max(largest), stored + run.info.stored_bytes);
                 // The cost for each run that the merge removes.
                 let cost = total / (count as u64 - 1).max(1);
-                let is_due = count >= FAN_IN && largest * 3 <= total && stored <= self.room_bytes;
+                let is_due = count >= FAN_IN && largest * 3 <= total && stored <= self.free_disk_bytes;
                 if is_due && best.as_ref().is_none_or(|(least, _)| cost < *least) {
                     best = Some((cost, start..start + count));
                 }
@@ -179,7 +179,7 @@ mod tests {
     use crate::run::RunSummary;
 
     const MIB: u64 = 1 << 20;
-    const POLICY: Policy = Policy { floor: Timestamp::ZERO, cold_before_ms: None, room_bytes: u64::MAX };
+    const POLICY: Policy = Policy { floor: Timestamp::ZERO, cold_before_ms: None, free_disk_bytes: u64::MAX };
 
     fn run(bytes: u64, live_bytes: u64, until: u64) -> Candidate<'static> {
         let summary = RunSummary { bytes, ..RunSummary::default() };
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(reclaimable_at(&runs.map(|run| run.info), Timestamp(5)), Some(Timestamp(30)));
         let freed = |floor| reclaimable_bytes(&runs.map(|run| run.info), Timestamp(floor));
         assert!(freed(29) == 0 && freed(30).abs_diff(MIB + MIB / 4) <= 1);
-        assert_eq!(Policy { floor: Timestamp(40), room_bytes: MIB - 1, ..POLICY }.plan(&runs), None);
+        assert_eq!(Policy { floor: Timestamp(40), free_disk_bytes: MIB - 1, ..POLICY }.plan(&runs), None);
     }
 
     #[test]

@@ -10,21 +10,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl Commit {
-    /// As [`Self::answered`] for [`Conflict::Moved`]. If the map has the partition's successors, they prepare its parts instead.
+    /// As [`Self::handle_response`] for [`Conflict::Moved`]. If the map has the partition's successors, they prepare its parts instead.
     ///
     /// The anchor stays the same, even if it is that partition: others have recorded it, and a retired partition still decides.
     pub fn moved(&mut self, now: Duration, id: u32, map: &PartitionMap) -> Vec<Effect> {
         let partition = self.pending.get(&id).map(|pending| pending.call.partition);
         let is_open = self.failed.is_none() && self.committed.is_none() && self.staging.is_none();
         if is_open && self.has_stray_keys(id, map) {
-            return self.answered(now, id, Ok(TxnApplied::Refused(Conflict::Dropped)));
+            return self.handle_response(now, id, Ok(TxnApplied::Refused(Conflict::Dropped)));
         }
         let Some((successors, pending)) = partition
             .and_then(|partition| map.successors(partition))
             .filter(|_| is_open)
             .and_then(|found| Some((found, self.pending.remove(&id)?)))
         else {
-            return self.answered(now, id, Ok(TxnApplied::Refused(Conflict::Moved)));
+            return self.handle_response(now, id, Ok(TxnApplied::Refused(Conflict::Moved)));
         };
 
         // A partition retires only while nothing is prepared in it, so all of its parts are still here.

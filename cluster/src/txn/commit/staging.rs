@@ -41,7 +41,7 @@ impl Commit {
         let others: BTreeSet<PartitionId> = opened.iter().chain(&commit.others).copied().collect();
         commit.others = others.into_iter().filter(|&partition| partition != anchor).collect();
         commit.staging = Some(Staging { staged: BTreeMap::new(), rest: std::mem::take(&mut commit.parts) });
-        Self { phase: Phase::Preparing, has_prepared: true, is_staged: true, is_patient: true, ..commit }
+        Self { phase: Phase::Preparing, has_prepared: true, is_staged: true, may_wait_long: true, ..commit }
     }
 
     /// Whether it waits for a call of [`Self::stage`].

@@ -11,20 +11,20 @@ impl Coordinator {
     /// Records a lock request before it is sent, so that a rollback to a savepoint releases the lock even if the response is lost.
     ///
     /// # Errors
-    /// See [`Self::saw`].
-    pub fn will_lock(&mut self, key: &EncodedKey) -> Result<(), Error> {
+    /// See [`Self::record_read`].
+    pub fn record_lock_request(&mut self, key: &EncodedKey) -> Result<(), Error> {
         if self.savepoints.is_empty() { Ok(()) } else { self.check_mut(key).map(drop) }
     }
 
     /// Records a lock and the read of the newest version at `at`. Writers without a lock do not wait, so the commit validates the key.
     ///
     /// # Errors
-    /// See [`Self::saw`].
+    /// See [`Self::record_read`].
     pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
         self.has_read_past_snapshot = true;
         // A write that preceded the lock is checked from the snapshot on.
         let keeps_snapshot =
-            !self.lets_others_write() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
+            !self.is_read_committed() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
         let observes_existence = self.checks_reads() && self.own(key).is_none();
         let check = self.check_mut(key)?;
         check.lock = check.lock.max(Some(mode));
@@ -43,7 +43,7 @@ impl Coordinator {
     /// Like [`Self::locked`], if `keep` matches the presence or absence of `version`. Returns false if the lock must be released.
     ///
     /// # Errors
-    /// See [`Self::saw`]. Also `conflict` if a serializable transaction would observe a key that is newer than its snapshot.
+    /// See [`Self::record_read`]. Also `conflict` if a serializable transaction would observe a key that is newer than its snapshot.
     pub fn keep_lock(
         &mut self,
         key: &EncodedKey,
@@ -55,7 +55,7 @@ impl Coordinator {
             (Keep::Absent, Some(version)) if self.checks_reads() && version > self.read_at => {
                 Err(Error::conflict(Conflict::Changed { key: key.clone(), version }.to_string()))
             }
-            (Keep::Absent, Some(_)) | (Keep::Present, None) => self.saw(key, at).map(|()| false),
+            (Keep::Absent, Some(_)) | (Keep::Present, None) => self.record_read(key, at).map(|()| false),
             _ => self.locked(key, mode, at).map(|()| true),
         }
     }

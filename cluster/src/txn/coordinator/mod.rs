@@ -231,7 +231,7 @@ impl Coordinator {
         self.isolation == Isolation::Statements
     }
 
-    fn lets_others_write(&self) -> bool {
+    fn is_read_committed(&self) -> bool {
         matches!(self.isolation, Isolation::ReadCommitted | Isolation::Statements)
     }
 
@@ -257,7 +257,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// `too_large` beyond its [`Bounds`].
-    pub fn make_room(&mut self, ops: usize, write_bytes: usize, read_bytes: usize) -> Result<(), Error> {
+    pub fn check_limits(&mut self, ops: usize, write_bytes: usize, read_bytes: usize) -> Result<(), Error> {
         let Bounds { ops: ops_max, bytes: bytes_max } = self.bounds;
         if self.ops + ops > ops_max {
             return Err(Error::too_large(format!("a transaction has at most {ops_max} operations")));
@@ -330,7 +330,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// `too_large` beyond its [`Bounds`].
-    pub fn saw(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
+    pub fn record_read(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if self.checks_reads() {
             return self.check(key, at);
         }
@@ -353,7 +353,7 @@ impl Coordinator {
     /// Records that a key was read at `at` and must be validated at the commit, regardless of the isolation level.
     ///
     /// # Errors
-    /// See [`Self::saw`].
+    /// See [`Self::record_read`].
     pub fn check(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if !self.read_only {
             self.has_read_past_snapshot |= at > self.read_at;
@@ -368,7 +368,7 @@ impl Coordinator {
     /// Like [`Self::check`], for a range.
     ///
     /// # Errors
-    /// See [`Self::saw`].
+    /// See [`Self::record_read`].
     pub fn check_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
         if self.read_only || end <= start {
             return Ok(());
@@ -383,19 +383,19 @@ impl Coordinator {
     /// No other transaction may commit a reference to a key after [`Self::checks_at`].
     ///
     /// # Errors
-    /// See [`Self::saw`].
+    /// See [`Self::record_read`].
     pub fn forbid_references(&mut self, key: &EncodedKey) -> Result<(), Error> {
         let at = self.checks_at();
         self.check_mut(key)?.unreferenced.get_or_insert(at);
         Ok(())
     }
 
-    /// A write's condition held at `at`. The caller has reported the read to [`Self::saw`].
+    /// A write's condition held at `at`. The caller has reported the read to [`Self::record_read`].
     ///
     /// # Errors
-    /// See [`Self::saw`].
-    pub fn looked_at(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
-        if self.lets_others_write() {
+    /// See [`Self::record_read`].
+    pub fn record_condition(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if self.is_read_committed() {
             self.check_mut(key)?.since.get_or_insert(at);
         }
         Ok(())
@@ -404,8 +404,8 @@ impl Coordinator {
     /// Records that a range was read.
     ///
     /// # Errors
-    /// See [`Self::saw`].
-    pub fn saw_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
+    /// See [`Self::record_read`].
+    pub fn record_range_read(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
         if end <= start {
             return Ok(());
         }
@@ -499,7 +499,7 @@ impl Coordinator {
     /// Undoes all writes to a keyspace. Its reads are no longer checked, unless the transaction is serializable.
     ///
     /// # Errors
-    /// See [`Self::saw`].
+    /// See [`Self::record_read`].
     pub fn discard(&mut self, keyspace: KeyspaceId) -> Result<(), Error> {
         self.known.forget_locked();
         if self.discards.iter().all(|(discarded, _)| *discarded != keyspace) {

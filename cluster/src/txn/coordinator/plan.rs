@@ -136,7 +136,7 @@ impl Coordinator {
 
     /// The time since which a written key must not have changed.
     fn write_since(&self, key: &EncodedKey, check: &Check) -> Timestamp {
-        let level = if self.lets_others_write() { Timestamp::MAX } else { self.read_at };
+        let level = if self.is_read_committed() { Timestamp::MAX } else { self.read_at };
         let is_observed = || self.observed.contains(key) && !is_planted(Planted::LockWeakensChecks);
         let since = check.since.filter(|_| !is_observed()).unwrap_or(level);
         [check.read, check.existed].into_iter().flatten().fold(since, Timestamp::min)

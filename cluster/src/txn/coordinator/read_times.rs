@@ -27,7 +27,7 @@ impl Coordinator {
 
     /// A statement has locked keys, and may have waited for commits.
     pub fn statement_locked(&mut self) {
-        self.is_check_time_due |= self.lets_others_write();
+        self.is_check_time_due |= self.is_read_committed();
     }
 
     /// Whether [`Self::set_check_time`] must precede a use of [`Self::checks_at`].

@@ -42,7 +42,7 @@ fn the_anchor_is_the_first_partition_that_is_written_in() {
         assert_eq!((anchor, prepares.into_keys().collect::<Vec<_>>()), (ALL[0], vec![ALL[1]]));
     }
     let mut txn = open(Isolation::Serializable);
-    txn.saw(&one, Timestamp(10)).expect("within bounds");
+    txn.record_read(&one, Timestamp(10)).expect("within bounds");
     txn.write(two, None, None).expect("within bounds");
     let Some(Plan::Commit { anchor, .. }) = txn.plan(by_parity, everywhere) else { panic!() };
     assert_eq!(anchor, ALL[1], "it only reads in the first");
@@ -55,7 +55,7 @@ fn a_preferred_partition_is_the_anchor_only_if_it_is_written_in() {
         for key in (0..16).map(|number: u32| key(&number.to_string())) {
             match by_parity(&key) == Some(ALL[0]) || writes_second {
                 true => txn.write(key, None, None).expect("within bounds"),
-                false => txn.saw(&key, Timestamp(10)).expect("within bounds"),
+                false => txn.record_read(&key, Timestamp(10)).expect("within bounds"),
             }
         }
         let plan = txn.plan(by_parity, everywhere).expect("is planned");
@@ -74,7 +74,7 @@ fn a_preferred_partition_is_the_anchor_only_if_it_is_written_in() {
 #[test]
 fn transaction_without_writes_needs_no_commit() {
     let mut txn = open(Isolation::Serializable);
-    txn.saw(&key("a"), Timestamp(10)).expect("within bounds");
+    txn.record_read(&key("a"), Timestamp(10)).expect("within bounds");
     assert_eq!(txn.plan(by_parity, everywhere), Some(Plan::Nothing));
 }
 
@@ -115,7 +115,7 @@ fn validation_depends_on_the_isolation_level() {
         (Isolation::Serializable, Timestamp(10), 1),
     ] {
         let mut txn = open(isolation);
-        txn.saw(&key("a"), Timestamp(10)).expect("within bounds");
+        txn.record_read(&key("a"), Timestamp(10)).expect("within bounds");
         txn.write(key("a"), None, None).expect("within bounds");
         let (prepares, last) = planned(&txn);
         assert_eq!(prepares, BTreeMap::new(), "one partition");
@@ -164,8 +164,8 @@ fn only_a_keyspace_that_was_read_as_a_whole_is_closed() {
 #[test]
 fn a_range_is_guarded_in_every_partition() {
     let mut txn = open(Isolation::Serializable);
-    txn.saw_range(key("a"), key("c"), Timestamp(10)).expect("within bounds");
-    txn.saw_range(key("c"), key("f"), Timestamp(10)).expect("within bounds");
+    txn.record_range_read(key("a"), key("c"), Timestamp(10)).expect("within bounds");
+    txn.record_range_read(key("c"), key("f"), Timestamp(10)).expect("within bounds");
     txn.write(key("a"), None, None).expect("within bounds");
     let (prepares, last) = planned(&txn);
     assert_eq!(prepares.len(), 1);
@@ -226,8 +226,8 @@ fn savepoints_are_bounded() {
 fn scans_of_consecutive_keyspaces_are_validated_in_the_partitions_of_each() {
     let [one, two, three] = [1, 2, 3].map(|id| EncodedKey::from_parts(KeyspaceId(id), b""));
     let mut txn = open(Isolation::Serializable);
-    txn.saw_range(one, two.clone(), Timestamp(10)).expect("within bounds");
-    txn.saw_range(two, three, Timestamp(10)).expect("within bounds");
+    txn.record_range_read(one, two.clone(), Timestamp(10)).expect("within bounds");
+    txn.record_range_read(two, three, Timestamp(10)).expect("within bounds");
     txn.write(key("a"), None, None).expect("within bounds");
     let own = |key: &EncodedKey| PartitionId(key.keyspace().0);
     let plan = txn.plan(|key| Some(own(key)), |start, _| vec![own(start)]);

@@ -4,7 +4,7 @@ use super::connection::{Connection, Failed, array};
 use super::matcher::Matcher;
 use super::messages::{Label, Query, QueryResult, ReadRequest, ReadResponse, Sample, TimeSeries};
 use super::selection::Selection;
-use super::series::{Id, Labels, SERIES_AT_ONCE, id_in, read_samples, uuid};
+use super::series::{Id, Labels, SERIES_PER_STATEMENT, id_in, read_samples, uuid};
 use super::spans;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
         labels.retain(|id, _| samples.contains_key(id));
         labels.values().try_for_each(|(_, bytes)| self.budget.charge(*bytes))?;
         let missing: Vec<Id> = samples.keys().filter(|id| !labels.contains_key(*id)).copied().collect();
-        for ids in missing.chunks(SERIES_AT_ONCE) {
+        for ids in missing.chunks(SERIES_PER_STATEMENT) {
             let params = [array(ids.iter().map(uuid))];
             let mut take = |row: &[Value]| {
                 let found = labels_in(row)?;

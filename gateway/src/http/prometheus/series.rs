@@ -16,7 +16,7 @@ pub(super) const TIMES_MS: RangeInclusive<i64> = -62_135_596_800_000..=253_402_3
 const SQL_EPOCH_MS: i64 = 946_684_800_000;
 
 /// The series that one statement reads.
-pub(super) const SERIES_AT_ONCE: usize = 500;
+pub(super) const SERIES_PER_STATEMENT: usize = 500;
 
 const SELECT_SAMPLES: &str = "SELECT series_id, time, value FROM prometheus.samples \
     WHERE series_id = ANY($1::uuid[]) AND time >= $2::timestamptz AND time < $3::timestamptz";
@@ -62,7 +62,7 @@ pub(super) async fn read_samples(
     mut take: impl FnMut(Id, Sample) -> Result<(), Error> + Send,
 ) -> Result<(), Failed> {
     let (start, end) = (timestamp(*times_ms.start()), timestamp(times_ms.end().saturating_add(1)));
-    for ids in ids.chunks(SERIES_AT_ONCE) {
+    for ids in ids.chunks(SERIES_PER_STATEMENT) {
         let params = [array(ids.iter().map(uuid)), start.clone(), end.clone()];
         let mut decode = |row: &[Value]| {
             let [_, Value::Timestamp(micros), Value::Float(value)] = row else {

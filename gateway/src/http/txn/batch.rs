@@ -5,7 +5,7 @@ use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, ValueBody, cursor, version_body, with_direction};
 use super::super::{Http, RequestInfo, json};
-use super::{ask, mismatch, parse};
+use super::{send_request, mismatch, parse};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -90,7 +90,7 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
         .map(|(index, op)| op.into_op().map_err(|error| error.prefixed(format!("operation {index}: "))));
     let ops: Vec<TxnOp> = ops.collect::<Result<_, Error>>()?;
     let shapes: Vec<Shape> = ops.iter().map(Shape::of).collect();
-    match ask(&http, info, TxnRequest::Batch(TxnBatch { id, run: 0, isolation, ops })).await? {
+    match send_request(&http, info, TxnRequest::Batch(TxnBatch { id, run: 0, isolation, ops })).await? {
         TxnResponse::Batch { txn, committed, results } => {
             if results.len() != shapes.len() {
                 let error = format!("{} results for {} operations", results.len(), shapes.len());
@@ -124,7 +124,7 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
 /// Issues an ID with which a batch can be retried and its outcome queried.
 pub(crate) async fn reserve_id(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    match ask(&http, RequestInfo::of(&request), TxnRequest::Names { count: 1 }).await? {
+    match send_request(&http, RequestInfo::of(&request), TxnRequest::Names { count: 1 }).await? {
         TxnResponse::Names { first, .. } => {
             Ok(json(StatusCode::CREATED, &json!({ "id": first.to_string() })))
         }

@@ -6,7 +6,7 @@ use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, parse_scan};
 use super::super::{Http, RequestInfo, conditions, json};
-use super::{ask, mismatch, split};
+use super::{send_request, mismatch, split};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -42,7 +42,7 @@ pub(crate) async fn put(State(http): State<Arc<Http>>, request: Request) -> Resu
     let info = RequestInfo::of(&request);
     let value = body::read(request.into_body(), Purpose::Value, &http).await?;
     let write = TxnWrite { key, value: Some(value.bytes), condition, lifetime };
-    let result = ask(&http, info, TxnRequest::Op { txn, op: TxnOp::Write(write) }).await;
+    let result = send_request(&http, info, TxnRequest::Op { txn, op: TxnOp::Write(write) }).await;
     drop(value.permit);
     done(result?)?;
     // It gets its version when the transaction commits.
@@ -53,13 +53,13 @@ pub(crate) async fn delete(State(http): State<Arc<Http>>, request: Request) -> R
     let (txn, key, _) = target(&request, &["keyspace"], "")?;
     let condition = conditions::of_write(request.headers())?;
     let op = TxnOp::Write(TxnWrite { key, value: None, condition, lifetime: None });
-    done(ask(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op }).await?)?;
+    done(send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op }).await?)?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 pub(crate) async fn lock(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let (txn, key, _) = target(&request, &["keyspace"], AFTER_LOCKED)?;
-    done(ask(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Lock(key) }).await?)?;
+    done(send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Lock(key) }).await?)?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -67,7 +67,7 @@ pub(crate) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
     let scan = parse_scan(&request, &SCAN_PARAMETERS)?;
     let (txn, _) = split(&request)?;
     let keys_only = scan.keys_only;
-    match ask(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Scan(scan) }).await? {
+    match send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Scan(scan) }).await? {
         TxnResponse::Page(page) => Ok(json(StatusCode::OK, &PageBody::new(&page, keys_only))),
         other => Err(mismatch(&other)),
     }
@@ -84,7 +84,7 @@ fn parse_read(request: &Request) -> Result<TxnRequest, Failure> {
 }
 
 async fn read(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<Versioned, Failure> {
-    match ask(http, info, request).await? {
+    match send_request(http, info, request).await? {
         TxnResponse::Value(found) => found.ok_or_else(absent),
         other => Err(mismatch(&other)),
     }

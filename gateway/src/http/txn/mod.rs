@@ -59,7 +59,7 @@ pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Re
     };
     let at = at.as_deref().map(point_in_time).transpose()?;
     let asked = TxnRequest::Begin { isolation, read_only, at, idle_timeout_ms, run: 0 };
-    match ask(&http, info, asked).await? {
+    match send_request(&http, info, asked).await? {
         TxnResponse::Begun { txn, read_at } => {
             let body = json!({ "id": txn.to_string(), "read_at": read_at.to_string() });
             let mut response = json(StatusCode::CREATED, &body);
@@ -127,14 +127,14 @@ fn name(outcome: &TxnOutcome) -> &'static str {
 
 /// Runs a request whose response is an outcome.
 async fn end(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnOutcome, Failure> {
-    match ask(http, info, request).await? {
+    match send_request(http, info, request).await? {
         TxnResponse::Outcome(outcome) => Ok(outcome),
         other => Err(mismatch(&other)),
     }
 }
 
 /// Validates a request and passes it to the database.
-async fn ask(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnResponse, Failure> {
+async fn send_request(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnResponse, Failure> {
     rules::txn(&request, &*http.backend)?;
     let is_write = rules::txn_is_write(&request);
     let mut timeout = http.options.gateway.timeout(0);

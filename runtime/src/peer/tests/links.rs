@@ -129,17 +129,17 @@ async fn a_redial_replaces_a_link_that_the_acceptor_still_holds() {
 async fn gossip_is_sent_on_change_and_on_new_link() {
     let (_, a, b) = memory_pair().await;
     a.hub.gossip().send_replace(Bytes::from_static(b"leads p1"));
-    let mut heard = b.hub.heard();
-    heard.wait_for(|heard| heard.get(&a.id).is_some_and(|said| said == "leads p1")).await.expect("runs");
+    let mut peer_gossip = b.hub.peer_gossip();
+    peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p1")).await.expect("runs");
     a.hub.gossip().send_replace(Bytes::from_static(b"leads p2"));
-    heard.wait_for(|heard| heard.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
+    peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
 
     // Removing a peer discards its gossip, which is sent again when the peer is added back.
     b.hub.set_peers(BTreeMap::new());
-    assert!(b.hub.heard().borrow().is_empty() && b.hub.states().borrow().is_empty());
+    assert!(b.hub.peer_gossip().borrow().is_empty() && b.hub.states().borrow().is_empty());
     a.sees(&b, |state| !state.is_up()).await;
     introduce(&[&a, &b]);
-    heard.wait_for(|heard| heard.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
+    peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
     a.stop().await;
     b.stop().await;
 }
@@ -147,11 +147,11 @@ async fn gossip_is_sent_on_change_and_on_new_link() {
 #[tokio::test(start_paused = true)]
 async fn expedited_gossip_does_not_wait_for_heartbeats_or_count_as_one() {
     let (_, a, b) = memory_pair().await;
-    let (mut heard, began) = (b.hub.heard(), Instant::now());
+    let (mut peer_gossip, began) = (b.hub.peer_gossip(), Instant::now());
     for round in 0..20u8 {
         a.hub.gossip().send_replace(Bytes::from(vec![round]));
         a.hub.expedite_gossip();
-        heard.wait_for(|heard| heard.get(&a.id).is_some_and(|said| said[..] == [round])).await.expect("runs");
+        peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said[..] == [round])).await.expect("runs");
     }
     assert!(began.elapsed() < 2 * a.hub.hub.heartbeat, "{:?}", began.elapsed());
     assert!(a.hub.states().borrow()[&b.id].is_up());
@@ -166,9 +166,9 @@ async fn a_node_gets_its_id_while_it_runs() {
     let a = start(a, on(&net, "a")).await;
     let setup = Setup { cluster: None, ..on(&net, "b") };
     let hub = PeerHub::start(options(None, listener(&net, "b").await, &setup)).await.expect("starts");
-    let answer = hub.ask("a", Ask::Discover).await.expect("is answered");
-    assert!(matches!(answer, Answer::Discovered { node: Some(node), .. } if node == a.id), "{answer:?}");
-    assert!(a.hub.ask("b", Ask::Discover).await.is_ok(), "a node without an id answers too");
+    let answer = hub.bootstrap_call("a", BootstrapRequest::Discover).await.expect("is answered");
+    assert!(matches!(answer, BootstrapResponse::Discovered { node: Some(node), .. } if node == a.id), "{answer:?}");
+    assert!(a.hub.bootstrap_call("b", BootstrapRequest::Discover).await.is_ok(), "a node without an id answers too");
 
     let (worker, _) = Actor::spawn(None, Worker, ()).await.expect("starts");
     let b = TestNode { id: b, hub, addr: "b".into(), worker };

@@ -7,7 +7,7 @@ mod memnet;
 mod relay;
 mod strangers;
 
-use super::{Answer, Ask, AskHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
+use super::{BootstrapResponse, BootstrapRequest, BootstrapHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
 use crate::config::Transport;
 use crate::foreign_clients::Places;
 use crate::net::{Listener, Net, RealNet};
@@ -146,11 +146,11 @@ fn fresh_ids<const N: usize>() -> [NodeId; N] {
     std::array::from_fn(|i| NodeId(first + i as u64))
 }
 
-fn discovered(hub_of: NodeId) -> AskHandler {
-    Arc::new(move |ask| {
+fn discovered(hub_of: NodeId) -> BootstrapHandler {
+    Arc::new(move |request| {
         Box::pin(async move {
-            match ask {
-                Ask::Discover => Answer::Discovered {
+            match request {
+                BootstrapRequest::Discover => BootstrapResponse::Discovered {
                     instance: InstanceId(hub_of.0),
                     node: Some(hub_of),
                     cluster: None,
@@ -159,7 +159,7 @@ fn discovered(hub_of: NodeId) -> AskHandler {
                     members: BTreeMap::new(),
                     system_leader: None,
                 },
-                Ask::Join { .. } => Answer::NotFormed,
+                BootstrapRequest::Join { .. } => BootstrapResponse::NotFormed,
             }
         })
     })
@@ -196,7 +196,7 @@ fn options(id: Option<NodeId>, listener: Box<dyn Listener>, setup: &Setup) -> Pe
         bytes_in_flight: setup.bytes,
         transport: setup.transport,
         places: Places::default(),
-        ask: discovered(id.unwrap_or_default()),
+        bootstrap_handler: discovered(id.unwrap_or_default()),
     }
 }
 

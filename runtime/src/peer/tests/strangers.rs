@@ -1,7 +1,7 @@
 //! Refused and malformed connections.
 
 use super::super::handshake::{
-    Greeting, HandshakeError, Hello, Identity, Purpose, Refusal, VERSION, dial, greet,
+    IncomingHello, HandshakeError, Hello, Identity, Purpose, Refusal, VERSION, dial, read_hello,
 };
 use super::super::{HANDSHAKE_MAX, PeerError};
 use super::*;
@@ -58,7 +58,7 @@ async fn a_wrong_secret_is_refused_and_logged_once_on_each_side() {
     assert_eq!(logged.with("peer cannot be reached").len(), 1, "{:?}", logged.with(""));
     assert!(logged.with("refused").iter().all(|line| line.contains("wrong peer secret")));
     assert!(!a.hub.states().borrow()[&b.id].is_up());
-    let asked = a.hub.ask("b", Ask::Discover).await;
+    let asked = a.hub.bootstrap_call("b", BootstrapRequest::Discover).await;
     let refusal = HandshakeError::RefusedByPeer(Refusal::WrongSecret);
     assert!(matches!(asked, Err(PeerError::Handshake { reason, .. }) if reason == refusal));
 
@@ -249,7 +249,7 @@ fn identity(node: u64) -> Identity {
 async fn tls_mismatch_is_reported() {
     let (mut near, mut far) = duplex(4096);
     near.write_all(b"\x16\x03\x01\x02\x00\x01").await.expect("is buffered");
-    let error = greet(&mut far).await.err().expect("is refused");
+    let error = read_hello(&mut far).await.err().expect("is refused");
     assert_eq!(error.to_string(), "the peer uses TLS, and this node does not");
 }
 
@@ -259,7 +259,7 @@ async fn acceptor_without_id_is_reported_as_not_member() {
     let (mut near, mut far) = duplex(4096);
     let acceptor = async {
         let joining = Identity { node: None, ..identity(2) };
-        greet(&mut far).await?.accept(&mut far, b"secret", joining, [2; 32], |_| Ok(())).await
+        read_hello(&mut far).await?.accept(&mut far, b"secret", joining, [2; 32], |_| Ok(())).await
     };
     let (dialed, _) = tokio::join!(dial(&mut near, b"secret", &hello), acceptor);
     assert_eq!(dialed, Err(HandshakeError::RefusedByPeer(Refusal::NotMember)));
@@ -272,7 +272,7 @@ async fn handshake_requires_matching_secrets() {
     let (mut near, mut far) = duplex(4096);
     let dialer = async { dial(&mut near, b"secret", &hello).await };
     let acceptor = async {
-        let greeting: Greeting = greet(&mut far).await?;
+        let greeting: IncomingHello = read_hello(&mut far).await?;
         greeting.accept(&mut far, b"secret", identity(2), [2; 32], |_| Ok(())).await
     };
     let (dialed, accepted) = tokio::join!(dialer, acceptor);
@@ -283,7 +283,7 @@ async fn handshake_requires_matching_secrets() {
     let (mut stolen, mut victim) = duplex(4096);
     let victim = async { dial(&mut victim, b"secret", &hello).await };
     let first = async {
-        let greeting = greet(&mut stolen).await?;
+        let greeting = read_hello(&mut stolen).await?;
         greeting.accept(&mut stolen, b"other", identity(2), [2; 32], |_| Ok(())).await
     };
     let (victim, first) = tokio::join!(victim, first);
@@ -292,7 +292,7 @@ async fn handshake_requires_matching_secrets() {
 
     // An acceptor that does not know the secret cannot pose as one that accepts.
     let impostor = async {
-        let greeting = greet(&mut far).await?;
+        let greeting = read_hello(&mut far).await?;
         greeting.accept(&mut far, b"", identity(2), [2; 32], |_| Ok(())).await
     };
     let dialer = async { dial(&mut near, b"secret", &hello).await };

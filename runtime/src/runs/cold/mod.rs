@@ -127,7 +127,7 @@ impl ColdTier {
         let state = Mutex::new(State { claim, tables, live, unfinished, created, stays: false });
         let tier = Self { data_dir: data_dir.into(), cold_dir: cold_dir.into(), instance, random, state };
         tier.own(&mut tier.lock()).map_err(unusable)?;
-        tier.report_others();
+        tier.report_foreign_directories();
         Ok(tier)
     }
 
@@ -136,7 +136,7 @@ impl ColdTier {
     }
 
     /// Names the subdirectories that only other copies of the data directory use.
-    fn report_others(&self) {
+    fn report_foreign_directories(&self) {
         let Some(own) = self.lock().claim.as_ref().map(|claim| claim.directory.clone()) else { return };
         for entry in fs::read_dir(&self.cold_dir).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();

@@ -10,7 +10,7 @@ use super::bank::{Bank, KEYSPACE, STALENESS_MS_MAX, Writers};
 use super::reader::{Read, Reader, check_versions, join_pages, scan_of_all};
 use super::world::{self, HOME, REGIONS, ROUND_TRIP, World, set_round_trip, within};
 use crate::cluster::Cluster;
-use crate::fault::{self, Strike};
+use crate::fault::{self, Injection};
 use crate::plan::{Plan, Planned};
 use crate::settings::pick;
 use crate::workload::{Board, Session};
@@ -57,8 +57,8 @@ pub(super) fn plan(seed: u64) -> Plan {
     names.shuffle(&mut random);
     let faults = names.into_iter().filter_map(|name| fault::find(name).ok()).map(|fault| {
         let lasts = Duration::from_millis(random.random_range(400..2_000));
-        let strike = Strike { node: random.random_range(0..nodes), lasts, random: random.random() };
-        Planned { fault, strike, after: Duration::from_millis(random.random_range(200..1_200)) }
+        let injection = Injection { node: random.random_range(0..nodes), lasts, random: random.random() };
+        Planned { fault, injection, after: Duration::from_millis(random.random_range(200..1_200)) }
     });
     Plan { faults: faults.collect(), sync_max: Duration::from_millis(2), ..world::plan(seed, nodes, 3) }
 }
@@ -198,10 +198,10 @@ async fn compare_with_leaders(bank: &Bank<'_>, leading: usize, pages: &[Page]) -
 }
 
 async fn inflict_faults(world: &World) -> turmoil::Result {
-    for Planned { fault, strike, after } in &world.plan.faults {
+    for Planned { fault, injection, after } in &world.plan.faults {
         sleep(*after).await;
         tracing::info!(fault = fault.name, "fault begins");
-        (fault.inflict)(world.cluster.clone(), *strike).await;
+        (fault.inflict)(world.cluster.clone(), *injection).await;
     }
     Ok(())
 }

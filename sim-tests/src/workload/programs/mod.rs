@@ -33,7 +33,7 @@ const KEYS: usize = 4;
 const OPERATIONS_MAX: usize = 6;
 
 /// Transactions that each client runs at once, so that a single client has conflicts too.
-const AT_ONCE: usize = 2;
+const CONCURRENCY: usize = 2;
 
 struct Programs {
     board: Board,
@@ -46,7 +46,7 @@ impl Workload for Programs {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let client = cluster.user(node, random.random()).await?;
-            let runs = (0..AT_ONCE).map(|_| self.run(&client, StdRng::seed_from_u64(random.random())));
+            let runs = (0..CONCURRENCY).map(|_| self.run(&client, StdRng::seed_from_u64(random.random())));
             futures_util::future::try_join_all(runs).await.map(drop)
         })
     }
@@ -59,7 +59,7 @@ impl Workload for Programs {
 impl Programs {
     async fn run(&self, client: &Client, mut random: StdRng) -> turmoil::Result {
         use Isolation::{ReadCommitted, Serializable, Snapshot};
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             let isolation =
                 pick(&mut random, &[Serializable, Serializable, Snapshot, Snapshot, ReadCommitted]);
             let options = TxnOptions { isolation, ..TxnOptions::default() };

@@ -51,7 +51,7 @@ impl Workload for Deadlocks {
         Box::pin(async move {
             let sessions = [node, 0].map(|node| Session::new(&cluster, node));
             let mut pair = Pair { sessions, next_lock: node * LOCKS_PER_CLIENT };
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 let other = if random.random() { SCHEMA } else { pick(&mut random, &ADVISORY) };
                 let (conflicts, has_cycle) = ([pick(&mut random, &ADVISORY), other], random.random());
                 match pair.round(conflicts, has_cycle).await {

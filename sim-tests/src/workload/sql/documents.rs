@@ -56,7 +56,7 @@ pub(super) async fn run(
     seed: u64,
 ) -> turmoil::Result {
     let mut random = StdRng::seed_from_u64(seed);
-    while board.goes_on(&mut random).await {
+    while board.should_continue(&mut random).await {
         sleep(Duration::from_millis(random.random_range(0..400))).await;
         let verdict = match random.random_range(0..16) {
             _ if !is_ready.get() => continue,

@@ -20,7 +20,7 @@ const NAMES: &str = "SELECT relname FROM pg_class WHERE relname LIKE 'draft%' OR
 
 pub(super) async fn run(board: &Board, mut session: Session, seed: u64) -> turmoil::Result {
     let mut random = StdRng::seed_from_u64(seed);
-    while board.goes_on(&mut random).await {
+    while board.should_continue(&mut random).await {
         match migrate(&mut session, &mut random).await {
             Ok(names) if matches!(&*names.join(" "), "" | "draft_base" | "draft_base draft_top") => {}
             Ok(names) => {

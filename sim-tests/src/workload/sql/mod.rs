@@ -130,7 +130,7 @@ impl Workload for Sql {
 
 impl Sql {
     async fn work(&self, session: &mut Session, random: &mut StdRng) -> turmoil::Result {
-        while self.board.goes_on(random).await {
+        while self.board.should_continue(random).await {
             if !self.is_ready.get() {
                 continue;
             }
@@ -182,7 +182,7 @@ impl Sql {
     async fn change_schema(&self, mut session: Session, seed: u64) -> turmoil::Result {
         let mut random = StdRng::seed_from_u64(seed);
         let mut is_applied = [false; SCHEMA_CHANGES.len()];
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             let change = random.random_range(0..SCHEMA_CHANGES.len());
             let result = session.query(SCHEMA_CHANGES[change][usize::from(is_applied[change])]).await;
             if result.is_ok() {

@@ -153,7 +153,7 @@ impl Mutexes {
 
     async fn use_sql_locks(&self, cluster: &Cluster, node: usize, seed: u64) -> turmoil::Result {
         let (mut random, mut session) = (StdRng::seed_from_u64(seed), Session::new(cluster, node));
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             if !self.is_ready.get() {
                 continue;
             }
@@ -217,7 +217,7 @@ impl Mutexes {
 
     async fn use_key_locks(&self, client: &Client, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             if let Ok(next) = raise_key(client, hold(&mut random)).await {
                 self.committed(KEY_LOCK, "a key lock", next);
             }

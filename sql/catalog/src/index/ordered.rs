@@ -5,7 +5,7 @@ use super::markers;
 use crate::definitions::Index;
 use crate::encoding::{KeyBuilder, encode_row};
 use crate::store::PackedPut;
-use crate::stored::{build_key, entry_key, is_alone};
+use crate::stored::{build_key, entry_key, must_be_unique};
 
 pub(super) struct Ordered;
 
@@ -32,7 +32,7 @@ impl IndexKind for Ordered {
             return self.entries(row).iter().for_each(|entry| visit(entry.as_put()));
         }
         build_key(row.table, row.index, row.values, key);
-        let is_new = is_alone(row.table, row.index, row.values);
+        let is_new = must_be_unique(row.table, row.index, row.values);
         if !is_new {
             key.push_row(row.key);
         }

@@ -96,7 +96,7 @@ pub struct Begin {
     /// `DEFERRABLE`. A read-only transaction never fails to serialize, so it need not wait.
     pub is_deferrable: bool,
     /// It is a single query, which takes no locks and is not repeated.
-    pub once: Option<ReadScope>,
+    pub read_scope: Option<ReadScope>,
     /// It reads this past state, and writes nothing.
     pub at: Option<ReadAt>,
     /// See [`Self::lock_holder`].

@@ -52,7 +52,7 @@ impl Schema<'_> {
         }
         let (schema, name) = self.place(&self.catalog.object_name(name)?, is_temporary || reads_temporary)?;
         if self.catalog.is_taken(schema, &name) {
-            return Err(self.already_there(&name));
+            return Err(self.already_exists(&name));
         }
         let id = self.next_id().await?;
         self.put(Object::View(Arc::new(View { id, schema, name, ..view })));

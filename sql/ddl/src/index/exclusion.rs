@@ -106,7 +106,7 @@ impl Schema<'_> {
             let (keyspace, end) = (constraint.index.keyspace.clone(), end.clone());
             let page = self
                 .store
-                .scan(Range { keyspace, start, end, limit: BULK_PAGE_ROWS, how: ReadMode::Current })
+                .scan(Range { keyspace, start, end, limit: BULK_PAGE_ROWS, read_mode: ReadMode::Current })
                 .await?;
             next = page.next;
             for (key, value) in page.entries {
@@ -141,10 +141,10 @@ impl Schema<'_> {
     }
 
     async fn key_values(&mut self, constraint: Exclusion<'_>, key: Bytes) -> Result<Option<Row>> {
-        let (table, how) = (constraint.table, ReadMode::Current);
-        let mut rows = [self.store.get(&table.rows.keyspace, key.clone(), how).await?];
+        let (table, read_mode) = (constraint.table, ReadMode::Current);
+        let mut rows = [self.store.get(&table.rows.keyspace, key.clone(), read_mode).await?];
         let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
-        load(&mut self.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
+        load(&mut self.store, &table.rows.keyspace, (keys, &mut rows[..]), read_mode, &is_wanted).await?;
         let [Some(row)] = rows else { return Err(SqlError::internal("a new index entry has no row")) };
         Ok(constraint.values_of(&read_row(table, key, row)?.values))
     }

@@ -22,7 +22,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// The rows that one transaction indexes.
-pub const ROWS_AT_ONCE: usize = 500;
+pub const ROWS_PER_BATCH: usize = 500;
 
 /// Rows that a bulk pass reads together.
 pub(crate) const BULK_PAGE_ROWS: usize = 4096;
@@ -125,7 +125,7 @@ pub async fn write_entries(
 
 /// A page of a table's rows, at the statement's snapshot.
 pub fn rows_from(table: &Table, start: Bytes, limit: usize) -> Range {
-    Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit, how: ReadMode::Snapshot }
+    Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit, read_mode: ReadMode::Snapshot }
 }
 
 /// Whether an index needs hidden columns, which the rows may not store yet.
@@ -149,10 +149,10 @@ pub async fn scan_indexed(
     store: &mut SqlTransaction,
     table: &Table,
     index: &Index,
-    (start, how): (Bytes, ReadMode),
+    (start, read_mode): (Bytes, ReadMode),
 ) -> Result<Page> {
     let needed: Vec<u32> = index.needs().collect();
-    let range = Range { how, ..rows_from(table, start, BULK_PAGE_ROWS) };
+    let range = Range { read_mode, ..rows_from(table, start, BULK_PAGE_ROWS) };
     scan_stored(store, range, &|column| needed.contains(&column)).await
 }
 
@@ -181,7 +181,7 @@ pub fn push_entries(
 
 impl Schema<'_> {
     /// Fills an index within the transaction, and validates its exclusion constraint.
-    pub(crate) async fn fill_here(&mut self, table: &Table, index: &Index) -> Result<()> {
+    pub(crate) async fn fill_in_transaction(&mut self, table: &Table, index: &Index) -> Result<()> {
         self.write_all_entries(table, index).await?;
         if index.is_exclusion() {
             Box::pin(self.validate_exclusion(Exclusion { table, index })).await?;
@@ -190,21 +190,21 @@ impl Schema<'_> {
     }
 
     async fn write_all_entries(&mut self, table: &Table, index: &Index) -> Result<()> {
-        let rows = if index.options.method.is_inverted() { ROWS_AT_ONCE } else { BULK_PAGE_ROWS };
+        let rows = if index.options.method.is_inverted() { ROWS_PER_BATCH } else { BULK_PAGE_ROWS };
         let environment = self.environment_for(table);
         let needed = needed_columns(table, index, &environment)?;
         let is_wanted = |column: u32| needed.contains(&column);
-        let how = self.prepare_scan(table, LockMode::Share, ReadMode::Snapshot).await?;
-        if how == ReadMode::Current && has_expressions(table, index) {
+        let read_mode = self.prepare_scan(table, LockMode::Share, ReadMode::Snapshot).await?;
+        if read_mode == ReadMode::Current && has_expressions(table, index) {
             self.require_unwritten(table).await?;
         }
-        let range = |start| Range { how, ..rows_from(table, start, rows) };
+        let range = |start| Range { read_mode, ..rows_from(table, start, rows) };
         let mut page = scan_stored(&mut self.store, range(Bytes::new()), &is_wanted).await?;
         if self.is_bulk(&page)
             && !has_expressions(table, index)
             && let Some(load) = self.store.begin_load(&index.keyspace, &duplicate(table, index))
         {
-            return self.load_here(table, index, (page, how), load).await;
+            return self.load_in_transaction(table, index, (page, read_mode), load).await;
         }
 
         let (mut puts, mut bytes) = (Vec::new(), 0);
@@ -223,11 +223,11 @@ impl Schema<'_> {
     }
 
     /// Ingests the entries of the rows from this page on.
-    async fn load_here(
+    async fn load_in_transaction(
         &mut self,
         table: &Table,
         index: &Index,
-        (mut page, how): (Page, ReadMode),
+        (mut page, read_mode): (Page, ReadMode),
         mut load: SortedLoad,
     ) -> Result<()> {
         let mut row = indexed_columns(table, index)?;
@@ -235,7 +235,7 @@ impl Schema<'_> {
             push_entries(&page.entries, &mut row, (table, index), &mut load)?;
             self.advance_load(&mut load, page.next.is_none()).await?;
             let Some(start) = page.next else { return Ok(()) };
-            page = scan_indexed(&mut self.store, table, index, (start, how)).await?;
+            page = scan_indexed(&mut self.store, table, index, (start, read_mode)).await?;
         }
     }
 

@@ -11,7 +11,7 @@ mod options;
 pub use backfill::{Backfill, fill_next, limit_rows};
 pub(crate) use fill::BULK_PAGE_ROWS;
 pub use fill::{
-    ROWS_AT_ONCE, duplicate, has_expressions, indexed_columns, push_entries, rows_from, scan_indexed,
+    ROWS_PER_BATCH, duplicate, has_expressions, indexed_columns, push_entries, rows_from, scan_indexed,
     write_entries,
 };
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
@@ -51,7 +51,7 @@ impl Schema<'_> {
         }
         self.make_private(table, &index.keyspace).await?;
         table.indexes.push(index.clone());
-        self.fill_here(table, &index).await
+        self.fill_in_transaction(table, &index).await
     }
 
     /// Creates an index.
@@ -78,7 +78,7 @@ impl Schema<'_> {
                 self.notices.push(format!("relation \"{name}\" already exists, skipping"));
                 return Ok(());
             }
-            return Err(self.already_there(&name));
+            return Err(self.already_exists(&name));
         }
         (index.id, index.name) = (self.next_id().await?, name);
         self.add_index(&mut table, index, Placement::Column).await?;

@@ -18,7 +18,7 @@ impl Schema<'_> {
                     format!("enum label \"{label}\" used more than once"),
                 ));
             }
-            new.labels.insert(new.room(None)?, label.clone());
+            new.labels.insert(new.label_position(None)?, label.clone());
         }
         self.put_type(new);
         Ok(())
@@ -53,7 +53,7 @@ impl Schema<'_> {
             AlterEnum::AddLabel { label, neighbor, .. } => {
                 let neighbor =
                     neighbor.as_ref().map(|(other, is_after)| number(other).map(|other| (other, *is_after)));
-                (changed.room(neighbor.transpose()?)?, label)
+                (changed.label_position(neighbor.transpose()?)?, label)
             }
             AlterEnum::RenameLabel { from, to } => (number(from)?, to),
         };

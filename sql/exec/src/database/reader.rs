@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_sql_catalog::store::{Page, Range, Values};
-use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_expr::pushdown::{FragmentResults, Fragment};
 use trandb_sql_types::error::Result;
 
 /// After so many bytes from one node, each further page of [`SnapshotReader::scan_all`] has a single entry.
@@ -31,9 +31,9 @@ pub trait SnapshotReader: Send + Sync {
     /// The first page of each range.
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>>;
     /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
-    fn send(
+    fn push_down(
         &mut self,
         range: Range,
         fragment: Arc<Fragment>,
-    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>>;
+    ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>>;
 }

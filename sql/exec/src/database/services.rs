@@ -190,7 +190,7 @@ pub trait Counters: Send + Sync {
     fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>>;
     /// Passes a request to [`Sequences::serve`](crate::sequences::Sequences::serve) on the node that leads a counter. None unless that is another
     /// node. The future returns None if the request has failed, and may still have taken effect.
-    fn ask_counter_leader(
+    fn call_counter_leader(
         &self,
         _key: &Bytes,
         _request: &dyn Fn() -> Bytes,

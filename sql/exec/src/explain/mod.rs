@@ -7,7 +7,7 @@ mod traverse;
 pub use node::{Node, milliseconds};
 
 use crate::operators::{Measured, place_of, place_of_node};
-use names::{Names, column_name, index_condition, output_names};
+use names::{ColumnNames, column_name, index_condition, output_names};
 use std::collections::BTreeMap;
 use trandb_sql_expr::plan::{
     Access, Change, ChangeKind, Direction, Join, JoinKind, Plan, Scan, SetOperation,
@@ -50,7 +50,7 @@ impl<'a> Explain<'a> {
         self.measured.get(&place_of_node(plan)).copied().filter(|measured| measured.runs > 0)
     }
 
-    fn node(&self, plan: &Plan, outer: Option<&Names<'_>>) -> Node {
+    fn node(&self, plan: &Plan, outer: Option<&ColumnNames<'_>>) -> Node {
         let (exprs, inputs) = plan.parts();
         let columns = match (plan, inputs.first()) {
             (Plan::Scan(_), _) => output_names(plan),
@@ -58,7 +58,7 @@ impl<'a> Explain<'a> {
             (_, Some((input, _))) if !exprs.is_empty() => output_names(input),
             _ => Vec::new(),
         };
-        let names = Names { columns: &columns, outer };
+        let names = ColumnNames { columns: &columns, outer };
         let with_figures = |node| Node {
             estimate: Some(self.estimator.estimate(plan)),
             measured: self.figures(plan),
@@ -92,13 +92,13 @@ impl<'a> Explain<'a> {
     }
 
     /// A scan with an access path, whose expressions have these names.
-    fn scan(&self, plan: &Plan, scan: &Scan, access: &Access, names: Names<'_>) -> Node {
+    fn scan(&self, plan: &Plan, scan: &Scan, access: &Access, names: ColumnNames<'_>) -> Node {
         let mut node = describe_access(scan, access, names);
         (node.measured, node.shows_time) = (self.figures(plan), self.shows_times);
         if let Some(filter) = &scan.filter {
             let columns: Vec<String> =
                 (0..scan.width()).map(|column| column_name(&scan.table, scan.ordinal(column))).collect();
-            node.add("Filter", Names { columns: &columns, ..names }.show(filter));
+            node.add("Filter", ColumnNames { columns: &columns, ..names }.show(filter));
         }
         let suggestion = suggested_index(scan, self.estimator).filter(|_| access.is_unbounded());
         node.properties.extend(suggestion.clone().map(|statement| ("Suggested Index", statement)));
@@ -127,9 +127,9 @@ impl<'a> Explain<'a> {
         node
     }
 
-    fn join(&self, join: &Join, names: Names<'_>) -> Node {
+    fn join(&self, join: &Join, names: ColumnNames<'_>) -> Node {
         let (left, right) = names.columns.split_at(join.left_width);
-        let (left, right) = (Names { columns: left, ..names }, Names { columns: right, ..names });
+        let (left, right) = (ColumnNames { columns: left, ..names }, ColumnNames { columns: right, ..names });
         let lookup = join.lookup.as_ref().filter(|lookup| lookup.is_preferred);
         let (method, node_type) = match lookup {
             Some(_) => ("Lookup", "Lookup Join"),
@@ -179,7 +179,7 @@ fn describe_change(change: &Change) -> Node {
     node.with("Operation", operation).naming("on", "Relation Name", &change.table.name)
 }
 
-fn describe_access(scan: &Scan, access: &Access, names: Names<'_>) -> Node {
+fn describe_access(scan: &Scan, access: &Access, names: ColumnNames<'_>) -> Node {
     let table = &scan.table;
     let kind = if access.is_index_only { "Index Only Scan" } else { "Index Scan" };
     let using = |node: Node| match access.index_of(table).name.as_str() {
@@ -233,7 +233,7 @@ fn describe_access(scan: &Scan, access: &Access, names: Names<'_>) -> Node {
 }
 
 /// A node without its inputs. Not for a scan, a join, a projection or a change.
-fn describe(plan: &Plan, names: Names<'_>) -> Node {
+fn describe(plan: &Plan, names: ColumnNames<'_>) -> Node {
     match plan {
         Plan::Filter { condition, .. } => {
             let mut node = Node::new("Filter");

@@ -11,12 +11,12 @@ const NAME_MAX: usize = 60;
 
 /// The names of the current row's columns, and then those of the enclosing rows.
 #[derive(Clone, Copy)]
-pub(super) struct Names<'a> {
+pub(super) struct ColumnNames<'a> {
     pub(super) columns: &'a [String],
-    pub(super) outer: Option<&'a Names<'a>>,
+    pub(super) outer: Option<&'a ColumnNames<'a>>,
 }
 
-impl Names<'_> {
+impl ColumnNames<'_> {
     fn column(&self, level: usize, index: usize) -> String {
         match (level, self.outer) {
             (0, _) => self.columns.get(index).cloned().unwrap_or_else(|| format!("#{index}")),
@@ -101,7 +101,7 @@ pub(super) fn column_name(table: &Table, ordinal: usize) -> String {
 /// The names of a plan's output columns.
 pub(super) fn output_names(plan: &Plan) -> Vec<String> {
     let computed = |input: &Plan, exprs: &[Expr]| {
-        let names = Names { columns: &output_names(input), outer: None };
+        let names = ColumnNames { columns: &output_names(input), outer: None };
         exprs.iter().map(|expr| names.show(expr).chars().take(NAME_MAX).collect()).collect()
     };
     let mut names: Vec<String> = match plan {
@@ -127,7 +127,7 @@ pub(super) fn output_names(plan: &Plan) -> Vec<String> {
 }
 
 /// The keys of one path. Its expressions have these names.
-pub(super) fn index_condition(access: &Access, table: &Table, names: Names<'_>) -> String {
+pub(super) fn index_condition(access: &Access, table: &Table, names: ColumnNames<'_>) -> String {
     let columns = &access.index_of(table).columns;
     let name = |at: usize| {
         table.place(columns[at].column).map_or_else(String::new, |ordinal| column_name(table, ordinal))

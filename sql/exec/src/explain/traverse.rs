@@ -1,11 +1,11 @@
 //! Describes graph traversals.
 
-use super::names::Names;
+use super::names::ColumnNames;
 use super::{Explain, Node};
 use trandb_sql_expr::plan::{Access, Branch, Endpoint, Traversal, Walks};
 
 impl Explain<'_> {
-    pub(super) fn traversal(&self, traversal: &Traversal, names: Names<'_>) -> Node {
+    pub(super) fn traversal(&self, traversal: &Traversal, names: ColumnNames<'_>) -> Node {
         let mut node = Node::new("Graph Traversal");
         let search = match traversal.walks {
             Walks::All => "all walks",

@@ -126,7 +126,7 @@ async fn read_all(store: &mut SqlTransaction, mut catalog: Catalog) -> Result<Ca
             start: next,
             end: Some(Bytes::from_static(b"object0")),
             limit: 1000,
-            how: ReadMode::Snapshot,
+            read_mode: ReadMode::Snapshot,
         };
         let page = store.scan(range).await?;
         for (_, record) in page.entries {
@@ -145,8 +145,8 @@ async fn read_changed(
     changed: Vec<ObjectId>,
 ) -> Result<Catalog> {
     /// Records of one request. Those with statistics are large.
-    const AT_ONCE: usize = 128;
-    for ids in changed.chunks(AT_ONCE) {
+    const RECORDS_PER_REQUEST: usize = 128;
+    for ids in changed.chunks(RECORDS_PER_REQUEST) {
         let keys: Vec<Bytes> = ids.iter().copied().map(key_of).collect();
         let records = store.get_all(&Arc::from(CATALOG), keys, ReadMode::Snapshot).await?;
         for (&id, record) in ids.iter().zip(records) {

@@ -37,14 +37,14 @@ pub fn fetch<'f>(
     store: &'f mut SqlTransaction,
     keyspace: &'f Arc<str>,
     pointers: Vec<Pointer>,
-    how: ReadMode,
+    read_mode: ReadMode,
 ) -> BoxFuture<'f, Result<Loaded>> {
     Box::pin(async move {
         let mut loaded = Loaded::new();
         for keys in requests(pointers)? {
             let values = match &keys[..] {
-                [key] => vec![store.get(keyspace, key.clone(), how).await?],
-                _ => store.get_all(keyspace, keys.clone(), how).await?,
+                [key] => vec![store.get(keyspace, key.clone(), read_mode).await?],
+                _ => store.get_all(keyspace, keys.clone(), read_mode).await?,
             };
             loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
         }
@@ -67,7 +67,7 @@ pub(crate) async fn fetch_newer(
     Ok(())
 }
 
-/// Makes stored rows decodable. `how` is the way they were read, and [`ReadMode::Current`] for those that a lock has returned.
+/// Makes stored rows decodable. `read_mode` is the way they were read, and [`ReadMode::Current`] for those that a lock has returned.
 ///
 /// A row that was read without a snapshot may have been replaced since, together with its values. It is then read again.
 ///
@@ -78,13 +78,13 @@ pub async fn load(
     store: &mut SqlTransaction,
     keyspace: &Arc<str>,
     (keys, rows): (&[Bytes], &mut [Option<Bytes>]),
-    how: ReadMode,
+    read_mode: ReadMode,
     is_wanted: WantedInRows<'_>,
 ) -> Result<()> {
     if !rows.iter().flatten().any(|row| has_pointers(row)) {
         return Ok(());
     }
-    follow_pointers(store, keyspace, keys, rows, how, is_wanted).await
+    follow_pointers(store, keyspace, keys, rows, read_mode, is_wanted).await
 }
 
 fn follow_pointers<'f>(
@@ -92,25 +92,25 @@ fn follow_pointers<'f>(
     keyspace: &'f Arc<str>,
     keys: &'f [Bytes],
     rows: &'f mut [Option<Bytes>],
-    how: ReadMode,
+    read_mode: ReadMode,
     is_wanted: WantedInRows<'f>,
 ) -> BoxFuture<'f, Result<()>> {
     Box::pin(async move {
         // A value does not change without its row, so it needs no check of its own.
-        let how = if how == ReadMode::Checked { ReadMode::Current } else { how };
+        let read_mode = if read_mode == ReadMode::Checked { ReadMode::Current } else { read_mode };
         let mut pointers = Vec::new();
         for (position, row) in rows.iter().enumerate() {
             let Some(row) = row else { continue };
             pointers.extend(wanted_pointers(row, &|column| is_wanted(position, column))?);
         }
-        let loaded = fetch(store, keyspace, pointers, how).await?;
+        let loaded = fetch(store, keyspace, pointers, read_mode).await?;
 
         for (position, row) in rows.iter_mut().enumerate() {
             let Some(stored) = row.as_ref().filter(|row| has_pointers(row)) else { continue };
             let is_wanted = |column: u32| is_wanted(position, column);
             *row = match resolve(stored, &is_wanted, &loaded)? {
                 Some(resolved) => Some(resolved),
-                None => read_again(store, keyspace, &keys[position], how, &is_wanted).await?,
+                None => read_again(store, keyspace, &keys[position], read_mode, &is_wanted).await?,
             };
         }
         Ok(())
@@ -122,32 +122,32 @@ async fn read_again(
     store: &mut SqlTransaction,
     keyspace: &Arc<str>,
     key: &Bytes,
-    how: ReadMode,
+    read_mode: ReadMode,
     is_wanted: Wanted<'_>,
 ) -> Result<Option<Bytes>> {
     let changed =
         || SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update");
-    match how {
+    match read_mode {
         ReadMode::Snapshot => _ = store.snapshot().await?,
         _ if store.has_single_snapshot() => return Err(changed()),
         _ => {}
     }
 
     // Unlike `get`, `get_all` never reads the latest version instead of the snapshot.
-    let row = match store.get_all(keyspace, vec![key.clone()], how).await?.pop().flatten() {
+    let row = match store.get_all(keyspace, vec![key.clone()], read_mode).await?.pop().flatten() {
         Some(row) if has_pointers(&row) => row,
         other => return Ok(other),
     };
     let mut loaded = Loaded::new();
     for keys in requests(wanted_pointers(&row, is_wanted)?)? {
-        let values = store.get_all(keyspace, keys.clone(), how).await?;
+        let values = store.get_all(keyspace, keys.clone(), read_mode).await?;
         loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
     }
-    if how == ReadMode::Snapshot {
+    if read_mode == ReadMode::Snapshot {
         fetch_newer(store, keyspace, wanted_pointers(&row, is_wanted)?, &mut loaded).await?;
     }
     let resolved = resolve(&row, is_wanted, &loaded)?;
-    resolved.map(Some).ok_or_else(|| if how == ReadMode::Snapshot { missing_value() } else { changed() })
+    resolved.map(Some).ok_or_else(|| if read_mode == ReadMode::Snapshot { missing_value() } else { changed() })
 }
 
 /// [`load`] for a page of a forward scan, which may then end earlier.
@@ -158,7 +158,7 @@ pub fn load_page<'f>(
     store: &'f mut SqlTransaction,
     keyspace: &'f Arc<str>,
     mut page: Page,
-    how: ReadMode,
+    read_mode: ReadMode,
     is_wanted: Wanted<'f>,
 ) -> BoxFuture<'f, Result<Page>> {
     Box::pin(async move {
@@ -168,7 +168,7 @@ pub fn load_page<'f>(
         limit_values(&mut page, false, is_wanted)?;
         let (keys, mut rows): (Vec<Bytes>, Vec<Option<Bytes>>) =
             page.entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
-        follow_pointers(store, keyspace, &keys, &mut rows, how, &|_, column| is_wanted(column)).await?;
+        follow_pointers(store, keyspace, &keys, &mut rows, read_mode, &|_, column| is_wanted(column)).await?;
         let entries = keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?))).collect();
         Ok(Page { entries, next: page.next })
     })

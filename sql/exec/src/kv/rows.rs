@@ -33,12 +33,12 @@ pub fn scan_stored<'f>(
     is_wanted: Wanted<'f>,
 ) -> BoxFuture<'f, Result<Page>> {
     Box::pin(async move {
-        let (keyspace, how) = (range.keyspace.clone(), range.how);
+        let (keyspace, read_mode) = (range.keyspace.clone(), range.read_mode);
         let page = store.scan(range).await?;
         if page.entries.len() >= YIELDING_ROWS {
             trandb_sql_types::budget::yield_now().await;
         }
-        load_page(store, &keyspace, page, how, is_wanted).await
+        load_page(store, &keyspace, page, read_mode, is_wanted).await
     })
 }
 

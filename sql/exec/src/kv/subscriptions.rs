@@ -19,7 +19,7 @@ pub const JOB_KIND: &str = "subscription";
 /// The first byte of a stored [`Progress`].
 const FORMAT: u8 = 1;
 
-const KEYS_AT_ONCE: usize = 1024;
+const KEYS_PER_REQUEST: usize = 1024;
 
 /// The range with the keys of all subscriptions.
 pub const PROGRESS_KEYS: Range<Bytes> =
@@ -177,7 +177,7 @@ pub fn start_positions<'f>(
         let tables: Vec<ObjectId> =
             subscription.tables.keys().copied().filter(|id| catalog.table(*id).is_some()).collect();
         let mut positions = StartPositions::new();
-        for tables in tables.chunks(KEYS_AT_ONCE) {
+        for tables in tables.chunks(KEYS_PER_REQUEST) {
             let keys: Vec<Bytes> = tables.iter().map(|table| copy_key(subscription.id, *table)).collect();
             for (table, value) in tables.iter().zip(read_committed(database, keys).await?) {
                 let copied = value.as_deref().map(<[u8; 8]>::try_from).transpose().map_err(corrupt)?;

@@ -26,7 +26,7 @@ use trandb_sql_catalog::store::{
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The number of keys per request.
-const KEYS_AT_ONCE: usize = 1024;
+const KEYS_PER_REQUEST: usize = 1024;
 
 /// The memory of a lock: in the session, in its holder and at its leader.
 const LOCK_BYTES: usize = 2 << 10;
@@ -119,7 +119,7 @@ impl State {
     async fn unlock(&mut self, keys: Lowered) {
         self.charge.iter_mut().for_each(|charge| charge.set(self.held.len() * LOCK_BYTES));
         if let Some(holder) = &mut self.holder {
-            for keys in keys.chunks(KEYS_AT_ONCE) {
+            for keys in keys.chunks(KEYS_PER_REQUEST) {
                 // It fails if the holder has ended, and then its locks are gone.
                 drop(holder.unlock(CATALOG, keys).await);
             }
@@ -220,7 +220,7 @@ pub(super) async fn are_held(store: &mut KvTransaction, locks: Vec<(Bytes, LockM
     let mut by_mode: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
     locks.into_iter().for_each(|(key, mode)| by_mode.entry(mode).or_default().push(key));
     for (mode, keys) in by_mode {
-        for keys in keys.chunks(KEYS_AT_ONCE) {
+        for keys in keys.chunks(KEYS_PER_REQUEST) {
             // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
             for _ in 0..2 {
                 match store.try_lock(&CATALOG.into(), keys, Lock::Any(mode), Duration::ZERO).await {

@@ -17,13 +17,13 @@ pub(super) fn row_checksum(keyspace: &str, key: &[u8]) -> u32 {
 }
 
 /// An entry of one of the session's lists, with the number of savepoints when it was made.
-type Noted<T> = (usize, Listed<T>);
+type SavepointEntry<T> = (usize, Listed<T>);
 
 pub struct TransactionLocks {
     /// Its acquisitions among the session's advisory locks, each with the number of savepoints at that time.
     advisory: LazyMap<(Numbers, AdvisoryMode), usize>,
     pub tables: HeldTables,
-    unchanged_rows: LazyMap<u32, Noted<u32>>,
+    unchanged_rows: LazyMap<u32, SavepointEntry<u32>>,
     savepoints: usize,
     session: Locks,
 }

@@ -12,7 +12,7 @@ use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::encoding::{KeyBuilder, has_pointers, wanted_pointers, without_values};
 use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, read_row};
 use trandb_sql_expr::eval::is_rejected;
 use trandb_sql_expr::plan::{Access, Direction, Expr, Kind, Scan};
 use trandb_sql_planner::optimize::{Optimizer, Options};
@@ -21,10 +21,10 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Comparison, Row, Value, as_in_column, without_blanks};
 
 /// Single keys that are requested together.
-pub(super) const KEYS_AT_ONCE: usize = 1024;
+pub(super) const KEYS_PER_REQUEST: usize = 1024;
 
 /// Key ranges that are requested together.
-pub(super) const RANGES_AT_ONCE: usize = 64;
+pub(super) const RANGES_PER_REQUEST: usize = 64;
 
 /// Keys and values of an index.
 pub(super) type Entries = Vec<(Bytes, Bytes)>;
@@ -41,13 +41,13 @@ pub(super) struct Matches<'p> {
 pub(super) async fn get(
     index: &Index,
     mut keys: Vec<Bytes>,
-    how: ReadMode,
+    read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<Bytes>>> {
     match keys.len() {
         0 => Ok(Vec::new()),
-        1 => Ok(vec![exec.store.get(&index.keyspace, keys.remove(0), how).await?]),
-        _ => exec.store.get_all(&index.keyspace, keys, how).await,
+        1 => Ok(vec![exec.store.get(&index.keyspace, keys.remove(0), read_mode).await?]),
+        _ => exec.store.get_all(&index.keyspace, keys, read_mode).await,
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn load_and_decode(
     scan: &Scan,
     keys: Vec<Bytes>,
     mut rows: Vec<Option<Bytes>>,
-    how: ReadMode,
+    read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<StoredRow>>> {
     // `EXPLAIN ANALYZE` counts the rows that the filter removes.
@@ -86,7 +86,7 @@ pub(super) async fn load_and_decode(
     }
 
     let is_wanted = |_, column| scan.loads(column);
-    load(&mut exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), how, &is_wanted).await?;
+    load(&mut exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), read_mode, &is_wanted).await?;
     collect_exact(
         keys.into_iter().zip(rows).map(|(key, row)| row.map(|row| decode(scan, key, row)).transpose()),
     )
@@ -97,7 +97,7 @@ pub(super) async fn rows_of(
     scan: &Scan,
     access: &Access,
     entries: Entries,
-    how: ReadMode,
+    read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<StoredRow>>> {
     let (table, index) = (&scan.table, access.index_of(&scan.table));
@@ -105,7 +105,7 @@ pub(super) async fn rows_of(
     if access.index.is_none() {
         if entries.iter().any(|(_, row)| has_pointers(row)) {
             let (keys, rows) = entries.into_iter().map(|(key, row)| (key, Some(row))).unzip();
-            return Box::pin(load_and_decode(scan, keys, rows, how, exec)).await;
+            return Box::pin(load_and_decode(scan, keys, rows, read_mode, exec)).await;
         }
         return collect_exact(entries.into_iter().map(|(key, value)| read(key, value).map(Some)));
     }
@@ -128,9 +128,9 @@ pub(super) async fn rows_of(
         }
     }
     let keys: Vec<Bytes> = collect_exact(keys)?;
-    let values = get(&table.rows, keys.clone(), how, exec).await?;
+    let values = get(&table.rows, keys.clone(), read_mode, exec).await?;
     if values.iter().flatten().any(|row| has_pointers(row)) {
-        return Box::pin(load_and_decode(scan, keys, values, how, exec)).await;
+        return Box::pin(load_and_decode(scan, keys, values, read_mode, exec)).await;
     }
     collect_exact(
         keys.into_iter().zip(values).map(|(key, value)| value.map(|value| read(key, value)).transpose()),
@@ -154,8 +154,8 @@ pub(super) async fn look_up_all<'p>(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Matches<'p>>> {
-    let (index, how) = (access.index_of(&scan.table), ReadMode::Snapshot);
-    let at_once = if access.is_whole_key(&scan.table) { KEYS_AT_ONCE } else { RANGES_AT_ONCE };
+    let (index, read_mode) = (access.index_of(&scan.table), ReadMode::Snapshot);
+    let at_once = if access.is_whole_key(&scan.table) { KEYS_PER_REQUEST } else { RANGES_PER_REQUEST };
     let (mut wanted, mut numbers): (Vec<Vec<usize>>, BTreeMap<Keys, usize>) = Default::default();
     for left in lefts.iter().take(at_once) {
         exec.count_scans(&scan.table, access, 1);
@@ -180,13 +180,13 @@ pub(super) async fn look_up_all<'p>(
         match keys {
             Keys::One(key) => points.push(key),
             Keys::Range(start, end) => {
-                ranges.push(Range { keyspace: index.keyspace.clone(), start, end, limit: page, how })
+                ranges.push(Range { keyspace: index.keyspace.clone(), start, end, limit: page, read_mode })
             }
         }
     }
     let (mut entries, mut owners, mut unread) = (Entries::new(), Vec::new(), vec![None; numbers.len()]);
     for ((key, value), number) in
-        points.iter().zip(get(index, points.clone(), how, exec).await?).zip(numbers.values())
+        points.iter().zip(get(index, points.clone(), read_mode, exec).await?).zip(numbers.values())
     {
         owners.extend(value.is_some().then_some(*number));
         entries.extend(value.map(|value| (key.clone(), value)));
@@ -203,7 +203,7 @@ pub(super) async fn look_up_all<'p>(
 
     let (filter, mut found, mut removed) = (Each::new(&scan.filter), vec![Vec::new(); numbers.len()], 0);
     exec.pause(entries.len()).await?;
-    for (row, number) in rows_of(scan, access, entries, how, exec).await?.into_iter().zip(owners) {
+    for (row, number) in rows_of(scan, access, entries, read_mode, exec).await?.into_iter().zip(owners) {
         match row {
             Some(row) if filter.hold(&row.values, outer, exec).await? => found[number].push(row.values),
             _ => removed += 1,
@@ -242,21 +242,21 @@ pub(crate) async fn find_unique(
     table: &Arc<Table>,
     index: &Index,
     values: &[Value],
-    how: ReadMode,
+    read_mode: ReadMode,
 ) -> Result<Option<StoredRow>> {
-    if !is_alone(table, index, values) {
+    if !must_be_unique(table, index, values) {
         return Ok(None);
     }
     let (mut key, _) = entry_key(table, index, values, &Bytes::new());
     if index.id != table.rows.id {
-        match exec.store.get(&index.keyspace, key, how).await? {
+        match exec.store.get(&index.keyspace, key, read_mode).await? {
             Some(row) => key = row,
             None => return Ok(None),
         }
     }
-    let mut rows = [exec.store.get(&table.rows.keyspace, key.clone(), how).await?];
+    let mut rows = [exec.store.get(&table.rows.keyspace, key.clone(), read_mode).await?];
     let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
-    load(&mut exec.store, &table.rows.keyspace, (keys, &mut rows[..]), how, &is_wanted).await?;
+    load(&mut exec.store, &table.rows.keyspace, (keys, &mut rows[..]), read_mode, &is_wanted).await?;
     let [value] = rows;
     value.map(|value| read_row(table, key, value)).transpose()
 }
@@ -318,7 +318,7 @@ pub(crate) async fn rows_with(
     };
     Optimizer::new(exec.environment, Options::default()).scan(&mut scan);
     let mut state = ScanState::new(&scan, Arc::from([]));
-    state.how = ReadMode::Current;
+    state.read_mode = ReadMode::Current;
     // New keys are locked first: a lock taken between two pages would move the time that they show.
     exec.store.flush_inserts().await?;
     let mut all = Vec::new();

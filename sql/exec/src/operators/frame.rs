@@ -190,7 +190,7 @@ impl<'p> Column<'p> {
             if let Members::Disk(pages) = &*members
                 && !pages.can_hold(start, again)
             {
-                return Err(exec.no_room_for("The frame of a window function"));
+                return Err(exec.too_large_for_memory("The frame of a window function"));
             }
             self.drop_sum(exec);
             let arg = self.call.args.first().map_or(Type::Unknown, |arg| arg.ty);

@@ -173,7 +173,7 @@ impl<'p> Groups<'p> {
                     }
                     let of_aggregates = 200 * grouping.aggregates.len() + 100;
                     let bytes = by.iter().map(Value::weight).sum::<usize>() + of_aggregates;
-                    let is_full = !spilled_rows.is_empty() || !exec.has_room(bytes);
+                    let is_full = !spilled_rows.is_empty() || !exec.fits_in_memory(bytes);
                     // With grouping sets a row belongs to several groups, so it is never spilled.
                     let may_wait = grouping.sets.is_none() && depth < DEPTH_MAX;
                     if is_full && may_wait && exec.may_keep(self.bytes) {

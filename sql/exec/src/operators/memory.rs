@@ -19,14 +19,14 @@ impl Exec<'_> {
     pub fn charge(&mut self, bytes: usize) -> Result<()> {
         self.memory += bytes;
         if self.memory > self.memory_max {
-            return Err(self.no_room_for("The statement's working set"));
+            return Err(self.too_large_for_memory("The statement's working set"));
         }
         self.charge.resize(self.memory + self.transit).map_err(out_of_memory)?;
         spend(bytes)
     }
 
     /// The error of something that is too large for the statement's memory.
-    pub(super) fn no_room_for(&self, what: &str) -> SqlError {
+    pub(super) fn too_large_for_memory(&self, what: &str) -> SqlError {
         let limit = self.memory_max >> 20;
         SqlError::new(state::OUT_OF_MEMORY, "out of memory")
             .detail(format!("{what} exceeds the memory limit of {limit} MiB per statement."))
@@ -69,7 +69,7 @@ impl Exec<'_> {
     }
 
     /// The work that may go into one batch. It keeps a batch of large rows small.
-    pub(super) fn batch_room(&self) -> Allowance {
+    pub(super) fn batch_allowance(&self) -> Allowance {
         Allowance::of(TURN.min(self.memory_max / 8).min(self.charge.spill_bytes() / 2))
     }
 }

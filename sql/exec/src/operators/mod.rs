@@ -75,7 +75,7 @@ use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, weight};
 
 /// The rows that a statement processes before it yields: less than a millisecond of work.
-const ROWS_AT_ONCE: usize = 4096;
+const ROWS_PER_BATCH: usize = 4096;
 
 /// The longest text that replaces the expression that computes it.
 const CONSTANT_BYTES_MAX: usize = 64 << 10;
@@ -205,7 +205,7 @@ impl<'a> Exec<'a> {
     }
 
     fn is_turn_over(&self) -> bool {
-        self.worked > ROWS_AT_ONCE || !self.turn.is_left()
+        self.worked > ROWS_PER_BATCH || !self.turn.is_left()
     }
 
     /// Counts processed rows. Periodically yields to other statements, and checks for cancellation.
@@ -288,7 +288,7 @@ impl<'a> Exec<'a> {
     async fn first(&mut self, plan: &Plan, outer: &Outer, count: usize) -> Result<Vec<Row>> {
         let mut running = Operator::new(plan, outer.clone());
         let mut all = Vec::new();
-        running.compute_no_more_than_asked();
+        running.evaluate_lazily();
         while all.len() < count
             && let Some(rows) = running.next(self).await?
         {

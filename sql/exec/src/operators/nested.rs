@@ -3,7 +3,7 @@
 use super::Exec;
 use crate::kv::SqlTransaction;
 use crate::locks::TransactionLocks;
-use crate::sequences::Given;
+use crate::sequences::SessionSequences;
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -89,7 +89,7 @@ pub trait Host: Send + Sync {
     ) -> BoxFuture<'a, Result<()>>;
 
     /// The values that the session has drawn from sequences.
-    fn given(&mut self) -> &mut Given;
+    fn sequence_values(&mut self) -> &mut SessionSequences;
 
     /// The statistics of the transaction.
     fn counts(&mut self) -> &mut Counts;
@@ -136,8 +136,8 @@ impl DerefMut for HostStore<'_> {
 }
 
 impl Exec<'_> {
-    pub(super) fn given(&mut self) -> &mut Given {
-        self.store.0.given()
+    pub(super) fn sequence_values(&mut self) -> &mut SessionSequences {
+        self.store.0.sequence_values()
     }
 
     pub(super) fn changes_schema(&self) -> bool {

@@ -117,7 +117,7 @@ impl<'p> Operator<'p> {
             Plan::Append { first, second } => State::Append(input(first), Some(second)),
             Plan::Limit { input: below, count, skip } => {
                 let mut input = input(below);
-                input.compute_no_more_than_asked();
+                input.evaluate_lazily();
                 State::Limit { input, plan: (count, skip), left: None }
             }
             Plan::Lock { input, tables, recheck, .. } => {
@@ -156,7 +156,7 @@ impl<'p> Operator<'p> {
     }
 
     /// Below a `LIMIT` or `EXISTS`: subqueries and functions with effects must not run for rows that are never requested.
-    pub(super) fn compute_no_more_than_asked(&mut self) {
+    pub(super) fn evaluate_lazily(&mut self) {
         self.evaluate_on_demand(|expr| expr.needs_database() || expr.has_effects());
     }
 

@@ -4,7 +4,7 @@
 //! them. A list that is much denser than the candidates is not read to its end: rechecking the rows is cheaper. So a rare token and a common
 //! one cost about as much as the rare one alone, without any statistics.
 
-use super::fetch::RANGES_AT_ONCE;
+use super::fetch::RANGES_PER_REQUEST;
 use super::keys::after;
 use super::{Exec, Outer};
 use bytes::Bytes;
@@ -195,7 +195,7 @@ impl Postings {
     }
 
     fn range(&self, start: Bytes, end: Option<Bytes>, limit: usize) -> Range {
-        Range { keyspace: self.keyspace.clone(), start, end, limit, how: ReadMode::Snapshot }
+        Range { keyspace: self.keyspace.clone(), start, end, limit, read_mode: ReadMode::Snapshot }
     }
 
     /// The entries of several tokens are not in row order, so they are all read and sorted. None if they exceed the budget.
@@ -253,7 +253,7 @@ impl Postings {
             }
         }
 
-        for (numbers, ranges) in numbers.chunks(RANGES_AT_ONCE).zip(ranges.chunks(RANGES_AT_ONCE)) {
+        for (numbers, ranges) in numbers.chunks(RANGES_PER_REQUEST).zip(ranges.chunks(RANGES_PER_REQUEST)) {
             let pages = match ranges {
                 [range] if self.lists.len() == 1 => vec![exec.store.scan(range.clone()).await?],
                 _ => exec.store.scan_all(ranges.to_vec()).await?,

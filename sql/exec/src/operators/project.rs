@@ -39,8 +39,8 @@ impl<'p> Project<'p> {
 
         let may_wait = self.exprs.iter().any(|expr| expr.needs_database() || expr.has_effects());
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
-        let (mut made, room) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_room());
-        while made.len() < BATCH && room.is_left() {
+        let (mut made, allowance) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_allowance());
+        while made.len() < BATCH && allowance.is_left() {
             if let Some(expanding) = &mut self.expanding {
                 match expanding.row()? {
                     Some(row) => made.push(row),
@@ -139,9 +139,9 @@ impl SideBySide {
 
     /// Returns the next batch, or `None` at the end.
     pub(super) fn next(&mut self, exec: &Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let (mut batch, room) = (Vec::new(), exec.batch_room());
+        let (mut batch, allowance) = (Vec::new(), exec.batch_allowance());
         while batch.len() < BATCH
-            && room.is_left()
+            && allowance.is_left()
             && let Some(row) = self.row()?
         {
             batch.push(row);

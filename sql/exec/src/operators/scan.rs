@@ -1,6 +1,6 @@
 //! Executes a scan: reads the keys of its access path page by page, fetches their rows and filters these.
 
-use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
+use super::fetch::{Entries, KEYS_PER_REQUEST, RANGES_PER_REQUEST, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_in_range, keys_of};
 use super::postings::Postings;
@@ -28,7 +28,7 @@ const PAGE_MAX: usize = 4096;
 const SHORT_RANGE_KEYS: usize = 1024;
 
 /// The pages of a long range that are read before the rest is pushed down to the partitions.
-const PAGES_HERE: usize = 3;
+const LOCAL_PAGES: usize = 3;
 
 /// The most row keys that a union or an intersection remembers. Beyond that, the scan's filter does the work.
 fn key_set_max(exec: &Exec<'_>) -> usize {
@@ -59,7 +59,7 @@ pub(crate) struct ScanState<'p> {
     pages: usize,
     /// The scan's filter with its constant parts evaluated, once there are many rows.
     filter: Option<Expr>,
-    pub(super) how: ReadMode,
+    pub(super) read_mode: ReadMode,
     /// Of a union: the keys of the rows returned so far.
     returned: Option<BTreeSet<Bytes>>,
     /// Of an intersection: the row keys of each other path.
@@ -84,7 +84,7 @@ impl<'p> ScanState<'p> {
             page_size: scan.first_page.map_or(PAGE_MIN, |rows| rows.clamp(1, PAGE_MAX)),
             pages: 0,
             filter: None,
-            how: ReadMode::Snapshot,
+            read_mode: ReadMode::Snapshot,
             returned: None,
             required: Vec::new(),
             sent: None,
@@ -116,7 +116,7 @@ impl<'p> ScanState<'p> {
 
     /// Offers the condition of a filter above. Once its subqueries have run, it can be pushed down with the rest of a long scan.
     pub(super) fn add_late_filter(&mut self, condition: &Expr, exec: &Exec<'_>) {
-        if self.pages == PAGES_HERE && is_long(self.scan) {
+        if self.pages == LOCAL_PAGES && is_long(self.scan) {
             self.late_filter = portable(condition, exec);
         }
     }
@@ -149,7 +149,7 @@ impl<'p> ScanState<'p> {
         let rows = table.statistics.as_ref().map_or(u64::MAX, |statistics| statistics.rows);
         if has_subquery
             && order.is_none()
-            && self.unread.len() > KEYS_AT_ONCE
+            && self.unread.len() > KEYS_PER_REQUEST
             && self.unread.len() as u64 > rows / 4
         {
             self.read_whole_table();
@@ -191,7 +191,7 @@ impl<'p> ScanState<'p> {
         let table = &self.scan.table;
         let keys = keys_of(table, access, &[], &self.outer, exec).await?;
         let mut path = Self {
-            how: self.how,
+            read_mode: self.read_mode,
             page_size: PAGE_MAX,
             ..Self::of_keys(self.scan, access, keys, self.outer.clone())
         };
@@ -211,7 +211,7 @@ impl<'p> ScanState<'p> {
     /// The next candidates of the searches. Those of an inverted index are entries whose values are row keys.
     async fn next_candidates(&mut self, exec: &mut Exec<'_>) -> Result<Option<(&'p Access, Entries)>> {
         while let Some((access, search)) = self.searches.last_mut() {
-            let count = self.page_size.min(KEYS_AT_ONCE);
+            let count = self.page_size.min(KEYS_PER_REQUEST);
             let entries = match search {
                 Search::Inverted(postings) => postings
                     .next(count, exec)
@@ -237,11 +237,11 @@ impl<'p> ScanState<'p> {
             return Box::pin(self.next_candidates(exec)).await;
         }
         let Some(&(access, ref first)) = self.unread.front() else { return Ok(None) };
-        let (index, how, limit) = (access.index_of(&self.scan.table), self.how, self.page_size);
+        let (index, read_mode, limit) = (access.index_of(&self.scan.table), self.read_mode, self.page_size);
         let is_point = matches!(first, Keys::One(_));
         let at_once = match is_point {
-            true => limit.clamp(PAGE_MIN, KEYS_AT_ONCE),
-            false if self.scan.order.is_none() && how == ReadMode::Snapshot => RANGES_AT_ONCE,
+            true => limit.clamp(PAGE_MIN, KEYS_PER_REQUEST),
+            false if self.scan.order.is_none() && read_mode == ReadMode::Snapshot => RANGES_PER_REQUEST,
             false => 1,
         };
         let is_alike = |(other, keys): &&(&Access, Keys)| {
@@ -257,12 +257,12 @@ impl<'p> ScanState<'p> {
             match keys {
                 Keys::One(key) => points.push(key),
                 Keys::Range(start, end) => {
-                    ranges.push(Range { keyspace: index.keyspace.clone(), start, end, limit, how })
+                    ranges.push(Range { keyspace: index.keyspace.clone(), start, end, limit, read_mode })
                 }
             }
         }
         if is_point {
-            let values = get(index, points.clone(), how, exec).await?;
+            let values = get(index, points.clone(), read_mode, exec).await?;
             let entries = points.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
             return Ok(Some((access, entries.collect())));
         }
@@ -341,13 +341,13 @@ impl<'p> ScanState<'p> {
                 });
             }
             let mut rows = Vec::with_capacity(entries.len());
-            rows.extend(rows_of(self.scan, access, entries, self.how, exec).await?.into_iter().flatten());
+            rows.extend(rows_of(self.scan, access, entries, self.read_mode, exec).await?.into_iter().flatten());
             self.remove_returned(access, &mut rows, key_set_max(exec));
             let count = rows.len();
             exec.pause(count).await?;
             let found = self.filter(rows, exec).await?;
             exec.note(place_of(self.scan), |scan| scan.left_out += (count - found.len()) as u64);
-            if !found.is_empty() || self.pages == PAGES_HERE {
+            if !found.is_empty() || self.pages == LOCAL_PAGES {
                 return Ok(Some(found));
             }
         }
@@ -377,7 +377,7 @@ impl<'p> ScanState<'p> {
     /// Pushes the rest of a long range down to the partitions.
     async fn push_down(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Some((access, Keys::Range(start, end))) = self.unread.front() else { return Ok(()) };
-        if self.how != ReadMode::Snapshot
+        if self.read_mode != ReadMode::Snapshot
             || self.unread.len() > 1
             || !std::ptr::eq(*access, &self.scan.access)
         {
@@ -413,7 +413,7 @@ impl<'p> ScanState<'p> {
 
     /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        if self.pages == PAGES_HERE {
+        if self.pages == LOCAL_PAGES {
             self.pages += 1;
             Box::pin(self.push_down(exec)).await?;
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::{Either, select};
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_expr::pushdown::{Answers, Count, Found, Fragment, PackedPage, Run, Step};
+use trandb_sql_expr::pushdown::{FragmentResults, Count, Found, Fragment, PackedPage, Run, Step};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -41,7 +41,7 @@ pub(super) struct Sent<'p> {
 }
 
 enum Source {
-    Leaders(Box<dyn Answers>),
+    Leaders(Box<dyn FragmentResults>),
     /// With the part of the range that is still to be read.
     Here(Box<Run>, Option<Range>),
 }
@@ -96,9 +96,9 @@ impl<'p> Sent<'p> {
             start,
             end,
             limit: if is_short { SHORT_RANGE_KEYS } else { PAGE },
-            how: ReadMode::Snapshot,
+            read_mode: ReadMode::Snapshot,
         };
-        let answers = if is_short { None } else { exec.store.send(range.clone(), fragment.clone()).await? };
+        let answers = if is_short { None } else { exec.store.push_down(range.clone(), fragment.clone()).await? };
         exec.note(place_of(scan), |scan| {
             scan.is_colocated |= fragment.joined_keyspace().is_some() && answers.is_some();
             scan.hash_joins = fragment.steps.iter().filter(|step| matches!(step, Step::HashJoin(_))).count();
@@ -143,7 +143,7 @@ impl<'p> Sent<'p> {
     }
 }
 
-async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Option<Found>> {
+async fn receive(answers: &mut dyn FragmentResults, exec: &mut Exec<'_>) -> Result<Option<Found>> {
     loop {
         let database = exec.database.clone();
         let wait = Box::pin(async move { database.sleep(WAIT_MICROS).await });

@@ -26,8 +26,8 @@ impl<'p> Set<'p> {
 
     /// Returns the next batch, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let (mut batch, room) = (Vec::new(), exec.batch_room());
-        while batch.len() < BATCH && (batch.is_empty() || room.is_left()) {
+        let (mut batch, allowance) = (Vec::new(), exec.batch_allowance());
+        while batch.len() < BATCH && (batch.is_empty() || allowance.is_left()) {
             let (row, times) = match self.rest.take() {
                 Some(rest) => rest,
                 None => match self.rows.next() {

@@ -73,9 +73,9 @@ async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Opti
     } else {
         decode(scan, key, value)?.values
     };
-    let is_met = match &scan.filter {
+    let condition_holds = match &scan.filter {
         Some(filter) => exec.compute(filter, &row, outer).await?.is_true(),
         None => true,
     };
-    Ok(is_met.then_some(row))
+    Ok(condition_holds.then_some(row))
 }

@@ -85,9 +85,9 @@ impl<'p> Merge<'p> {
 
     /// Returns the next batch, or `None` at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let (mut batch, room) = (Vec::with_capacity(BATCH), exec.batch_room());
+        let (mut batch, allowance) = (Vec::with_capacity(BATCH), exec.batch_allowance());
         while batch.len() < BATCH
-            && room.is_left()
+            && allowance.is_left()
             && let Some(mut row) = self.pop(exec).await?
         {
             batch.push(row.split_off(self.keys.len()));
@@ -174,7 +174,7 @@ pub(super) async fn sort<'p>(
             }
             let more = weight(std::slice::from_ref(&row))
                 + computed_weight(keys.iter().map(|key| &key.expr), &values);
-            if !exec.has_room(more) && exec.may_keep(bytes) {
+            if !exec.fits_in_memory(more) && exec.may_keep(bytes) {
                 runs.push(keep_run(keys, &mut all, exec).await?);
                 exec.release(std::mem::take(&mut bytes));
             }

@@ -84,7 +84,7 @@ impl Gathering {
         weight: usize,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        let is_full = self.kept.is_none() && !exec.has_room(weight);
+        let is_full = self.kept.is_none() && !exec.fits_in_memory(weight);
         if is_full && exec.may_keep(self.bytes + weight) {
             let kept = self.kept.insert(Kept::default());
             for row in self.rows.drain(..) {
@@ -128,7 +128,7 @@ pub(super) enum Shared {
 
 impl Exec<'_> {
     /// Whether this many more spillable bytes should stay in memory.
-    pub(super) fn has_room(&self, bytes: usize) -> bool {
+    pub(super) fn fits_in_memory(&self, bytes: usize) -> bool {
         self.memory + bytes <= self.spill_bytes()
     }
 

@@ -98,7 +98,7 @@ impl Exec<'_> {
                 let Value::Float(seconds) = self.compute(&args[0], row, outer).await? else {
                     return Ok(Value::Null);
                 };
-                self.given().expire_reserves();
+                self.sequence_values().expire_reserves();
                 let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;
                 while left > 0 {
                     self.check()?;
@@ -119,7 +119,7 @@ impl Exec<'_> {
             }
             SubplanKind::Lock { function, args } => {
                 let args = self.compute_all(args, row, outer).await?;
-                self.given().expire_reserves();
+                self.sequence_values().expire_reserves();
                 Box::pin(self.lock_function(*function, &args)).await?
             }
         })
@@ -197,7 +197,7 @@ impl Exec<'_> {
     async fn sequence(&mut self, function: SequenceFunction, args: &[Value]) -> Result<Value> {
         if function == SequenceFunction::Last {
             let catalog = &self.environment.catalog;
-            let id = Value::Int(self.given().last_sequence(catalog)?.into());
+            let id = Value::Int(self.sequence_values().last_sequence(catalog)?.into());
             return Box::pin(self.sequence(SequenceFunction::Current, &[id])).await;
         }
         if function != SequenceFunction::Current
@@ -218,25 +218,25 @@ impl Exec<'_> {
         self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
         match function {
             SequenceFunction::Next | SequenceFunction::Default => {
-                let (given, catalog) = (self.store.0.given(), &self.environment.catalog);
+                let (sequence_values, catalog) = (self.store.0.sequence_values(), &self.environment.catalog);
                 let number = self
                     .sequences
-                    .draw(&sequence, self.defaults_left, given, catalog, &*self.database)
+                    .draw(&sequence, self.defaults_left, sequence_values, catalog, &*self.database)
                     .await?;
-                self.given().drew(id, number);
+                self.sequence_values().record_nextval(id, number);
                 Ok(Value::Int(number))
             }
-            SequenceFunction::Current => self.given().current(&sequence).map(Value::Int),
+            SequenceFunction::Current => self.sequence_values().current(&sequence).map(Value::Int),
             SequenceFunction::Set => {
                 let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
                 self.store.0.require_own_session()?;
                 self.locks.require_held(&*self.database).await?;
-                self.given().discard_spares();
-                self.given().discard_reserves();
+                self.sequence_values().discard_spares();
+                self.sequence_values().discard_reserves();
                 let is_called = args.get(2).is_none_or(Value::is_true);
                 self.sequences.set(&sequence, *number, is_called, &*self.database).await?;
                 if is_called {
-                    self.given().gave(id, *number);
+                    self.sequence_values().record_value(id, *number);
                 }
                 Ok(Value::Int(*number))
             }

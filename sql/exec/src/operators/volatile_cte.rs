@@ -80,12 +80,12 @@ impl VolatileCte {
         };
 
         let bytes = weight(&rows);
-        if !exec.has_room(self.recent_bytes + bytes) && exec.may_keep(self.recent_bytes + bytes) {
+        if !exec.fits_in_memory(self.recent_bytes + bytes) && exec.may_keep(self.recent_bytes + bytes) {
             self.spill(exec).await?;
         }
         self.recent_bytes += bytes;
         if self.recent_bytes > exec.memory_max {
-            return Err(exec.no_room_for("A WITH query"));
+            return Err(exec.too_large_for_memory("A WITH query"));
         }
         self.recent.append(&mut rows);
         self.charge.resize(self.recent_bytes).map_err(out_of_memory)

@@ -110,8 +110,8 @@ impl<'p> Windows<'p> {
                 return Ok(Some(rows));
             }
             // Small partitions share a batch.
-            let (mut rows, mut bytes, room) = (Vec::new(), 0, exec.batch_room());
-            while rows.len() < BATCH && (rows.is_empty() || room.is_left()) {
+            let (mut rows, mut bytes, allowance) = (Vec::new(), 0, exec.batch_allowance());
+            while rows.len() < BATCH && (rows.is_empty() || allowance.is_left()) {
                 if self.open.is_none() {
                     self.open = self.gather(exec).await?;
                 }

@@ -13,7 +13,7 @@ const DRAWN_MAX: usize = 4096;
 
 /// The values that one session has most recently drawn.
 #[derive(Debug, Default)]
-pub struct Given {
+pub struct SessionSequences {
     by_sequence: BTreeMap<ObjectId, i64>,
     last: Option<ObjectId>,
     /// The values that a forwarded statement has drawn. None in the client's own session.
@@ -28,29 +28,29 @@ pub struct Given {
     pub has_used_other_nodes: bool,
 }
 
-impl Given {
+impl SessionSequences {
     /// The state for a forwarded statement, from that of its session.
     pub fn of_origin(values: &[(ObjectId, i64)]) -> Self {
-        let mut given = Self { drawn: Some(Vec::new()), has_used_other_nodes: true, ..Self::default() };
-        values.iter().for_each(|&(id, number)| given.gave(id, number));
-        given
+        let mut restored = Self { drawn: Some(Vec::new()), has_used_other_nodes: true, ..Self::default() };
+        values.iter().for_each(|&(id, number)| restored.record_value(id, number));
+        restored
     }
 
     /// Records a value that a sequence has returned.
-    pub fn gave(&mut self, id: ObjectId, number: i64) {
+    pub fn record_value(&mut self, id: ObjectId, number: i64) {
         self.by_sequence.insert(id, number);
         self.last = Some(id);
     }
 
     /// The same for `nextval`.
-    pub(crate) fn drew(&mut self, id: ObjectId, number: i64) {
-        self.gave(id, number);
+    pub(crate) fn record_nextval(&mut self, id: ObjectId, number: i64) {
+        self.record_value(id, number);
         if let Some(drawn) = self.drawn.as_mut().filter(|drawn| drawn.len() < DRAWN_MAX) {
             drawn.push((id, number));
         }
     }
 
-    /// The values that [`Self::gave`] needs to turn an earlier result of this function into the present state.
+    /// The values that [`Self::record_value`] needs to turn an earlier result of this function into the present state.
     pub fn changes_since(&self, earlier: &[(ObjectId, i64)]) -> Vec<(ObjectId, i64)> {
         let entries = self.by_sequence.iter().map(|(&id, &number)| (id, number));
         let mut changes: Vec<_> =

@@ -17,7 +17,7 @@ mod order;
 mod remote;
 mod reserve;
 
-pub use given::Given;
+pub use given::SessionSequences;
 pub(crate) use order::Order;
 
 use crate::kv::{CatalogEpoch, Database, GuardedAdd};
@@ -28,7 +28,7 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, select};
 use numbers::{length, number_at, value_before, within};
 use order::Orders;
-use remote::{Request, Response, ask_leader};
+use remote::{Request, Response, request_from_leader};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -133,22 +133,22 @@ impl Sequences {
         &self,
         sequence: &Arc<Sequence>,
         expected: usize,
-        given: &mut Given,
+        session_values: &mut SessionSequences,
         catalog: &Catalog,
         database: &dyn Database,
     ) -> Result<i64> {
-        if let Some(spare) = given.take_spare(sequence.id, catalog.version) {
+        if let Some(spare) = session_values.take_spare(sequence.id, catalog.version) {
             return Ok(spare);
         }
-        let position = if let Some(position) = given.take_reserved(sequence) {
+        let position = if let Some(position) = session_values.take_reserved(sequence) {
             position
         } else if may_be_strict(sequence) && self.orders.of(catalog, database).involves_other_nodes() {
-            given.has_used_other_nodes = true;
-            let reserve = given.reserve(sequence);
+            session_values.has_used_other_nodes = true;
+            let reserve = session_values.reserve(sequence);
             let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
             reserve.refill(Box::pin(self.grant(sequence, unused, count, database)).await?)
         } else {
-            if let Some(last) = given.last_of(sequence.id).filter(|_| given.has_used_other_nodes) {
+            if let Some(last) = session_values.last_of(sequence.id).filter(|_| session_values.has_used_other_nodes) {
                 self.skip_past(sequence, last);
             }
             return self.next(sequence, expected, database).await;
@@ -159,10 +159,10 @@ impl Sequences {
     /// Gives back the values that a session's statement has taken and not used. None if there are none.
     pub fn end_statement<'f>(
         &'f self,
-        given: &mut Given,
+        session_values: &mut SessionSequences,
         database: &'f dyn Database,
     ) -> Option<BoxFuture<'f, ()>> {
-        let unused = given.take_unused();
+        let unused = session_values.take_unused();
         if unused.is_empty() {
             return None;
         }
@@ -301,7 +301,7 @@ impl Sequences {
             !is_idle || cache.has_values()
         });
         for sequence in idle {
-            self.release_here(sequence, database).await?;
+            self.release_locally(sequence, database).await?;
         }
         Ok(())
     }
@@ -314,7 +314,7 @@ impl Sequences {
         let cached: Vec<ObjectId> = self.caches().keys().copied().collect();
         for id in cached {
             if let Some(sequence) = catalog.sequence(id) {
-                self.release_here(sequence, database).await?;
+                self.release_locally(sequence, database).await?;
             }
         }
         Ok(())
@@ -325,12 +325,12 @@ impl Sequences {
     /// # Errors
     /// Database errors.
     pub async fn release(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
-        ask_leader(sequence, Request::Release, database).await;
-        self.release_here(sequence, database).await
+        request_from_leader(sequence, Request::Release, database).await;
+        self.release_locally(sequence, database).await
     }
 
     /// Moves the counter back to this node's first unused value, unless another node has allocated later ones.
-    async fn release_here(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
+    async fn release_locally(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
         self.follow_counters(database);
         self.settle(sequence).await;
         if self.with_cache(sequence, |cache| cache.tail()).is_none() {
@@ -403,14 +403,14 @@ impl Sequences {
     pub async fn position(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
         if self.with_cache(sequence, |cache| cache.has_values().then_some(())).is_none()
             && let Some(Response::Position(position)) =
-                ask_leader(sequence, Request::Position, database).await
+                request_from_leader(sequence, Request::Position, database).await
         {
             return Ok(position);
         }
-        self.position_here(sequence, database).await
+        self.local_position(sequence, database).await
     }
 
-    async fn position_here(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
+    async fn local_position(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
         self.follow_counters(database);
         self.settle(sequence).await;
         let counter = database.number(counter_key(sequence)).await?;

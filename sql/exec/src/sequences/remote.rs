@@ -45,7 +45,7 @@ fn encode(value: &impl Serialize) -> Bytes {
 }
 
 /// Sends a request to the leader of the counter. None if that is this node, or if it fails.
-pub(super) async fn ask_leader(
+pub(super) async fn request_from_leader(
     sequence: &Sequence,
     request: Request,
     database: &dyn Database,
@@ -53,14 +53,14 @@ pub(super) async fn ask_leader(
     if !may_be_strict(sequence) || !database.has_feature(Feature::OrderedSequences) {
         return None;
     }
-    let sent = database.ask_counter_leader(&counter_key(sequence), &|| {
+    let sent = database.call_counter_leader(&counter_key(sequence), &|| {
         encode(&Call { sequence: Cow::Borrowed(sequence), request })
     })?;
     rmp_serde::from_slice(&sent.await?).ok()
 }
 
 impl Sequences {
-    /// Serves a request that another node has sent with [`ask_counter_leader`](crate::kv::Counters::ask_counter_leader).
+    /// Serves a request that another node has sent with [`call_counter_leader`](crate::kv::Counters::call_counter_leader).
     ///
     /// # Errors
     /// Database errors.
@@ -71,14 +71,14 @@ impl Sequences {
             })?;
             Ok(encode(&match request {
                 Request::Draw { unused, count } => {
-                    Response::Granted(self.grant_here(&sequence, unused, count, database).await?)
+                    Response::Granted(self.grant_locally(&sequence, unused, count, database).await?)
                 }
                 Request::GiveBack(unused) => {
-                    self.give_back_here(&sequence, unused);
+                    self.give_back_locally(&sequence, unused);
                     Response::Done
                 }
-                Request::Position => Response::Position(self.position_here(&sequence, database).await?),
-                Request::Release => self.release_here(&sequence, database).await.map(|()| Response::Done)?,
+                Request::Position => Response::Position(self.local_position(&sequence, database).await?),
+                Request::Release => self.release_locally(&sequence, database).await.map(|()| Response::Done)?,
             }))
         })
     }
@@ -91,31 +91,31 @@ impl Sequences {
         count: usize,
         database: &dyn Database,
     ) -> Result<Grant> {
-        match ask_leader(sequence, Request::Draw { unused, count }, database).await {
+        match request_from_leader(sequence, Request::Draw { unused, count }, database).await {
             Some(Response::Granted(grant)) => Ok(grant),
-            _ => self.grant_here(sequence, unused, count, database).await,
+            _ => self.grant_locally(sequence, unused, count, database).await,
         }
     }
 
-    async fn grant_here(
+    async fn grant_locally(
         &self,
         sequence: &Sequence,
         unused: Option<Grant>,
         count: usize,
         database: &dyn Database,
     ) -> Result<Grant> {
-        unused.into_iter().for_each(|unused| self.give_back_here(sequence, unused));
+        unused.into_iter().for_each(|unused| self.give_back_locally(sequence, unused));
         self.take(sequence, Draw { wanted: count, is_strict: true, ..Draw::default() }, database).await
     }
 
     /// Gives back the rest of a grant. If that fails, it leaves a gap.
     pub(super) async fn give_back(&self, sequence: &Sequence, unused: Grant, database: &dyn Database) {
-        if ask_leader(sequence, Request::GiveBack(unused), database).await.is_none() {
-            self.give_back_here(sequence, unused);
+        if request_from_leader(sequence, Request::GiveBack(unused), database).await.is_none() {
+            self.give_back_locally(sequence, unused);
         }
     }
 
-    fn give_back_here(&self, sequence: &Sequence, unused: Grant) {
+    fn give_back_locally(&self, sequence: &Sequence, unused: Grant) {
         self.with_cache(sequence, |cache| {
             cache.give_back(unused);
             Some(())

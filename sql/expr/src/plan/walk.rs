@@ -18,7 +18,7 @@ fn reads(expr: &Expr) -> Option<usize> {
     let mut reads = Some(0);
     expr.any(&mut |part| {
         if part.waits() {
-            reads = part.subplan().and_then(Plan::once).map(|_| 2);
+            reads = part.subplan().and_then(Plan::read_scope).map(|_| 2);
         }
         reads.is_none()
     });
@@ -169,7 +169,7 @@ impl Plan {
     }
 
     /// Its read scope, if it can run without a transaction. `None` if it takes locks, or cannot be analyzed.
-    pub fn once(&self) -> Option<ReadScope> {
+    pub fn read_scope(&self) -> Option<ReadScope> {
         let own = match self {
             Self::Lock { .. } | Self::Change(_) => return None,
             Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()) => return None,
@@ -187,7 +187,7 @@ impl Plan {
         };
         let (exprs, plans) = self.parts();
         let below = plans.into_iter().map(|(plan, _)| {
-            plan.once().map(|once| match once {
+            plan.read_scope().map(|read_scope| match read_scope {
                 ReadScope::Nothing => 0,
                 ReadScope::Key => 1,
                 ReadScope::More => 2,

@@ -31,7 +31,7 @@ impl Incomplete {
             has_pointers(row)
                 && !wanted_pointers(row, &|column| reader.reads(column)).is_ok_and(|met| met.is_empty())
         };
-        if !reader.may_meet_pointers() || !page.entries().any(|(_, row)| meets_pointer(row)) {
+        if !reader.may_decode_pointers() || !page.entries().any(|(_, row)| meets_pointer(row)) {
             return Ok(None);
         }
 

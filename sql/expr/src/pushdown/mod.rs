@@ -84,7 +84,7 @@ pub struct Found {
 }
 
 /// The results of a fragment, from all partitions.
-pub trait Answers: Send + Sync {
+pub trait FragmentResults: Send + Sync {
     /// Returns the next batch, or `None` at the end.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>>;
 }

@@ -98,11 +98,11 @@ impl Run {
             let start = first.map_or(&scanned.start[..], |first| first.min(&scanned.start[..]));
             let (start, end) =
                 (Bytes::copy_from_slice(start), page.next.clone().or_else(|| scanned.end.clone()));
-            return Some(Range { keyspace, start, end, limit, how: ReadMode::Snapshot });
+            return Some(Range { keyspace, start, end, limit, read_mode: ReadMode::Snapshot });
         }
         let ((first, _), (last, _)) = (page.entries().next()?, page.entries().next_back()?);
         let (start, end) = (Bytes::copy_from_slice(parent_key(first)), [parent_key(last), &[0]].concat());
-        Some(Range { keyspace, start, end: Some(end.into()), limit, how: ReadMode::Snapshot })
+        Some(Range { keyspace, start, end: Some(end.into()), limit, read_mode: ReadMode::Snapshot })
     }
 
     /// Consumes as much of a page as one turn and the page of parents allow. Returns the result rows that are ready, and the key from

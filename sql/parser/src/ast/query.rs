@@ -81,7 +81,7 @@ pub struct Cte {
     /// `MATERIALIZED` or `NOT MATERIALIZED`.
     pub is_materialized: Option<bool>,
     /// Its body reads a relation with its own name.
-    pub names_itself: bool,
+    pub is_self_referencing: bool,
     /// The unqualified names of the relations that its body reads. It is empty without `RECURSIVE`.
     pub references: Vec<String>,
     pub body: CteBody,

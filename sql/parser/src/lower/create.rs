@@ -217,7 +217,7 @@ fn recursive_view(name: &Ident, columns: &[Ident], query: Box<Query>, references
     let cte = Cte {
         alias,
         is_materialized: None,
-        names_itself: references.contains(&name.name),
+        is_self_referencing: references.contains(&name.name),
         references,
         body: CteBody::Query(query),
         search: None,

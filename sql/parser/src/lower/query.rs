@@ -221,13 +221,13 @@ impl Lowering<'_> {
             }
         }
         let references = if is_recursive { references(node) } else { Vec::new() };
-        let names_itself = matches!(body, Some(CteBody::Query(_)))
+        let is_self_referencing = matches!(body, Some(CteBody::Query(_)))
             && references.iter().any(|name| name == crate::truncated(&alias.name.name));
         Ok(Cte {
             alias,
             references,
             is_materialized,
-            names_itself,
+            is_self_referencing,
             body: node.required(body)?,
             search,
             cycle,

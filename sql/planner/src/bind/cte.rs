@@ -34,7 +34,7 @@ impl Binder<'_> {
     fn cte(&self, cte: &ast::Cte, scope: &Scope<'_>) -> Result<Query> {
         let mut query = match &cte.body {
             CteBody::Query(query)
-                if cte.names_itself
+                if cte.is_self_referencing
                     && let Some(bound) = self.recursive(cte, query, scope)? =>
             {
                 return Ok(bound);

@@ -16,7 +16,7 @@ use trandb_sql_types::value::Value;
 
 /// The rules by which the current text is being bound.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Reading {
+pub(super) enum BindingRules {
     /// Binding has not begun.
     #[default]
     None,
@@ -78,37 +78,37 @@ fn replace_last_operand(expr: &mut ast::Expr, new: ast::Expr) {
 impl Binder<'_> {
     /// Binds a whole text, or a part of the one that is being bound.
     pub(super) fn or_as_release<T>(&self, bind: impl Fn() -> Result<T>) -> Result<T> {
-        if self.reading.get() != Reading::None {
+        if self.reading.get() != BindingRules::None {
             return bind();
         }
         let (params, named) = (self.params.borrow().clone(), self.named.borrow().clone());
-        self.reading.set(Reading::Postgres);
+        self.reading.set(BindingRules::Postgres);
         let mut result = bind();
 
         let is_misfit = result.as_ref().is_err_and(|error| {
             error.state() != state::INSUFFICIENT_PRIVILEGE
                 && matches!(error.state().get(..2), Some("0A" | "22" | "42"))
         });
-        if is_misfit && self.reading.get() == Reading::PostgresFirst {
+        if is_misfit && self.reading.get() == BindingRules::PostgresFirst {
             self.params.replace(params);
             self.named.replace(named);
-            self.reading.set(Reading::Release);
+            self.reading.set(BindingRules::Release);
             let second = bind();
             // A missing privilege is a matter of the user, and not of the reading.
             if !second.as_ref().is_err_and(|error| error.state() != state::INSUFFICIENT_PRIVILEGE) {
                 result = second;
             }
         }
-        self.reading.set(Reading::None);
+        self.reading.set(BindingRules::None);
         result
     }
 
     /// Notes a form that the release read differently. Returns whether it has its old meaning now.
     pub(super) fn reads_as_release(&self) -> bool {
-        if self.reading.get() == Reading::Postgres {
-            self.reading.set(Reading::PostgresFirst);
+        if self.reading.get() == BindingRules::Postgres {
+            self.reading.set(BindingRules::PostgresFirst);
         }
-        self.reading.get() == Reading::Release
+        self.reading.get() == BindingRules::Release
     }
 
     /// Binds an expression in its old meaning. Returns None where PostgreSQL's rules apply.

@@ -131,7 +131,7 @@ pub struct Binder<'a> {
     is_stored: Cell<bool>,
     /// The whole text is a stored definition, whose values must be the same in all sessions.
     ignores_output_style: bool,
-    reading: Cell<legacy::Reading>,
+    reading: Cell<legacy::BindingRules>,
     /// The statement reads a view with the positions of replication slots.
     reads_slots: Cell<bool>,
     row_markers: Cell<row_markers::RowMarkers>,

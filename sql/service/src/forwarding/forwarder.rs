@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use trandb_backend::{Backend, ForwardedStatement, Leader};
 use trandb_sql::kv::translated;
 use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
-use trandb_sql::session::{Answer, Prepared, Receiver, Session};
+use trandb_sql::session::{StatementResult, Prepared, Receiver, Session};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
@@ -63,13 +63,13 @@ impl Forwarder {
         &mut self,
         session: &mut Session,
         (prepared, params): (&Prepared, &[Value]),
-        is_alone: bool,
+        is_only_statement: bool,
         until: Option<Instant>,
         receiver: Option<&mut dyn Receiver>,
-    ) -> Option<Result<Answer>> {
+    ) -> Option<Result<StatementResult>> {
         let mut forwarded = None;
         if !std::mem::take(&mut self.is_handed_back)
-            && is_alone
+            && is_only_statement
             && let Some(leader) = self.leader(session, prepared)
             && let Some(candidate) = session.forwarding_candidate(prepared).await
         {
@@ -78,7 +78,7 @@ impl Forwarder {
         let result = match forwarded {
             Some(result) => result,
             None if self.is_handed_back => return None,
-            None => session.execute(prepared, params, is_alone, receiver).await,
+            None => session.execute(prepared, params, is_only_statement, receiver).await,
         };
         session.end_forwarding();
         Some(result)
@@ -131,7 +131,7 @@ impl Forwarder {
         mut candidate: Candidate,
         leader: Leader,
         until: Option<Instant>,
-    ) -> Option<Result<Answer>> {
+    ) -> Option<Result<StatementResult>> {
         let identity = Some(self.identity(session)).filter(|identity| identity.len() <= REQUEST_BYTES_MAX)?;
         for _ in 0..ATTEMPTS_MAX {
             if session.is_cancelled.load(std::sync::atomic::Ordering::Relaxed) {

@@ -40,7 +40,7 @@ struct Request {
 }
 
 /// The entries and the continuation of the first ranges.
-type Answer = Vec<(Vec<(Bytes, Bytes)>, Option<Bytes>)>;
+type ScannedRanges = Vec<(Vec<(Bytes, Bytes)>, Option<Bytes>)>;
 
 fn request_of(range: &Range, at: Timestamp) -> ScanRequest {
     ScanRequest { at: Some(at), ..scan_of(range.clone()) }
@@ -88,7 +88,7 @@ async fn read_from(
             rest.iter_mut().for_each(|range| range.limit = 1);
         }
         let found = match leader {
-            Some(node) => ask(source, node, rest, at).await.unwrap_or_else(|error| {
+            Some(node) => scan_remote(source, node, rest, at).await.unwrap_or_else(|error| {
                 tracing::debug!(target: LOG_TARGET, %node, %error, "a node did not read a batch of ranges");
                 Vec::new()
             }),
@@ -108,16 +108,16 @@ async fn read_from(
 
 async fn scan(source: &Source, scan: ScanRequest) -> Result<Page, Error> {
     source
-        .ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context))
+        .with_retries(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context))
         .await
         .map(|page| page_of(page, false))
 }
 
 /// Requests the first of these ranges from a node.
-async fn ask(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> Result<Vec<Page>, Error> {
+async fn scan_remote(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> Result<Vec<Page>, Error> {
     let context = source.user.context(REQUEST_MAX);
     if node == source.backend.node() {
-        return read_here(&*source.backend, ranges, at, context).await;
+        return read_locally(&*source.backend, ranges, at, context).await;
     }
     let (mut request, mut bytes) = (Request { at, ranges: Vec::new() }, 0);
     for Range { keyspace, start, end, limit, .. } in ranges {
@@ -131,7 +131,7 @@ async fn ask(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> 
         .backend
         .fragment(node, [MARKER, &wire::generic::encode(&request)].concat().into(), context)
         .await?;
-    let answer: Answer = wire::generic::decode(&answer)?;
+    let answer: ScannedRanges = wire::generic::decode(&answer)?;
     Ok(answer.into_iter().map(|(entries, next)| Page { entries, next }).collect())
 }
 
@@ -148,15 +148,15 @@ pub(super) async fn serve(
         start,
         end,
         limit,
-        how: ReadMode::Snapshot,
+        read_mode: ReadMode::Snapshot,
     };
-    let pages = read_here(backend, &Vec::from_iter(ranges.into_iter().map(range)), at, context).await?;
-    let answer: Answer = pages.into_iter().map(|page| (page.entries, page.next)).collect();
+    let pages = read_locally(backend, &Vec::from_iter(ranges.into_iter().map(range)), at, context).await?;
+    let answer: ScannedRanges = pages.into_iter().map(|page| (page.entries, page.next)).collect();
     metrics::counter!("trandb_sql_errands_total").increment(1);
     Ok(wire::generic::encode(&answer).into())
 }
 
-async fn read_here(
+async fn read_locally(
     backend: &dyn Backend,
     ranges: &[Range],
     at: Timestamp,

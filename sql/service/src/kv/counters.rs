@@ -35,7 +35,7 @@ impl Source {
             let Some(sum) = add.sum(before, self.number(add.guard.0.clone()).await?) else { break };
 
             let (value, condition) = (Some(sum.to_string().into()), Condition::Version(found.version));
-            let write = self.one(CATALOG, add.key.clone(), value, condition)?;
+            let write = self.single_write(CATALOG, add.key.clone(), value, condition)?;
             if let WriteOutcome::Done { .. } = self.write_autocommit(write).await? {
                 return Ok(Some(sum));
             }
@@ -70,7 +70,7 @@ impl Counters for Source {
         Box::pin(async move { task.await.ok()?.ok()?.ok()? })
     }
 
-    fn ask_counter_leader(
+    fn call_counter_leader(
         &self,
         key: &Bytes,
         request: &dyn Fn() -> Bytes,

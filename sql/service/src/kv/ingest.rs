@@ -66,7 +66,7 @@ impl Source {
     ) -> Result<Page> {
         let keyspace = self.backend.keyspace(Some(keyspace)).map_err(translated)?;
         let list = |context| self.backend.changed_keys((keyspace, start.clone()), since, context);
-        let changed = self.ask(REQUEST_MAX, list).await.map_err(translated)?;
+        let changed = self.with_retries(REQUEST_MAX, list).await.map_err(translated)?;
         // Large values follow all rows, and never change without theirs.
         let is_row = |key: &Bytes| !key.starts_with(trandb_sql::encoding::LARGE_VALUES);
         let entries = changed.keys.into_iter().filter(is_row).map(|key| (key, Bytes::new())).collect();
@@ -80,7 +80,7 @@ impl Source {
         for (place, Mutation { keyspace, key, value, is_new, .. }) in puts.into_iter().enumerate() {
             pending.push((
                 place,
-                self.one(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?,
+                self.single_write(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?,
             ));
         }
         let context = self.user.context(REQUEST_MAX);
@@ -125,7 +125,7 @@ impl Source {
             return Ok(TableKeyspaces::default());
         }
         let listed =
-            self.ask(REQUEST_MAX, |context| self.backend.keyspaces(KeyspaceRequest::List, context)).await;
+            self.with_retries(REQUEST_MAX, |context| self.backend.keyspaces(KeyspaceRequest::List, context)).await;
         let KeyspaceResponse::List(all) = listed.map_err(translated)? else {
             return Ok(TableKeyspaces::default());
         };

@@ -24,7 +24,7 @@ use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::encoding::{Loaded, requests};
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{
-    Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+    FragmentResults, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{Range, ReadMode};
 use trandb_sql::value::Row;
@@ -94,7 +94,7 @@ impl Rest {
             start: self.start.clone(),
             end: self.end.clone(),
             limit: PAGE,
-            how: ReadMode::Snapshot,
+            read_mode: ReadMode::Snapshot,
         };
         let page = self.read_page(run, (range.clone(), false), (&scan, &get), &failed).await?;
         let parents = match run.parents_of(&page, &range) {
@@ -272,7 +272,7 @@ impl Work {
         while let Some(mut rest) = self.next() {
             let mut has_more = true;
             if let Some(node) = node {
-                has_more = self.ask(node, &mut rest).await?;
+                has_more = self.run_remote(node, &mut rest).await?;
             }
             while has_more {
                 let (rows, more) = rest
@@ -293,16 +293,16 @@ impl Work {
 
     async fn read(&self, scan: ScanRequest) -> Result<PackedPage> {
         let read = |context| read(&*self.source.backend, scan.clone(), context);
-        self.source.ask(REQUEST_MAX, read).await.map_err(translated)
+        self.source.with_retries(REQUEST_MAX, read).await.map_err(translated)
     }
 
     async fn read_values(&self, request: ValueRequest) -> Result<Loaded> {
         let read = |context| read_values(&*self.source.backend, request.clone(), context);
-        self.source.ask(REQUEST_MAX, read).await.map_err(translated)
+        self.source.with_retries(REQUEST_MAX, read).await.map_err(translated)
     }
 
     /// Runs the fragment on another node. Returns true if that failed and rows remain.
-    async fn ask(&self, node: NodeId, rest: &mut Rest) -> Result<bool> {
+    async fn run_remote(&self, node: NodeId, rest: &mut Rest) -> Result<bool> {
         let fragment = self.fragment.to_bytes()?;
         loop {
             let request = Request { fragment: fragment.clone(), rest: rest.clone() };
@@ -344,7 +344,7 @@ impl Drop for RunningFragment {
     }
 }
 
-impl Answers for RunningFragment {
+impl FragmentResults for RunningFragment {
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>> {
         Box::pin(async move {
             let answer = loop {
@@ -392,12 +392,12 @@ fn is_colocated(
 ///
 /// # Errors
 /// Database errors.
-pub(crate) fn send(
+pub(crate) fn push_down(
     source: &Source,
     range: Range,
     fragment: Arc<Fragment>,
     at: Timestamp,
-) -> Result<Option<Box<dyn Answers>>> {
+) -> Result<Option<Box<dyn FragmentResults>>> {
     let Range { keyspace, start, end, .. } = range.clone();
     let placed =
         source.backend.placed(&ScanRequest { at: Some(at), ..scan_of(range) }).map_err(translated)?;

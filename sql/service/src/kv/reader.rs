@@ -14,14 +14,14 @@ use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::kv::SnapshotReader;
 use trandb_sql::kv::Transactions;
 use trandb_sql::kv::translated;
-use trandb_sql::pushdown::{Answers, Fragment};
+use trandb_sql::pushdown::{FragmentResults, Fragment};
 use trandb_sql::store::{Page, Range, ReadMode, ReadScope, stored_range};
 use trandb_sql::{Result, SqlError};
 
 /// See the [module](self).
 pub(crate) struct Reader {
     source: Source,
-    once: ReadScope,
+    read_scope: ReadScope,
     /// The read timestamp, set by the first read.
     at: Option<Timestamp>,
     ahead: Option<Ahead>,
@@ -45,25 +45,25 @@ impl Drop for Ahead {
 }
 
 impl Reader {
-    pub(crate) fn new(source: Source, once: ReadScope, at: Option<Timestamp>) -> Self {
-        let mut new = Self { source, once, at: None, ahead: None, lease: None };
+    pub(crate) fn new(source: Source, read_scope: ReadScope, at: Option<Timestamp>) -> Self {
+        let mut new = Self { source, read_scope, at: None, ahead: None, lease: None };
         at.into_iter().for_each(|at| _ = new.read_from(at));
         new
     }
 
     fn read_from(&mut self, at: Timestamp) -> Timestamp {
-        if self.lease.is_none() && self.once != ReadScope::Key {
+        if self.lease.is_none() && self.read_scope != ReadScope::Key {
             self.lease = Some(self.source.backend.hold_snapshot(at));
         }
         *self.at.insert(at)
     }
 
     async fn read(source: Source, scan: ScanRequest) -> Result<wire::Page, Error> {
-        source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await
+        source.with_retries(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await
     }
 
-    async fn moment(&mut self) -> Result<Option<Timestamp>> {
-        if self.at.is_none() && self.once == ReadScope::More {
+    async fn read_timestamp(&mut self) -> Result<Option<Timestamp>> {
+        if self.at.is_none() && self.read_scope == ReadScope::More {
             self.read_from(self.source.fresh_timestamp().await?);
         }
         Ok(self.at)
@@ -101,7 +101,7 @@ async fn read_keys(
         let replies = source.backend.execute(keys.iter().map(get).collect(), context);
         async move { replies.await.into_iter().map(|reply| reply.result).collect::<Result<Vec<_>, Error>>() }
     };
-    let found = source.ask(REQUEST_MAX, read).await.map_err(translated)?.into_iter();
+    let found = source.with_retries(REQUEST_MAX, read).await.map_err(translated)?.into_iter();
     found
         .map(|result| match result {
             KeyResult::Value(found) => Ok(found),
@@ -118,14 +118,14 @@ impl SnapshotReader for Reader {
     /// A single-key query has no snapshot before this call.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>> {
         Box::pin(async move {
-            self.once = ReadScope::More;
-            Ok(self.moment().await?.unwrap_or_default())
+            self.read_scope = ReadScope::More;
+            Ok(self.read_timestamp().await?.unwrap_or_default())
         })
     }
 
     fn get<'a>(&'a mut self, keyspace: &'a str, key: Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
-            let at = self.moment().await?;
+            let at = self.read_timestamp().await?;
             Ok(read_key(&self.source, keyspace, &key, at).await?.map(|found| found.value))
         })
     }
@@ -136,7 +136,7 @@ impl SnapshotReader for Reader {
         keys: &'a [Bytes],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         Box::pin(async move {
-            let at = self.moment().await?;
+            let at = self.read_timestamp().await?;
             if let [key] = keys {
                 return Ok(vec![read_key(&self.source, keyspace, key, at).await?.map(|found| found.value)]);
             }
@@ -167,7 +167,7 @@ impl SnapshotReader for Reader {
             self.read_from(page.at);
             let page = page_of(page, false);
             if scan.limit >= AHEAD_FROM
-                && self.once != ReadScope::Key
+                && self.read_scope != ReadScope::Key
                 && let Some(start) = &page.next
             {
                 let next = Range {
@@ -175,7 +175,7 @@ impl SnapshotReader for Reader {
                     start: start.clone(),
                     end,
                     limit: scan.limit as usize,
-                    how: ReadMode::Snapshot,
+                    read_mode: ReadMode::Snapshot,
                 };
                 let next = ScanRequest { at: self.at, ..scan_of(next) };
                 let read = Box::pin(Self::read(self.source.clone(), next.clone()));
@@ -196,14 +196,14 @@ impl SnapshotReader for Reader {
         })
     }
 
-    fn send(
+    fn push_down(
         &mut self,
         range: Range,
         fragment: Arc<Fragment>,
-    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+    ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>> {
         Box::pin(async move {
-            let Some(at) = self.moment().await? else { return Ok(None) };
-            pushdown::send(&self.source, range, fragment, at)
+            let Some(at) = self.read_timestamp().await? else { return Ok(None) };
+            pushdown::push_down(&self.source, range, fragment, at)
         })
     }
 }

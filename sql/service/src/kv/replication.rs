@@ -39,7 +39,7 @@ impl Source {
         // A backend without history has none.
         let Ok(feeds) = self.slot_feeds() else { return Ok(T::default()) };
         let read =
-            || async { self.ask(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated) };
+            || async { self.with_retries(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated) };
         Ok(select(&repeat_if_unknown(read).await?.jobs))
     }
 
@@ -47,7 +47,7 @@ impl Source {
         &self,
         read: impl Fn(RequestContext) -> A,
     ) -> Result<T> {
-        self.ask(REQUEST_MAX, read).await.map_err(|error| match error.code {
+        self.with_retries(REQUEST_MAX, read).await.map_err(|error| match error.code {
             ErrorCode::Conflict | ErrorCode::NotFound | ErrorCode::Invalid => unreadable(&error.message),
             _ => translated(error),
         })

@@ -66,11 +66,11 @@ impl Source {
                     return Ok(());
                 }
                 let change = |context| self.backend.set_login(name.clone(), login, context);
-                return self.ask(REQUEST_MAX, change).await.map_err(refused);
+                return self.with_retries(REQUEST_MAX, change).await.map_err(refused);
             }
             RoleChange::Rename { name, to } => {
                 let change = |context| self.backend.rename_role(name.clone(), to.clone(), context);
-                return self.ask(REQUEST_MAX, change).await.map_err(refused);
+                return self.with_retries(REQUEST_MAX, change).await.map_err(refused);
             }
             RoleChange::DropUser(name) => AccessRequest::DropUser { name },
             RoleChange::PutRole { name, grants, was } => AccessRequest::PutRole {
@@ -84,11 +84,11 @@ impl Source {
             RoleChange::Acls(changes) => {
                 let changes = changes.into_iter().map(stored_change).collect::<Result<Vec<_>>>()?;
                 let change = |context| self.backend.change_acls(changes.clone(), context);
-                return self.ask(REQUEST_MAX, change).await.map_err(refused);
+                return self.with_retries(REQUEST_MAX, change).await.map_err(refused);
             }
         };
         let change = |context| self.backend.access(request.clone(), context);
-        self.ask(REQUEST_MAX, change).await.map(drop).map_err(refused)
+        self.with_retries(REQUEST_MAX, change).await.map(drop).map_err(refused)
     }
 }
 

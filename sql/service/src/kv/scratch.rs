@@ -17,7 +17,7 @@ impl OnDisk {
     }
 }
 
-fn no_room(error: ScratchError) -> SqlError {
+fn scratch_error(error: ScratchError) -> SqlError {
     SqlError::new(state::DISK_FULL, "the statement exceeds the disk space available for temporary files")
         .detail(error.to_string())
 }
@@ -25,12 +25,12 @@ fn no_room(error: ScratchError) -> SqlError {
 impl Scratch for OnDisk {
     fn keep(&mut self, bytes: Vec<u8>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move {
-            self.places.push(self.file.write(bytes).await.map_err(no_room)?);
+            self.places.push(self.file.write(bytes).await.map_err(scratch_error)?);
             Ok(self.places.len() - 1)
         })
     }
 
     fn read(&mut self, number: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        Box::pin(async move { self.file.read(self.places[number]).await.map_err(no_room) })
+        Box::pin(async move { self.file.read(self.places[number]).await.map_err(scratch_error) })
     }
 }

@@ -267,8 +267,8 @@ impl Source {
             }
             None => SessionRequest::List,
         };
-        let ask = |node| self.backend.ask_sessions(node, request, self.user.context(NODE_WAIT));
-        let answers = join_all(self.nodes().into_iter().map(ask)).await;
+        let query_node = |node| self.backend.query_sessions(node, request, self.user.context(NODE_WAIT));
+        let answers = join_all(self.nodes().into_iter().map(query_node)).await;
         let sessions = merge_forwarded(answers.iter().flatten().flatten().map(activity::from_message));
         (sessions, answers.iter().all(Result::is_ok))
     }
@@ -276,11 +276,11 @@ impl Source {
     /// The [`Sessions::workload`] of each other node, if it answers.
     pub(crate) async fn list_workloads(&self) -> Vec<Option<Bytes>> {
         let others = self.nodes().into_iter().filter(|node| *node != self.backend.node());
-        join_all(others.map(|node| self.backend.ask_workload(node, NODE_WAIT))).await
+        join_all(others.map(|node| self.backend.query_workload(node, NODE_WAIT))).await
     }
 
     /// Sends a request about one session to its node.
-    pub(crate) async fn ask_session(&self, pid: i32, signal: Option<Signal>) -> Result<Option<Activity>> {
+    pub(crate) async fn query_session(&self, pid: i32, signal: Option<Signal>) -> Result<Option<Activity>> {
         let Some(node) = self.nodes().into_iter().find(|node| slot_of(*node) == pid as u32 >> COUNTER_BITS)
         else {
             return Ok(None);
@@ -289,7 +289,7 @@ impl Source {
             Some(signal) => SessionRequest::Signal(pid, activity::signal_to_message(signal)),
             None => SessionRequest::Find(pid),
         };
-        let answer = self.backend.ask_sessions(node, request, self.user.context(NODE_WAIT)).await;
+        let answer = self.backend.query_sessions(node, request, self.user.context(NODE_WAIT)).await;
         Ok(answer.map_err(translated)?.last().map(activity::from_message))
     }
 

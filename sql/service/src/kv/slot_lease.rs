@@ -66,7 +66,7 @@ impl Source {
     ) -> Result<Arc<SystemState>> {
         let feeds = self.slot_feeds()?;
         let change = |context| feeds.change_slot((name.to_owned(), owner, command.clone()), context);
-        repeat_if_unknown(|| async { self.ask(REQUEST_MAX, change).await.map_err(refusal) }).await
+        repeat_if_unknown(|| async { self.with_retries(REQUEST_MAX, change).await.map_err(refusal) }).await
     }
 }
 

@@ -120,14 +120,14 @@ impl Source {
     }
 
     /// Sends a request, and retries it while its partition has no leader. Such a rejected request has had no effect.
-    pub(crate) async fn ask<T, A: Future<Output = Result<T, Error>>>(
+    pub(crate) async fn with_retries<T, A: Future<Output = Result<T, Error>>>(
         &self,
         within: Duration,
-        ask: impl Fn(RequestContext) -> A,
+        attempt: impl Fn(RequestContext) -> A,
     ) -> Result<T, Error> {
         let mut context = self.user.context(within);
         loop {
-            match ask(context).await {
+            match attempt(context).await {
                 Err(error) if context.may_retry(&error, || check_cancelled().is_err()) => {
                     tokio::time::sleep(RETRY_PAUSE).await
                 }
@@ -137,10 +137,10 @@ impl Source {
     }
 
     pub(crate) async fn txn(&self, request: TxnRequest, within: Duration) -> Result<TxnResponse, Error> {
-        self.ask(within, |context| self.backend.txn(request.clone(), context)).await
+        self.with_retries(within, |context| self.backend.txn(request.clone(), context)).await
     }
 
-    async fn make(&self, name: &str, placement: KeyPlacement, home: Option<TableHome>) -> Result<()> {
+    async fn ensure_keyspace(&self, name: &str, placement: KeyPlacement, home: Option<TableHome>) -> Result<()> {
         let new = NewKeyspace {
             name: name.to_owned(),
             placement,
@@ -149,12 +149,12 @@ impl Source {
             bounds: Vec::new(),
             settings: trandb_cluster::keyspace::KeyspaceSettings::default(),
         };
-        let make = |context| match &home {
+        let create = |context| match &home {
             Some(home) => self.backend.create_table_keyspace(new.clone(), home.clone(), context),
             None => self.backend.keyspaces(KeyspaceRequest::Make(new.clone()), context),
         };
         // Creating the same keyspace twice succeeds.
-        repeat_if_unknown(|| async { self.ask(REQUEST_MAX, make).await.map(drop).map_err(translated) }).await
+        repeat_if_unknown(|| async { self.with_retries(REQUEST_MAX, create).await.map(drop).map_err(translated) }).await
     }
 
     /// Creates the catalog's keyspace if it does not exist.
@@ -163,9 +163,9 @@ impl Source {
         if look().is_ok() {
             return Ok(());
         }
-        match self.ask(REQUEST_MAX, |_| std::future::ready(look())).await {
+        match self.with_retries(REQUEST_MAX, |_| std::future::ready(look())).await {
             Err(error) if error.code == ErrorCode::NotFound => {
-                self.make(CATALOG, KeyPlacement::Hash, None).await
+                self.ensure_keyspace(CATALOG, KeyPlacement::Hash, None).await
             }
             found => found.map_err(translated),
         }
@@ -179,7 +179,7 @@ impl Source {
         change: Option<Change>,
     ) -> Result<i64> {
         self.catalog().await?;
-        let write = Write { change, ..self.one(CATALOG, key, value, Condition::Any)? };
+        let write = Write { change, ..self.single_write(CATALOG, key, value, Condition::Any)? };
         match self.write_autocommit(write).await? {
             WriteOutcome::Changed { result, .. } => Ok(result),
             WriteOutcome::Done { .. } => Ok(0),
@@ -188,7 +188,7 @@ impl Source {
     }
 
     /// A write of one key.
-    pub(crate) fn one(
+    pub(crate) fn single_write(
         &self,
         keyspace: &str,
         key: Bytes,
@@ -206,7 +206,7 @@ impl Source {
             let replies = self.backend.execute(vec![KeyOp::Write(write.clone())], context).await;
             replies.into_iter().next().map(|reply| reply.result).transpose()
         };
-        match self.ask(REQUEST_MAX, write).await.map_err(translated)? {
+        match self.with_retries(REQUEST_MAX, write).await.map_err(translated)? {
             Some(KeyResult::Write(outcome)) => Ok(outcome),
             other => Err(unexpected(other)),
         }
@@ -220,7 +220,7 @@ impl Transactions for Source {
 
     fn begin_transaction(&self, options: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>> {
         Box::pin(async move {
-            self.ask(REQUEST_MAX, |context| self.backend.begin_session(options.clone(), context))
+            self.with_retries(REQUEST_MAX, |context| self.backend.begin_session(options.clone(), context))
                 .await
                 .map_err(translated)
         })
@@ -238,7 +238,7 @@ impl Transactions for Source {
         Box::pin(async move {
             let Mutation { keyspace, key, value, is_new, .. } = mutation;
             let write =
-                self.one(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?;
+                self.single_write(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?;
             match self.write_autocommit(Write { unless_locked: is_new, before, ..write }).await {
                 Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
                 Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
@@ -265,7 +265,7 @@ impl Transactions for Source {
     fn skip_timestamps(&self, count: u64) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let feeds = self.slot_feeds()?;
-            self.ask(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
+            self.with_retries(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
         })
     }
 
@@ -354,7 +354,7 @@ impl Keyspaces for Source {
         };
         let (database, neighbor) = (home.database, home.neighbor.map(str::to_owned));
         let home = parse_policy(home.policy).map(|policy| TableHome { database, neighbor, policy });
-        Box::pin(async move { source.make(&name, placement, Some(home?)).await })
+        Box::pin(async move { source.ensure_keyspace(&name, placement, Some(home?)).await })
     }
 
     fn check_policy(&self, policy: &PolicyOptions) -> Result<()> {
@@ -382,7 +382,7 @@ impl Keyspaces for Source {
         let (source, name) = (self.clone(), name.to_owned());
         Box::pin(async move {
             let drop = KeyspaceRequest::Drop { name };
-            match source.ask(REQUEST_MAX, |context| source.backend.keyspaces(drop.clone(), context)).await {
+            match source.with_retries(REQUEST_MAX, |context| source.backend.keyspaces(drop.clone(), context)).await {
                 Err(error) if error.code != ErrorCode::NotFound => Err(translated(error)),
                 _ => Ok(()),
             }
@@ -458,7 +458,7 @@ impl ClusterSessions for Source {
     }
 
     fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
-        Box::pin(self.ask_session(pid, signal))
+        Box::pin(self.query_session(pid, signal))
     }
 
     fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
@@ -477,8 +477,8 @@ impl ClusterSessions for Source {
             connection,
         };
         let announcements = notifications.into_iter().map(announcement).collect();
-        let told = self.backend.announce(announcements, self.user.context(REQUEST_MAX));
-        Box::pin(async move { told.await.map_err(translated) })
+        let announced = self.backend.announce(announcements, self.user.context(REQUEST_MAX));
+        Box::pin(async move { announced.await.map_err(translated) })
     }
 }
 

@@ -11,7 +11,7 @@ use std::mem::replace;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
 use trandb_sql::bind::hints::Hint;
-use trandb_sql::session::{Answer, Prepared, Session, StatementKey};
+use trandb_sql::session::{StatementResult, Prepared, Session, StatementKey};
 use trandb_sql::types::Type;
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
@@ -80,7 +80,7 @@ impl FunctionCall {
         own.bind(&mut runner.session, prepared, binding, client.encoding()).await?;
 
         let portal = own.portal.take().ok_or_else(|| no_portal(""))?;
-        if let Answer::Rows { fields, rows, names, .. } =
+        if let StatementResult::Rows { fields, rows, names, .. } =
             runner.execute(client, &portal.prepared, &portal.params, true, None).await?
             && let [row] = &rows[..]
         {
@@ -139,7 +139,7 @@ impl Portal {
         };
 
         match answer? {
-            Answer::Rows { fields, rows, tag, names, .. } => {
+            StatementResult::Rows { fields, rows, tag, names, .. } => {
                 let format =
                     RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
                 if let Err(abort) = send_rows(client, rows.iter(), format).await {
@@ -149,7 +149,7 @@ impl Portal {
                 Ok(Some((rows.len(), Rest { cursor, tag })))
             }
             answer => {
-                self.has_run = !matches!(answer, Answer::Empty);
+                self.has_run = !matches!(answer, StatementResult::Empty);
                 send(client, answer).await.map(|()| None)
             }
         }
@@ -165,7 +165,7 @@ impl Portal {
     ) -> Result<usize, Abort> {
         let streaming = Streaming { format_codes: &self.format_codes, with_columns: false };
         let fetch = self.prepared.continued(cursor, rows_max);
-        let Answer::Rows { fields, rows, names, taken, .. } =
+        let StatementResult::Rows { fields, rows, names, taken, .. } =
             runner.resume(client, &fetch, streaming).await?
         else {
             return Err(SqlError::internal("a fetch has returned no rows").into());

@@ -7,7 +7,7 @@ use std::mem::replace;
 use tokio::sync::Mutex;
 use trandb_sql::bind::Field;
 use trandb_sql::functions::Environment;
-use trandb_sql::session::{Answer, Receiver};
+use trandb_sql::session::{StatementResult, Receiver};
 use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError, state};
 
@@ -101,9 +101,9 @@ async fn send_copy_rows(client: &mut dyn Client, rows: Vec<Vec<u8>>) -> Result<(
 }
 
 /// Sends the part of a result that has not been streamed.
-pub(super) async fn send(client: &mut dyn Client, answer: Answer) -> Result<(), Abort> {
+pub(super) async fn send(client: &mut dyn Client, answer: StatementResult) -> Result<(), Abort> {
     match answer {
-        Answer::Rows { fields, rows, tag, names, taken } => {
+        StatementResult::Rows { fields, rows, tag, names, taken } => {
             if taken == 0 {
                 client.columns(&fields);
             }
@@ -111,9 +111,9 @@ pub(super) async fn send(client: &mut dyn Client, answer: Answer) -> Result<(), 
             send_rows(client, rows.iter(), format).await?;
             client.complete(&tag);
         }
-        Answer::Done(tag) => client.complete(&tag),
-        Answer::Empty => client.empty(),
-        Answer::CopyOut { width, is_binary, messages, tag, has_begun } => {
+        StatementResult::Done(tag) => client.complete(&tag),
+        StatementResult::Empty => client.empty(),
+        StatementResult::CopyOut { width, is_binary, messages, tag, has_begun } => {
             if !has_begun {
                 client.begin_copy_out(width, is_binary);
             }
@@ -121,7 +121,7 @@ pub(super) async fn send(client: &mut dyn Client, answer: Answer) -> Result<(), 
             client.end_copy_out();
             client.complete(&tag);
         }
-        Answer::CopyIn(_) => unreachable!("its rows were taken before"),
+        StatementResult::CopyIn(_) => unreachable!("its rows were taken before"),
     }
     Ok(())
 }

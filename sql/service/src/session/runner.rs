@@ -27,7 +27,7 @@ use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
 use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::session::decoding::{Command, Consumer, Reply};
-use trandb_sql::session::{Answer, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
+use trandb_sql::session::{StatementResult, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
@@ -92,16 +92,16 @@ impl Runner {
             client.empty();
         }
 
-        let is_alone = statements.len() == 1;
+        let is_only_statement = statements.len() == 1;
         for (statement, range) in statements {
             let limits = Limits::of_statement(&self.backend, &self.session);
             let prepared =
                 limits.run(pin!(self.session.prepare_statement(Some(statement), Vec::new()))).await;
             let prepared = Arc::new(prepared.map_err(|error| error.located_in(text))?.of_text(&text[range]));
-            if is_alone {
+            if is_only_statement {
                 self.session.cache_statement(key, &prepared);
             }
-            self.run_in_script(client, &prepared, is_alone).await?;
+            self.run_in_script(client, &prepared, is_only_statement).await?;
         }
         Ok(())
     }
@@ -140,10 +140,10 @@ impl Runner {
         &mut self,
         client: &mut dyn Client,
         prepared: &Prepared,
-        is_alone: bool,
+        is_only_statement: bool,
     ) -> Result<(), Abort> {
         let streaming = Streaming { format_codes: &[], with_columns: true };
-        let answer = self.execute(client, prepared, &[], is_alone, Some(streaming)).await?;
+        let answer = self.execute(client, prepared, &[], is_only_statement, Some(streaming)).await?;
         send(client, answer).await
     }
 
@@ -153,19 +153,19 @@ impl Runner {
         client: &mut dyn Client,
         prepared: &Prepared,
         params: &[Value],
-        is_alone: bool,
+        is_only_statement: bool,
         streaming: Option<Streaming<'_>>,
-    ) -> Result<Answer, Abort> {
+    ) -> Result<StatementResult, Abort> {
         let encoding = client.encoding();
         check_statement(prepared, encoding)?;
         self.saved_settings.get_or_insert_with(|| self.session.settings().clone());
 
-        let is_alone = is_alone && !may_fail_after_write(prepared, encoding);
+        let is_only_statement = is_only_statement && !may_fail_after_write(prepared, encoding);
         let began = Instant::now();
-        let result = self.execute_audited(client, prepared, params, is_alone, streaming).await?;
+        let result = self.execute_audited(client, prepared, params, is_only_statement, streaming).await?;
         self.record(prepared, began.elapsed(), &result);
 
-        if let Ok(Answer::Done(tag)) = &result
+        if let Ok(StatementResult::Done(tag)) = &result
             && self.session.status() == Status::Idle
         {
             match tag.as_str() {
@@ -184,7 +184,7 @@ impl Runner {
         client: &mut dyn Client,
         fetch: &Prepared,
         streaming: Streaming<'_>,
-    ) -> Result<Answer, Abort> {
+    ) -> Result<StatementResult, Abort> {
         Ok(self.execute_audited(client, fetch, &[], false, Some(streaming)).await??)
     }
 
@@ -193,9 +193,9 @@ impl Runner {
         client: &mut dyn Client,
         prepared: &Prepared,
         params: &[Value],
-        is_alone: bool,
+        is_only_statement: bool,
         streaming: Option<Streaming<'_>>,
-    ) -> Result<Result<Answer>, End> {
+    ) -> Result<Result<StatementResult>, End> {
         // This clears earlier cancellations, so it must happen before other sessions see the statement.
         let limits = Limits::of_statement(&self.backend, &self.session);
         self.registered.update(&self.session, Some(prepared));
@@ -207,10 +207,10 @@ impl Runner {
         let mut stream = streaming.map(|streaming| RowStream::new(&shared, streaming));
         let receiver = stream.as_mut().map(|stream| stream as &mut dyn Receiver);
         let result = {
-            let statement = pin!(self.execute_in_time(&shared, limits, prepared, params, is_alone, receiver));
+            let statement = pin!(self.execute_in_time(&shared, limits, prepared, params, is_only_statement, receiver));
             metered(meter.clone(), statement).instrument(span.clone()).await
         };
-        if !matches!(result, Ok(Answer::CopyIn(_))) {
+        if !matches!(result, Ok(StatementResult::CopyIn(_))) {
             record_waits();
         }
         if let Some(end) = stream.and_then(|stream| stream.end) {
@@ -224,8 +224,8 @@ impl Runner {
         self.send_notices(client);
         self.notifications.update(&self.session, &*self.backend);
         match result {
-            Ok(Answer::CopyIn(copy)) => {
-                let copy = Box::pin(self.copy_in(client, *copy, is_alone));
+            Ok(StatementResult::CopyIn(copy)) => {
+                let copy = Box::pin(self.copy_in(client, *copy, is_only_statement));
                 let result = metered(meter.clone(), copy).instrument(span.clone()).await;
                 record_waits();
                 result
@@ -241,9 +241,9 @@ impl Runner {
         mut limits: Limits,
         prepared: &Prepared,
         params: &[Value],
-        is_alone: bool,
+        is_only_statement: bool,
         mut receiver: Option<&mut dyn Receiver>,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         loop {
             let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
             let termination = self.registered.termination();
@@ -256,7 +256,7 @@ impl Runner {
                 let statement = pin!(self.forwarder.execute(
                     &mut self.session,
                     (prepared, params),
-                    is_alone,
+                    is_only_statement,
                     until,
                     receiver
                 ));
@@ -309,19 +309,19 @@ impl Runner {
         &mut self,
         client: &mut dyn Client,
         mut copy: CopyIn,
-        is_alone: bool,
-    ) -> Result<Result<Answer>, End> {
+        is_only_statement: bool,
+    ) -> Result<Result<StatementResult>, End> {
         client.begin_copy_in(&copy.types(), copy.is_binary());
         let error = loop {
             let result = match self.next_copy_input(client).await? {
                 CopyInput::Data(data) if copy.is_binary() => {
-                    self.session.copy_data(&mut copy, &data, false, is_alone).await
+                    self.session.copy_data(&mut copy, &data, false, is_only_statement).await
                 }
                 CopyInput::Data(data) => match decode_copy_data(data, client.encoding()) {
-                    Ok(data) => self.session.copy_data(&mut copy, &data, false, is_alone).await,
+                    Ok(data) => self.session.copy_data(&mut copy, &data, false, is_only_statement).await,
                     Err(error) => Err(error),
                 },
-                CopyInput::Done => self.session.copy_data(&mut copy, &[], true, is_alone).await,
+                CopyInput::Done => self.session.copy_data(&mut copy, &[], true, is_only_statement).await,
                 CopyInput::Fail(reason) => {
                     Err(SqlError::new(state::QUERY_CANCELED, format!("COPY from stdin failed: {reason}")))
                 }
@@ -342,7 +342,7 @@ impl Runner {
         self.check_terminated().map(|()| input)
     }
 
-    fn record(&mut self, prepared: &Prepared, took: Duration, result: &Result<Answer>) {
+    fn record(&mut self, prepared: &Prepared, took: Duration, result: &Result<StatementResult>) {
         let state = result.as_ref().err().map_or("00000", SqlError::state);
         if let plans @ 1.. = self.session.count(prepared, took, result) {
             self.meters.plans.increment(plans);

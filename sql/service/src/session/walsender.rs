@@ -91,7 +91,7 @@ struct Connection<'a> {
     subscriber: Option<(u32, Instant)>,
     /// The LSNs that the client has written, flushed and applied.
     reported: [u64; 3],
-    heard_at: Instant,
+    last_contact: Instant,
 }
 
 impl Connection<'_> {
@@ -102,7 +102,7 @@ impl Connection<'_> {
     }
 
     fn push_keepalive(&mut self) -> Result<()> {
-        let reply_requested = self.heard_at.elapsed() >= SILENCE_MAX / 2;
+        let reply_requested = self.last_contact.elapsed() >= SILENCE_MAX / 2;
         self.push(&Frame::Keepalive {
             end_lsn: lsn::end(self.sent),
             time: self.session.clock_time(),
@@ -130,7 +130,7 @@ impl Connection<'_> {
     }
 
     fn take_feedback(&mut self, data: &Bytes) -> Result<()> {
-        self.heard_at = Instant::now();
+        self.last_contact = Instant::now();
         for frame in data.chunks(STATUS_BYTES) {
             let Frame::StatusUpdate { written_lsn, flushed_lsn, applied_lsn, reply_requested, .. } =
                 Frame::decode(data.slice_ref(frame))?
@@ -187,7 +187,7 @@ impl Connection<'_> {
                     CopyInput::Fail(_) => return Err(SqlError::canceled().into()),
                 },
                 () = sleep_until(keepalive_at) => {
-                    if self.heard_at.elapsed() >= SILENCE_MAX {
+                    if self.last_contact.elapsed() >= SILENCE_MAX {
                         let message = "terminating connection due to replication timeout";
                         return Err(End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, message)).into());
                     }
@@ -224,7 +224,7 @@ pub(super) async fn stream(
         forgotten: 0,
         subscriber: is_subscriber.then(|| (slot.slot().database, Instant::now() + COPY_START_MAX)),
         reported: [0; 3],
-        heard_at: Instant::now(),
+        last_contact: Instant::now(),
     };
 
     // A failed decoder only closes the queue, because a send must not be interrupted.

@@ -8,7 +8,7 @@
 use crate::errors::{concurrent_change, inside_transaction_block};
 use crate::large_objects::statements::{change_large_object, release_large_objects};
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::{Answer, Open, Session, Shared};
+use crate::{StatementResult, Open, Session, Shared};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{AccessData, Catalog, Mark, Object, ObjectId};
@@ -102,7 +102,7 @@ fn dropped_column_markers([before, after]: [&Catalog; 2], cluster: &Roles) -> Op
 pub(crate) async fn run_role_statement(
     session: &mut Session,
     statement: &Statement,
-) -> Option<Result<Answer>> {
+) -> Option<Result<StatementResult>> {
     match (statement, statement.as_ddl()) {
         _ if session.is_failed => None,
         (Statement::Query(_) | Statement::Call(_) | Statement::Do { .. } | Statement::Show(_), _) => None,
@@ -118,7 +118,7 @@ pub(crate) async fn run_role_statement(
         (Statement::Access(access), _) if ends_credentials(session, access) => Some(
             Box::pin(change_cluster(session, access))
                 .await
-                .map(|()| Answer::Done(access.command().to_owned())),
+                .map(|()| StatementResult::Done(access.command().to_owned())),
         ),
         // The role may have been created on another node.
         (Statement::Set { name, .. }, _) if name == "role" || name == "session_authorization" => {
@@ -131,12 +131,12 @@ pub(crate) async fn run_role_statement(
     }
 }
 
-pub(crate) async fn run_access(session: &mut Session, statement: &Access) -> Result<Answer> {
+pub(crate) async fn run_access(session: &mut Session, statement: &Access) -> Result<StatementResult> {
     if let Access::LargeObjects { ids, change } = statement {
         for id in ids {
             change_large_object(session, *id, change).await?;
         }
-        return Ok(Answer::Done(statement.command().to_owned()));
+        return Ok(StatementResult::Done(statement.command().to_owned()));
     }
     let before = session.open_catalog()?;
     let answer = run_ddl(session, Definition::Access(statement)).await?;

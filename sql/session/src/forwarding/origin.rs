@@ -4,7 +4,7 @@ use super::{Caller, Outcome, REQUEST_BYTES_MAX, Report, Request};
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::planning::{Planned, Plans};
-use crate::{Answer, Prepared, Session, Settings};
+use crate::{StatementResult, Prepared, Session, Settings};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Volatility};
@@ -35,7 +35,7 @@ pub struct Candidate {
 /// The meaning of a [`Report`] for the origin.
 pub enum Received {
     /// The statement has ended.
-    Ended(Result<Answer>),
+    Ended(Result<StatementResult>),
     /// It has lost a conflict, and can run again anywhere.
     Conflict,
     /// It must run here.
@@ -124,7 +124,7 @@ impl Session {
                         return None;
                     }
                     let may_write = match &*plans.generic {
-                        Planned::Query(query) => plans.read_scope.get_or_init(|| query.plan.once()).is_none(),
+                        Planned::Query(query) => plans.read_scope.get_or_init(|| query.plan.read_scope()).is_none(),
                         Planned::Change(..) | Planned::Other => true,
                     };
                     let is_explained = matches!(statement, Statement::Explain { .. });
@@ -187,13 +187,13 @@ impl Session {
                     self.sequence_values.set_spares(sequences, candidate.catalog_version);
                     return Received::Declined { is_permanent };
                 }
-                Outcome::Done(tag) => Ok(Answer::Done(tag)),
+                Outcome::Done(tag) => Ok(StatementResult::Done(tag)),
                 Outcome::Rows(tag, packed) => rows_of(std::mem::take(&mut candidate.fields), tag, &packed),
                 Outcome::Failed(error) => Err(error),
             };
 
             self.shared.database.continue_after(now);
-            sequences.into_iter().for_each(|(id, number)| self.sequence_values.gave(id, number));
+            sequences.into_iter().for_each(|(id, number)| self.sequence_values.record_value(id, number));
             for (severity, notice) in notices {
                 let known = SEVERITIES.into_iter().find(|known| *known == severity);
                 self.notices.add(known.unwrap_or("NOTICE"), notice);
@@ -221,7 +221,7 @@ impl Session {
 
 fn is_worth_forwarding(session: &Session, plans: &Plans, catalog: &Arc<Catalog>) -> bool {
     let mut uses_data = match &*plans.generic {
-        Planned::Query(query) => match plans.read_scope.get_or_init(|| query.plan.once()) {
+        Planned::Query(query) => match plans.read_scope.get_or_init(|| query.plan.read_scope()) {
             Some(ReadScope::Nothing | ReadScope::Key) => return false,
             Some(ReadScope::More) | None => false,
         },
@@ -245,10 +245,10 @@ fn is_worth_forwarding(session: &Session, plans: &Plans, catalog: &Arc<Catalog>)
     plans.generic.rows().is_some_and(|plan| optimizer.estimator().work(plan) <= COST_MAX)
 }
 
-fn rows_of(fields: Vec<Field>, tag: String, mut packed: &[u8]) -> Result<Answer> {
+fn rows_of(fields: Vec<Field>, tag: String, mut packed: &[u8]) -> Result<StatementResult> {
     let mut rows = Vec::new();
     while !packed.is_empty() {
         rows.push(unpack(&mut packed)?);
     }
-    Ok(Answer::Rows { fields, rows, tag, names: None, taken: 0 })
+    Ok(StatementResult::Rows { fields, rows, tag, names: None, taken: 0 })
 }

@@ -1,12 +1,12 @@
 //! A session that runs the statements of sessions on other nodes, one at a time.
 
 use super::{Caller, Outcome, Report, Request, ResultKeeper, SequenceValues};
-use crate::{Answer, Prepared, Receiver, Session, Settings, Shared, StatementKey};
+use crate::{StatementResult, Prepared, Receiver, Session, Settings, Shared, StatementKey};
 use futures_util::future::BoxFuture;
 use std::future::ready;
 use std::sync::Arc;
 use trandb_sql_catalog::store::Activity;
-use trandb_sql_exec::sequences::Given;
+use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -100,7 +100,7 @@ impl Session {
             let Request { pid, text, types, params, catalog_version, columns, sequences, spares, .. } =
                 request;
             self.connection = pid;
-            self.sequence_values = Given::of_origin(&sequences);
+            self.sequence_values = SessionSequences::of_origin(&sequences);
             self.sequence_values.set_spares(spares, catalog_version);
             self.apply_zone_settings();
             let settings = self.settings.clone();
@@ -174,7 +174,7 @@ impl Session {
     }
 
     /// Precedes the commit of a statement that is a transaction of its own. In a worker, makes sure that the origin can get its result.
-    pub(crate) async fn secure_result(&mut self, answer: &Answer) -> Result<()> {
+    pub(crate) async fn secure_result(&mut self, answer: &StatementResult) -> Result<()> {
         if self.forwarded.is_none() { Ok(()) } else { Box::pin(secure_forwarded_result(self, answer)).await }
     }
 }
@@ -220,7 +220,7 @@ fn worker_report(session: &Session, outcome: Outcome, settings: &Settings) -> Re
     report
 }
 
-async fn secure_forwarded_result(session: &mut Session, answer: &Answer) -> Result<()> {
+async fn secure_forwarded_result(session: &mut Session, answer: &StatementResult) -> Result<()> {
     // Their effects belong to the result.
     session.fire_deferred_triggers(true).await?;
 
@@ -228,10 +228,10 @@ async fn secure_forwarded_result(session: &mut Session, answer: &Answer) -> Resu
         return session.decline(false);
     };
     let (is_expected, bytes) = match answer {
-        Answer::Rows { fields, rows, .. } => {
+        StatementResult::Rows { fields, rows, .. } => {
             (fields.iter().map(|field| field.ty.oid()).eq(forwarded.columns.iter().copied()), weight(rows))
         }
-        Answer::Done(_) => (true, 0),
+        StatementResult::Done(_) => (true, 0),
         _ => (false, 0),
     };
     let notices: usize = session.notices.all().iter().map(|(_, notice)| notice.weight()).sum();
@@ -254,22 +254,22 @@ async fn secure_forwarded_result(session: &mut Session, answer: &Answer) -> Resu
     keeper.keep(report).await
 }
 
-fn completed(answer: &Answer) -> Outcome {
+fn completed(answer: &StatementResult) -> Outcome {
     match answer {
-        Answer::Rows { rows, tag, .. } => {
+        StatementResult::Rows { rows, tag, .. } => {
             let mut packed = Vec::new();
             rows.iter().for_each(|row| pack(row, &mut packed));
             Outcome::Rows(tag.clone(), packed.into())
         }
-        Answer::Done(tag) => Outcome::Done(tag.clone()),
+        StatementResult::Done(tag) => Outcome::Done(tag.clone()),
         // These are declined before the commit.
-        Answer::Empty | Answer::CopyIn(_) | Answer::CopyOut { .. } => {
+        StatementResult::Empty | StatementResult::CopyIn(_) | StatementResult::CopyOut { .. } => {
             Outcome::Declined { is_permanent: true }
         }
     }
 }
 
-fn outcome_of(result: Result<Answer>, declined: Option<bool>) -> Outcome {
+fn outcome_of(result: Result<StatementResult>, declined: Option<bool>) -> Outcome {
     match (result, declined) {
         (Ok(answer), _) => completed(&answer),
         (Err(error), _) if error.is_open() => Outcome::Failed(error),

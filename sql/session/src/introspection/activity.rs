@@ -1,6 +1,6 @@
 //! A session's reports to `pg_stat_activity` and to the audit log.
 
-use crate::{Answer, Prepared, Session, Status};
+use crate::{StatementResult, Prepared, Session, Status};
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Activity, SessionState};
@@ -59,7 +59,7 @@ impl Session {
     }
 
     /// Writes a statement to the audit log if it was refused for lack of a privilege, or has changed privileges or a subscription.
-    pub fn audit(&self, prepared: &Prepared, result: &Result<Answer>) {
+    pub fn audit(&self, prepared: &Prepared, result: &Result<StatementResult>) {
         let refusal = match result {
             Err(error)
                 if matches!(error.state(), state::INSUFFICIENT_PRIVILEGE | state::INVALID_AUTHORIZATION) =>

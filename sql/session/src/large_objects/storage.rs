@@ -70,7 +70,7 @@ impl<'a> Storage<'a> {
     /// Returns the objects from a key on, and the key at which to continue.
     pub(super) async fn list(&mut self, start: Bytes) -> Result<(Vec<LargeObject>, Option<Bytes>)> {
         let keyspace = self.metadata.rows.keyspace.clone();
-        let range = Range { keyspace, start, end: None, limit: ROWS_PER_REQUEST, how: ReadMode::Snapshot };
+        let range = Range { keyspace, start, end: None, limit: ROWS_PER_REQUEST, read_mode: ReadMode::Snapshot };
         let page = self.transaction.scan(range).await?;
         let objects = page.entries.into_iter().map(|(key, value)| self.decode(key, value));
         Ok((objects.collect::<Result<_>>()?, page.next))
@@ -200,7 +200,7 @@ impl<'a> Storage<'a> {
                 start,
                 end: Some(end.clone()),
                 limit: ROWS_PER_REQUEST,
-                how: ReadMode::Snapshot,
+                read_mode: ReadMode::Snapshot,
             };
             let found = self.transaction.scan(range).await?;
             for (key, value) in found.entries {

@@ -167,7 +167,7 @@ pub(crate) async fn begin_watched(
     let may_read = may_read_automatic(session);
     for (index, _) in read.values() {
         let open = session.transaction();
-        if may_read && open.begin.once.is_none() {
+        if may_read && open.begin.read_scope.is_none() {
             open.store.double_limits().await?;
         }
         if !may_read || first_marker(&mut open.store, index).await?.is_some() {

@@ -54,7 +54,7 @@ pub(crate) struct Plans {
     pub(crate) reads_clock: bool,
     /// If set, each execution must call [`begin_watched`](automatic_indexes::begin_watched).
     pub(crate) watch: Option<Watch>,
-    /// The result of [`Plan::once`] for the generic plan.
+    /// The result of [`Plan::read_scope`] for the generic plan.
     pub(crate) read_scope: OnceLock<Option<ReadScope>>,
     /// Whether it pays to run the generic plan at its leader.
     pub(crate) is_worth_forwarding: OnceLock<bool>,

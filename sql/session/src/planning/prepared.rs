@@ -5,7 +5,7 @@ use super::memory::statement_bytes;
 use super::{Planned, Plans, explain_options};
 use crate::answer::text_field;
 use crate::errors::failed;
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -454,12 +454,12 @@ impl Session {
     }
 
     /// Counts an execution of a statement. Returns how often it had to be planned.
-    pub fn count(&self, prepared: &Prepared, took: Duration, result: &Result<Answer>) -> u64 {
+    pub fn count(&self, prepared: &Prepared, took: Duration, result: &Result<StatementResult>) -> u64 {
         let rows = result.as_ref().ok().map(|answer| match answer {
-            Answer::Rows { rows, taken, .. } => rows.len() as u64 + taken,
-            Answer::CopyOut { messages, .. } => messages.len() as u64,
-            Answer::Done(tag) => tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0),
-            Answer::Empty | Answer::CopyIn(_) => 0,
+            StatementResult::Rows { rows, taken, .. } => rows.len() as u64 + taken,
+            StatementResult::CopyOut { messages, .. } => messages.len() as u64,
+            StatementResult::Done(tag) => tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0),
+            StatementResult::Empty | StatementResult::CopyIn(_) => 0,
         });
         let plans = prepared.plans.swap(0, Ordering::Relaxed);
         let estimate = f64::from_bits(prepared.estimated_rows.load(Ordering::Relaxed));

@@ -77,7 +77,7 @@ impl Open {
     /// the transaction has created, truncated or rewritten, or whose publications depend on its own schema changes.
     pub(crate) fn require_complete_log(&self, committed: &Catalog, merged: &Catalog) -> Result<()> {
         let (base, written) = (&self.written_by, self.store.written_keyspaces());
-        let is_wrong = |table: &Arc<Table>| {
+        let reports_divergence = |table: &Arc<Table>| {
             let starts = is_logged(table, [merged, committed]) && !self.logs_changes(table);
             let Some((old, later)) = base.table(table.id).zip(committed.table(table.id)) else {
                 return starts;
@@ -90,7 +90,7 @@ impl Open {
             }
         };
         let changed = self.changed.iter().filter_map(|id| merged.table(*id));
-        match changed.chain(merged.tables_in(&written)).any(is_wrong) {
+        match changed.chain(merged.tables_in(&written)).any(reports_divergence) {
             true => Err(concurrent_change()),
             false => Ok(()),
         }

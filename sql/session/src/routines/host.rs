@@ -14,7 +14,7 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::locks::TransactionLocks;
 use trandb_sql_exec::operators::{Host, Invocation};
-use trandb_sql_exec::sequences::Given;
+use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
@@ -61,7 +61,7 @@ impl Host for Session {
         Box::pin(self.transaction().log(Some((table, key)), change))
     }
 
-    fn given(&mut self) -> &mut Given {
+    fn sequence_values(&mut self) -> &mut SessionSequences {
         &mut self.sequence_values
     }
 

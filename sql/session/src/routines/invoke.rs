@@ -5,7 +5,7 @@ use super::registry::native_of;
 use super::{Activation, plpgsql};
 use crate::natives::call::run_native;
 use crate::planning::demand::Demand;
-use crate::{Answer, Session, Settings};
+use crate::{StatementResult, Session, Settings};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::routines::Language;
 use trandb_sql_catalog::definitions::{Catalog, Routine, Volatility};
@@ -205,7 +205,7 @@ impl Session {
         call: &ast::Call,
         (types, params): (&[Type], &[Value]),
         environment: &Environment,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         let (call, _) = Binder::new(environment, types.to_vec()).with_variables().procedure_call(call)?;
         let mut args = Vec::with_capacity(call.args.len());
         for arg in &call.args {
@@ -217,9 +217,9 @@ impl Session {
             (self.invoke_directly(Invocation::Function(&call, &args), environment).await?, "CALL".to_owned());
         Ok(match (result, fields_of(call.types.returns.0)) {
             (Value::Record(row), Some(fields)) => {
-                Answer::Rows { fields, rows: vec![row.to_vec()], tag, names: None, taken: 0 }
+                StatementResult::Rows { fields, rows: vec![row.to_vec()], tag, names: None, taken: 0 }
             }
-            _ => Answer::Done(tag),
+            _ => StatementResult::Done(tag),
         })
     }
 
@@ -228,7 +228,7 @@ impl Session {
         language: Option<&str>,
         body: &str,
         environment: &Environment,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         match language.map(str::to_lowercase).as_deref() {
             None | Some("plpgsql") => {}
             Some(name @ ("sql" | "c" | "internal")) => {
@@ -252,7 +252,7 @@ impl Session {
         let call = Binder::new(environment, Vec::new()).call_of(&routine, Vec::new())?;
         self.invoke_directly(Invocation::Function(&call, &[]), environment)
             .await
-            .map(|_| Answer::Done("DO".to_owned()))
+            .map(|_| StatementResult::Done("DO".to_owned()))
     }
 
     /// Runs a routine that no executor waits for.

@@ -5,7 +5,7 @@ use crate::answer::{Outcome, Typed};
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::statement::explain::analyze_nested;
-use crate::{Answer, Prepared, Session};
+use crate::{StatementResult, Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_expr::functions::variables::Variables;
@@ -155,10 +155,10 @@ impl Session {
         };
 
         Ok(match answer? {
-            Answer::Rows { fields, rows, .. } => {
+            StatementResult::Rows { fields, rows, .. } => {
                 Outcome { count: Some(rows.len() as u64), rows: Some((fields.into(), rows)), is_change }
             }
-            Answer::Done(tag) => Outcome {
+            StatementResult::Done(tag) => Outcome {
                 count: tag.rsplit(' ').next().and_then(|count| count.parse().ok()),
                 rows: None,
                 is_change,

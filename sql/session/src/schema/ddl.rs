@@ -9,7 +9,7 @@ use super::materialized_views::refresh_in_place;
 use super::online::{can_stay_online, finish_online, lock_online_change, may_run_online, strip_abandoned};
 use super::table_locks::schema_changes::{lock_changed_tables, lock_named_tables};
 use crate::errors::{concurrent_change, without_transaction};
-use crate::{Answer, Open, Session, Shared};
+use crate::{StatementResult, Open, Session, Shared};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ struct Attempt {
 }
 
 /// Runs a schema change, with its triggers and the statements that it contains.
-pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Result<Answer> {
+pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Result<StatementResult> {
     let mut truncated = Vec::new();
     if let Definition::Statement(ddl) = what {
         // An unauthorized user takes no lock and fires no trigger.
@@ -81,7 +81,7 @@ pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Resu
         }
         _ => {}
     }
-    Ok(Answer::Done(what.tag()))
+    Ok(StatementResult::Done(what.tag()))
 }
 
 /// Creates the objects that `CREATE SCHEMA` lists, as the schema's owner.
@@ -397,9 +397,9 @@ fn update_dependents(
     Ok(())
 }
 
-async fn fill_new_table(session: &mut Session, tag: String, fill: Fill) -> Result<Answer> {
+async fn fill_new_table(session: &mut Session, tag: String, fill: Fill) -> Result<StatementResult> {
     let Fill { table, query, holds, is_new, keeps_rows } = fill;
-    let mut answer = Answer::Done(tag);
+    let mut answer = StatementResult::Done(tag);
     match query {
         Some(query) if is_new => answer = insert_query(session, query, &table).await?,
         Some(query) => {
@@ -426,11 +426,11 @@ async fn insert_query(
     session: &mut Session,
     query: Box<ast::Query>,
     table: &ast::QualifiedName,
-) -> Result<Answer> {
+) -> Result<StatementResult> {
     let statement = Statement::Dml(Box::new(Dml::insert(table.clone(), query)));
     let prepared = session.prepare_statement(Some(statement.clone()), Vec::new()).await?;
     match Box::pin(session.run(&prepared, &statement, &[], None)).await? {
-        Answer::Done(tag) => Ok(Answer::Done(tag.replace("INSERT 0", "SELECT"))),
+        StatementResult::Done(tag) => Ok(StatementResult::Done(tag.replace("INSERT 0", "SELECT"))),
         other => Ok(other),
     }
 }

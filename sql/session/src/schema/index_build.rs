@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Mark, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
-use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, fill_next};
+use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, fill_next};
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::computed;
@@ -45,7 +45,7 @@ pub(crate) struct PageSize {
 
 impl Default for PageSize {
     fn default() -> Self {
-        Self { rows: ROWS_AT_ONCE, rows_max: ROWS_AT_ONCE, blocked_since: None }
+        Self { rows: ROWS_PER_BATCH, rows_max: ROWS_PER_BATCH, blocked_since: None }
     }
 }
 

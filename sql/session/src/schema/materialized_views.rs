@@ -73,7 +73,7 @@ async fn require_unchanged(session: &mut Session, view: &Table) -> Result<()> {
     while let Some(start) = next {
         session.check_cancelled()?;
         let keyspace = view.rows.keyspace.clone();
-        let range = Range { keyspace, start, end: None, limit: PAGE_ROWS, how: ReadMode::Checked };
+        let range = Range { keyspace, start, end: None, limit: PAGE_ROWS, read_mode: ReadMode::Checked };
         next = session.transaction().store.scan(range).await?.next;
     }
     Ok(())

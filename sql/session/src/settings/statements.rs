@@ -2,7 +2,7 @@
 
 use super::is_misspelled;
 use crate::answer::{done, text_field};
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use trandb_sql_expr::functions::system::shown_setting;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::SetValue;
@@ -58,7 +58,7 @@ impl Session {
         name: &str,
         value: Option<&SetValue>,
         is_local: bool,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         let value = match value {
             None => None,
             Some(SetValue::Interval(offset)) => Some(zone_of_interval(offset)?),
@@ -72,7 +72,7 @@ impl Session {
         self.change_setting(name, value.as_deref(), is_local).and_then(|()| done("SET"))
     }
 
-    pub(crate) fn show(&mut self, name: &str) -> Result<Answer> {
+    pub(crate) fn show(&mut self, name: &str) -> Result<StatementResult> {
         if name.eq_ignore_ascii_case("all") {
             return Err(SqlError::unsupported("SHOW ALL")
                 .hint("SELECT name, setting FROM pg_settings shows all settings."));
@@ -82,7 +82,7 @@ impl Session {
             let message = format!("unrecognized configuration parameter \"{name}\"");
             return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
         };
-        Ok(Answer::Rows {
+        Ok(StatementResult::Rows {
             fields: text_field(name),
             rows: vec![vec![Value::text(shown_setting(name, value))]],
             tag: "SHOW".to_owned(),

@@ -4,7 +4,7 @@ use crate::access::roles::run_role_statement;
 use crate::answer::done;
 use crate::errors::inside_transaction_block;
 use crate::temporary::Temporary;
-use crate::{Answer, Open, Prepared, Session, Status};
+use crate::{StatementResult, Open, Prepared, Session, Status};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Begin, Isolation};
@@ -55,7 +55,7 @@ impl Session {
         &mut self,
         statement: &Statement,
         written: &Prepared,
-    ) -> Option<Result<Answer>> {
+    ) -> Option<Result<StatementResult>> {
         if let Some(answer) = run_role_statement(self, statement).await {
             return Some(answer);
         }
@@ -128,7 +128,7 @@ impl Session {
     }
 
     /// `COMMIT` or `ROLLBACK`. A failed transaction is rolled back by both.
-    async fn end_block(&mut self, commits: bool) -> Result<Answer> {
+    async fn end_block(&mut self, commits: bool) -> Result<StatementResult> {
         if self.status() == Status::Idle {
             self.notices.push(("WARNING", "there is no transaction in progress".to_owned()));
         }
@@ -140,7 +140,7 @@ impl Session {
     }
 
     /// Ends the transaction, and begins one with the same modes.
-    async fn chain(&mut self, commits: bool) -> Result<Answer> {
+    async fn chain(&mut self, commits: bool) -> Result<StatementResult> {
         let Begin { isolation, read_only, is_deferrable, .. } =
             self.explicit(if commits { "COMMIT AND CHAIN" } else { "ROLLBACK AND CHAIN" })?.begin;
         let answer = self.end_block(commits).await?;
@@ -156,7 +156,7 @@ impl Session {
         Ok(answer)
     }
 
-    async fn discard(&mut self, what: Discard) -> Result<Answer> {
+    async fn discard(&mut self, what: Discard) -> Result<StatementResult> {
         let tag = match what {
             Discard::All => "DISCARD ALL",
             Discard::Temp => "DISCARD TEMP",
@@ -182,7 +182,7 @@ impl Session {
         done(tag)
     }
 
-    async fn start(&mut self, requested: TransactionModes) -> Result<Answer> {
+    async fn start(&mut self, requested: TransactionModes) -> Result<StatementResult> {
         if self.status() != Status::Idle {
             self.notices.push(("WARNING", "there is already a transaction in progress".to_owned()));
             return done("BEGIN");
@@ -201,7 +201,7 @@ impl Session {
     }
 
     /// Changes the modes of the open transaction. Before its first query, this restarts it.
-    async fn set_transaction(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
+    async fn set_transaction(&mut self, (isolation, read_only): Modes) -> Result<StatementResult> {
         let Some(open) = &mut self.open else {
             self.notices
                 .push(("WARNING", "SET TRANSACTION can only be used in transaction blocks".to_owned()));
@@ -243,7 +243,7 @@ impl Session {
         }
     }
 
-    fn set_default_modes(&mut self, requested: TransactionModes) -> Result<Answer> {
+    fn set_default_modes(&mut self, requested: TransactionModes) -> Result<StatementResult> {
         let switch = |is_on| if is_on { "on" } else { "off" };
         let values = [
             ("isolation", modes(requested).0.map(Isolation::name)),
@@ -262,7 +262,7 @@ impl Session {
         types: &[ast::TypeName],
         statement: &Statement,
         written: &Prepared,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         let environment = self.environment(self.catalog(false).await?);
         let resolve = |ty| Binder::new(&environment, Vec::new()).data_type(ty);
         let declared = types.iter().map(resolve).collect::<Result<Vec<_>>>()?;
@@ -275,9 +275,9 @@ impl Session {
         done("PREPARE")
     }
 
-    async fn execute_named(&mut self, name: &str, arguments: &[ast::Expr]) -> Result<Answer> {
+    async fn execute_named(&mut self, name: &str, arguments: &[ast::Expr]) -> Result<StatementResult> {
         let (prepared, values) = self.named(name, arguments).await?;
-        let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
+        let Some(statement) = &prepared.statement else { return Ok(StatementResult::Empty) };
         self.in_transaction(&prepared, statement, &values, self.open.is_none(), None).await
     }
 

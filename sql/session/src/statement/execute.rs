@@ -4,7 +4,7 @@ use super::explain::with_waits;
 use crate::errors::failed;
 use crate::planning::Planned;
 use crate::planning::explain_options::analyzed;
-use crate::{Answer, Prepared, Receiver, Session};
+use crate::{StatementResult, Prepared, Receiver, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,13 +40,13 @@ impl Session {
         params: &'f [Value],
         is_autocommit: bool,
         receiver: Option<&'f mut (dyn Receiver + 'r)>,
-    ) -> BoxFuture<'f, Result<Answer>> {
+    ) -> BoxFuture<'f, Result<StatementResult>> {
         let mut receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
         Box::pin(async move {
             self.apply_zone_settings();
             self.follow_recovery();
             self.follow_renamed_roles();
-            let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
+            let Some(statement) = &prepared.statement else { return Ok(StatementResult::Empty) };
             // These apply to the rest of the client's message.
             if !is_autocommit
                 && self.open.is_none()
@@ -120,7 +120,7 @@ impl Session {
         params: &[Value],
         is_autocommit: bool,
         mut receiver: Option<&mut dyn Receiver>,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         let may_repeat = is_autocommit && self.open.is_none();
         if !self.is_nested() {
             (self.nesting.may_commit, self.routines.has_committed) = (may_repeat, false);
@@ -152,7 +152,7 @@ impl Session {
                 self.count_event(Event::Deadlock);
             }
             let result = match trandb_sql_types::budget::check_refused().and(result) {
-                Ok(answer) if is_autocommit && !matches!(answer, Answer::CopyIn(_)) => {
+                Ok(answer) if is_autocommit && !matches!(answer, StatementResult::CopyIn(_)) => {
                     match self.secure_result(&answer).await {
                         Ok(()) => self.end_implicit().await.map(|()| answer),
                         Err(error) => Err(error),
@@ -243,7 +243,7 @@ impl Session {
         let catalog = self.catalog(false).await?;
         let plans = self.planned(prepared, &catalog, false)?;
         Ok(match &*plans.generic {
-            Planned::Query(query) => *plans.read_scope.get_or_init(|| query.plan.once()),
+            Planned::Query(query) => *plans.read_scope.get_or_init(|| query.plan.read_scope()),
             _ => None,
         })
     }

@@ -4,7 +4,7 @@ use crate::jobs::advisor::hypopg::hypothetical_catalog;
 use crate::planning::Planned;
 use crate::planning::automatic_indexes::{Execution, begin_watched, may_read_automatic, note_writes};
 use crate::planning::explain_options::{Options, fields};
-use crate::{Answer, Prepared, Session};
+use crate::{StatementResult, Prepared, Session};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) fn analyze_nested<'a>(
     prepared: &'a Prepared,
     statement: &'a Statement,
     params: &'a [Value],
-) -> BoxFuture<'a, Result<Answer>> {
+) -> BoxFuture<'a, Result<StatementResult>> {
     let database = session.shared.database.clone();
     with_waits(database, statement, None, Box::pin(session.run(prepared, statement, params, None)))
 }
@@ -35,7 +35,7 @@ pub(super) async fn run_explain(
     statement: &Statement,
     params: &[Value],
     environment: &Environment,
-) -> Result<Answer> {
+) -> Result<StatementResult> {
     let Statement::Explain { statement: shown, options } = statement else {
         return Err(SqlError::internal("there is no statement to explain"));
     };
@@ -125,7 +125,7 @@ pub(super) async fn run_explain(
         );
     }
     let (fields, tag) = (fields(options), "EXPLAIN".to_owned());
-    Ok(Answer::Rows { fields, rows, tag, names: None, taken: 0 })
+    Ok(StatementResult::Rows { fields, rows, tag, names: None, taken: 0 })
 }
 
 /// The end of the JSON format, after the last member of the statement's object.
@@ -166,13 +166,13 @@ pub(super) fn with_waits<'a>(
     database: Arc<dyn Database>,
     statement: &'a Statement,
     forwarded_to: Option<u64>,
-    work: BoxFuture<'a, Result<Answer>>,
-) -> BoxFuture<'a, Result<Answer>> {
+    work: BoxFuture<'a, Result<StatementResult>>,
+) -> BoxFuture<'a, Result<StatementResult>> {
     Box::pin(async move {
-        let mut result = Ok(Answer::Empty);
+        let mut result = Ok(StatementResult::Empty);
         let mut waits = database.measure_waits(Box::pin(async { result = work.await })).await;
         waits.round_trips += u32::from(forwarded_to.is_some());
-        if let (Statement::Explain { options, .. }, Ok(Answer::Rows { rows, .. })) = (statement, &mut result)
+        if let (Statement::Explain { options, .. }, Ok(StatementResult::Rows { rows, .. })) = (statement, &mut result)
         {
             let options = Options::parse(options)?;
             if !options.hides_summary {

@@ -7,7 +7,7 @@ use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, 
 use crate::planning::demand::{Demand, Prefix};
 use crate::planning::{Planned, Plans, Summary};
 use crate::schema::table_locks::weak::use_planned;
-use crate::{Answer, Prepared, Receiver, Session};
+use crate::{StatementResult, Prepared, Receiver, Session};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, ReadScope};
@@ -68,7 +68,7 @@ impl Session {
         statement: &Statement,
         params: &[Value],
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         if !matches!(statement, Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_)) {
             self.sequence_values.expire_reserves();
             return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
@@ -78,7 +78,7 @@ impl Session {
             self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
 
         let tag = command_tag(&ready.planned, count);
-        let Some(rows) = rows else { return Ok(Answer::Done(tag)) };
+        let Some(rows) = rows else { return Ok(StatementResult::Done(tag)) };
         let fields = ready.planned.fields().to_vec();
         if let Statement::Declare(declared) = statement {
             let opened = (fields, rows, suspended);
@@ -86,7 +86,7 @@ impl Session {
         }
         self.routines.suspended = suspended;
         let names = ready.plans.summary.shows_names.then_some(ready.environment);
-        Ok(Answer::Rows { fields, rows, tag, names, taken })
+        Ok(StatementResult::Rows { fields, rows, tag, names, taken })
     }
 
     /// The same for a function's query or change, which needs no command tag.
@@ -213,7 +213,7 @@ impl Session {
         if let Planned::Query(query) = &*plans.generic
             && !self.nesting.is_read_only
             && Arc::ptr_eq(&ready.planned, &plans.generic)
-            && *plans.read_scope.get_or_init(|| query.plan.once()) == Some(ReadScope::Key)
+            && *plans.read_scope.get_or_init(|| query.plan.read_scope()) == Some(ReadScope::Key)
         {
             self.transaction().store.views.current.reads_one_key = true;
         }

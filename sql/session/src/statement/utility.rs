@@ -13,7 +13,7 @@ use crate::schema::table_locks::lock_tables;
 use crate::schema::table_locks::schema_changes::lock_named_tables;
 use crate::schema::table_locks::weak::{use_copied, use_planned};
 use crate::time_series::continuous::create_and_refresh;
-use crate::{Answer, Prepared, Receiver, Session};
+use crate::{StatementResult, Prepared, Receiver, Session};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Relation;
 use trandb_sql_expr::functions::Environment;
@@ -89,7 +89,7 @@ impl Session {
         statement: &Statement,
         params: &[Value],
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         if let Statement::Lock(lock) = statement {
             self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
             return Box::pin(lock_tables(self, lock)).await;
@@ -143,7 +143,7 @@ impl Session {
                 if *analyzes {
                     Box::pin(analyze(self, tables, &environment)).await?;
                 }
-                Ok(Answer::Done(statement.command()))
+                Ok(StatementResult::Done(statement.command()))
             }
             Statement::Ddl(ddl)
                 if let Ddl::CreateTableAs(create) = &**ddl

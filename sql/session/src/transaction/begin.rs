@@ -30,7 +30,7 @@ impl Session {
             read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
             is_deferrable: !is_implicit && known.is_deferrable,
             at,
-            once: read_scope,
+            read_scope,
             is_lock_holder: false,
             is_failed: false,
         };
@@ -75,7 +75,7 @@ impl Session {
         let mut at = begin.at;
         if at.is_none()
             && self.settings.known().staleness.is_some()
-            && matches!(begin.once, Some(ReadScope::Key | ReadScope::More))
+            && matches!(begin.read_scope, Some(ReadScope::Key | ReadScope::More))
         {
             at = Box::pin(self.stale_snapshot(&catalog)).await?;
         }
@@ -94,7 +94,7 @@ impl Session {
     /// Begins a transaction with the session's locks, memory account and temporary tables.
     pub(crate) async fn begin_store(&self, begin: Begin) -> Result<Box<SqlTransaction>> {
         let kv = KvTransaction::begin(self.shared.database.clone(), begin).await?;
-        Ok(self.store_on(kv, begin.once.is_none() || !self.temporary.is_empty()))
+        Ok(self.store_on(kv, begin.read_scope.is_none() || !self.temporary.is_empty()))
     }
 
     pub(crate) fn store_on(&self, kv: KvTransaction, needs_temporary: bool) -> Box<SqlTransaction> {
@@ -126,7 +126,7 @@ impl Session {
             begin,
             validates_reads: begin.isolation == Isolation::Serializable
                 && !begin.read_only
-                && begin.once.is_none(),
+                && begin.read_scope.is_none(),
             is_implicit,
             has_run: false,
             now: self.shared.database.now(),

@@ -170,7 +170,7 @@ impl Session {
         let open = self
             .open
             .as_mut()
-            .filter(|open| open.store.has_single_snapshot() && open.begin.once.is_none())?;
+            .filter(|open| open.store.has_single_snapshot() && open.begin.read_scope.is_none())?;
         let first = open.first_catalog.get_or_insert_with(|| catalog.clone());
         if first.version == catalog.version {
             return None;

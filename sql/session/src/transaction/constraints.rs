@@ -3,7 +3,7 @@
 use super::ingest::mark_ingested_tables;
 use crate::schema::table_locks::Wait;
 use crate::schema::table_locks::weak::{lock_written_tables, require_table_locks};
-use crate::{Answer, Open, Session, Shared, Status};
+use crate::{StatementResult, Open, Session, Shared, Status};
 use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
 use trandb_sql_exec::kv::Key;
@@ -58,8 +58,8 @@ fn constraints(table: &Table) -> impl Iterator<Item = (ObjectId, &str, Deferral,
 
 impl Session {
     /// `SET CONSTRAINTS`. No names stand for `ALL`.
-    pub(crate) async fn set_constraints(&mut self, names: &[QualifiedName], waits: bool) -> Result<Answer> {
-        let done = Ok(Answer::Done("SET CONSTRAINTS".to_owned()));
+    pub(crate) async fn set_constraints(&mut self, names: &[QualifiedName], waits: bool) -> Result<StatementResult> {
+        let done = Ok(StatementResult::Done("SET CONSTRAINTS".to_owned()));
         if self.status() == Status::Idle && !self.is_nested() {
             let warning = "SET CONSTRAINTS can only be used in transaction blocks";
             self.notices.push(("WARNING", warning.to_owned()));
@@ -148,7 +148,7 @@ pub(super) async fn explain_conflict(
     if error.state() != state::SERIALIZATION_FAILURE || new.is_empty() {
         return error;
     }
-    let begin = Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() };
+    let begin = Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() };
     let Ok(mut store) = shared.database.begin(begin).await else { return error };
     for ((keyspace, key), taken) in new {
         if let Ok(Some(_)) = store.get(&keyspace, key, ReadMode::Snapshot).await {

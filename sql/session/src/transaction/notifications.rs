@@ -1,6 +1,6 @@
 //! `LISTEN` and `NOTIFY`. Both take effect at commit.
 
-use crate::{Answer, Session, Status};
+use crate::{StatementResult, Session, Status};
 use std::collections::BTreeSet;
 use trandb_memory::Kind;
 use trandb_sql_catalog::store::{Notification, check_notification};
@@ -44,7 +44,7 @@ impl Session {
             && self.authority().is_signed_in()
     }
 
-    pub(crate) async fn listen(&mut self, channel: Option<String>, starts: bool) -> Result<Answer> {
+    pub(crate) async fn listen(&mut self, channel: Option<String>, starts: bool) -> Result<StatementResult> {
         let changes = self.open.as_ref().map_or(0, |open| open.channel_actions.listen_changes.len());
         if starts && self.channels.len().max(changes) >= CHANNELS_MAX {
             let message = format!("a session listens to at most {CHANNELS_MAX} channels");
@@ -52,7 +52,7 @@ impl Session {
         }
         let actions = ChannelActions { listen_changes: vec![(channel, starts)], ..ChannelActions::default() };
         self.queue_channel_actions(actions).await?;
-        Ok(Answer::Done(if starts { "LISTEN" } else { "UNLISTEN" }.to_owned()))
+        Ok(StatementResult::Done(if starts { "LISTEN" } else { "UNLISTEN" }.to_owned()))
     }
 
     /// Notifies the listeners when the transaction commits.

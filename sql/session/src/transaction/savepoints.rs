@@ -2,7 +2,7 @@
 
 use crate::answer::done;
 use crate::schema::table_locks::strong::roll_back_table_locks;
-use crate::{Answer, Session, Settings};
+use crate::{StatementResult, Session, Settings};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
@@ -47,21 +47,21 @@ impl Session {
         self.open.iter().flat_map(|open| open.savepoints.last()).any(|last| last.cursors_opened > cursor)
     }
 
-    pub(crate) async fn savepoint(&mut self, name: &str) -> Result<Answer> {
+    pub(crate) async fn savepoint(&mut self, name: &str) -> Result<StatementResult> {
         self.statement_catalog().await?;
         self.explicit("SAVEPOINT")?;
         self.push_savepoint(name.to_owned()).await?;
         done("SAVEPOINT")
     }
 
-    pub(crate) async fn release(&mut self, name: &str) -> Result<Answer> {
+    pub(crate) async fn release(&mut self, name: &str) -> Result<StatementResult> {
         self.statement_catalog().await?;
         let at = self.find_savepoint(name, "RELEASE SAVEPOINT")?;
         self.release_savepoint(at).await?;
         done("RELEASE")
     }
 
-    pub(crate) async fn roll_back_to_named(&mut self, name: &str) -> Result<Answer> {
+    pub(crate) async fn roll_back_to_named(&mut self, name: &str) -> Result<StatementResult> {
         let at = self.find_savepoint(name, "ROLLBACK TO SAVEPOINT")?;
         self.roll_back_to(at).await?;
         self.is_failed = false;

@@ -1,12 +1,12 @@
 //! `SET TRANSACTION SNAPSHOT`. A snapshot is a timestamp, so any node can import it for as long as the history of that time is stored.
 
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use trandb_sql_catalog::store::{ReadAt, Snapshot};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
     /// Restarts the open transaction, which has not run a query yet, as a read-only one at an exported snapshot.
-    pub(crate) async fn import_snapshot(&mut self, identifier: &str) -> Result<Answer> {
+    pub(crate) async fn import_snapshot(&mut self, identifier: &str) -> Result<StatementResult> {
         let open = self.open.as_ref().filter(|open| !open.is_implicit);
         if open.is_some_and(|open| open.has_run || !open.savepoints.is_empty()) {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
@@ -36,6 +36,6 @@ impl Session {
         if let Some(open) = &mut self.open {
             open.has_run = true;
         }
-        Ok(Answer::Done("SET".to_owned()))
+        Ok(StatementResult::Done("SET".to_owned()))
     }
 }

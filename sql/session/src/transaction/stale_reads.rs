@@ -27,7 +27,7 @@ impl Session {
         }
 
         let mut store = database
-            .begin(Begin { read_only: true, once: Some(ReadScope::Key), at, ..Begin::default() })
+            .begin(Begin { read_only: true, read_scope: Some(ReadScope::Key), at, ..Begin::default() })
             .await?;
         let version = read_version(&mut store).await;
         store.abort().await;

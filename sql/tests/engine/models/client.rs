@@ -3,7 +3,7 @@
 use crate::harness::{now, run, shared};
 use std::sync::Arc;
 use trandb_sql::SqlError;
-use trandb_sql::session::{Answer, Session, Shared, shown};
+use trandb_sql::session::{StatementResult, Session, Shared, shown};
 
 pub(super) struct Client {
     pub(super) session: Session,
@@ -24,7 +24,7 @@ impl Client {
 
     /// Runs one statement. Each row is a string with `|` between its values.
     pub(super) fn try_rows(&mut self, statement: &str) -> Result<Vec<String>, SqlError> {
-        let Answer::Rows { fields, rows, names, .. } = run(&mut self.session, statement)? else {
+        let StatementResult::Rows { fields, rows, names, .. } = run(&mut self.session, statement)? else {
             return Ok(Vec::new());
         };
         let lines = rows.iter().map(|row| {

@@ -103,7 +103,7 @@ impl Type {
         let composite =
             Composite::new(TypeIdentity::built_in(RECORD, RECORD_ARRAY, "record"), attributes.collect());
         let key = composite.pool_key();
-        if composite.is_too_complex() || !pool::has_room_for(&key) {
+        if composite.is_too_complex() || !pool::can_intern(&key) {
             return Self::Record;
         }
         composite.interned(key)

@@ -4,7 +4,7 @@ use super::{FIRST_USER_OID, Type, TypeIdentity, range};
 use std::fmt;
 
 /// For each type: its OID, the OID of its array type, its size (-1 if variable), and its names, the official one first.
-struct Facts {
+struct TypeInfo {
     ty: Type,
     oid: u32,
     array_oid: u32,
@@ -15,7 +15,7 @@ struct Facts {
 
 macro_rules! types {
     ($($ty:ident $oid:literal $array:literal $size:literal $category:literal $names:expr;)*) => {
-        const FACTS: &[Facts] = &[$(Facts {
+        const FACTS: &[TypeInfo] = &[$(TypeInfo {
             ty: Type::$ty, oid: $oid, array_oid: $array, size: $size, category: $category, names: &$names,
         },)*];
         /// The array type of each element type.
@@ -128,7 +128,7 @@ impl Type {
         facts.is_some_and(|facts| VERSION_10.binary_search(&facts.oid).is_err())
     }
 
-    fn facts(self) -> Option<&'static Facts> {
+    fn facts(self) -> Option<&'static TypeInfo> {
         FACTS.iter().find(|facts| facts.ty == self)
     }
 

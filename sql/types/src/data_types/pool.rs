@@ -142,7 +142,7 @@ pub(super) fn intern(
 }
 
 /// Whether an anonymous record type may be interned.
-pub(super) fn has_room_for(key: &str) -> bool {
+pub(super) fn can_intern(key: &str) -> bool {
     let pool = read();
     pool.record_bytes + key.len() <= RECORD_BYTES_MAX || pool.slots.contains_key(&pool.locate(RECORD, key))
 }

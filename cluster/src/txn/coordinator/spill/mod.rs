@@ -355,10 +355,10 @@ impl Coordinator {
 
             let weight = check_bytes(&key) + put.as_ref().map_or(0, |put| put.weight());
             let (parts, bytes) = all.entry(partition_of(&key)?).or_default();
-            let has_room = |part: &Effects| {
+            let is_below_limit = |part: &Effects| {
                 part.writes.len() + part.reads.len() < BATCH_WRITES_MAX && *bytes + weight <= BATCH_BYTES_MAX
             };
-            if !parts.last().is_some_and(has_room) {
+            if !parts.last().is_some_and(is_below_limit) {
                 parts.push(Effects::default());
                 *bytes = 0;
             }

@@ -47,7 +47,7 @@ impl Workload for Models {
             if node == 0 {
                 self.create(&mut session).await?;
             }
-            while self.board.goes_on(&mut random).await {
+            while self.board.should_continue(&mut random).await {
                 sleep(Duration::from_millis(random.random_range(0..100))).await;
                 if !self.is_ready.get() {
                     continue;

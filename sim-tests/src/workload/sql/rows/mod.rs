@@ -89,7 +89,7 @@ impl Workload for Rows {
 impl Rows {
     async fn work(&self, session: &mut Session, seed: u64) -> turmoil::Result {
         let mut random = StdRng::seed_from_u64(seed);
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             sleep(Duration::from_millis(random.random_range(0..THINK_MS_MAX))).await;
             if !self.is_ready.get() {
                 continue;
@@ -106,7 +106,7 @@ impl Rows {
 
     async fn race(&self, mut sessions: [Session; 2], seed: u64) -> turmoil::Result {
         let mut random = StdRng::seed_from_u64(seed);
-        while self.board.goes_on(&mut random).await {
+        while self.board.should_continue(&mut random).await {
             sleep(Duration::from_millis(random.random_range(0..RACE_PAUSE_MS_MAX))).await;
             if self.is_ready.get() {
                 self.races.set(self.races.get() + 1);

@@ -152,7 +152,7 @@ impl UserType {
     ///
     /// # Errors
     /// `54000` if no number is free there.
-    pub fn room(&self, beside: Option<(i64, bool)>) -> Result<i64> {
+    pub fn label_position(&self, beside: Option<(i64, bool)>) -> Result<i64> {
         let Some((number, is_after)) = beside else {
             return Ok(self.labels.keys().next_back().map_or(LABEL_STEP, |last| last + LABEL_STEP));
         };

@@ -102,7 +102,7 @@ impl KvTransaction {
         }
         let mut new = Self::new(database, begin);
         let database = &new.database;
-        match begin.once {
+        match begin.read_scope {
             Some(scope) => new.query = Some(database.reader(scope, begin.at.map(ReadAt::timestamp))?),
             None => {
                 new.forwarded = database.take_forwarded_commit();
@@ -187,7 +187,7 @@ impl KvTransaction {
             let id = coordinator.id();
             session.entries().push(*self.listed.insert((id.begin.0, id.node.0)));
         }
-        self.snapshots.taken();
+        self.snapshots.record_snapshot();
         match std::mem::take(&mut self.early_savepoints) {
             0 => Ok(()),
             count => coordinator.control(Control::Savepoints(count)).await.map_err(translated),
@@ -214,7 +214,7 @@ impl KvTransaction {
                 self.snapshots.pin(coordinator.snapshot().await.map_err(translated)?);
             }
             coordinator.begin_statement();
-            self.snapshots.taken();
+            self.snapshots.record_snapshot();
         }
         Ok(coordinator)
     }

@@ -33,15 +33,15 @@ impl KvTransaction {
         if let Some(query) = &mut self.query {
             return query.scan_all(ranges).await;
         }
-        let Some(how) = ranges.first().map(|range| range.how) else { return Ok(Vec::new()) };
+        let Some(read_mode) = ranges.first().map(|range| range.read_mode) else { return Ok(Vec::new()) };
         let mut pages = Vec::with_capacity(ranges.len());
-        if ranges.iter().any(|range| range.how != how) {
+        if ranges.iter().any(|range| range.read_mode != read_mode) {
             for range in ranges {
                 pages.push(self.scan(range, false).await?);
             }
             return Ok(pages);
         }
-        let at = match self.past_of(how) {
+        let at = match self.past_of(read_mode) {
             Some(at) => at,
             None => {
                 let (page, at) = self.scan_at_coordinator(ranges.remove(0), ScanKind::Forward).await?;
@@ -50,7 +50,7 @@ impl KvTransaction {
             }
         };
         if !ranges.is_empty() {
-            pages.extend(Box::pin(self.scan_rest(ranges, how, at)).await?);
+            pages.extend(Box::pin(self.scan_rest(ranges, read_mode, at)).await?);
         }
         Ok(pages)
     }
@@ -62,7 +62,7 @@ impl KvTransaction {
         bounds: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<()> {
         let range =
-            |(start, end)| Range { keyspace: keyspace.clone(), start, end, limit: 1, how: ReadMode::Current };
+            |(start, end)| Range { keyspace: keyspace.clone(), start, end, limit: 1, read_mode: ReadMode::Current };
         let Some(first) = bounds.first().cloned() else { return Ok(()) };
         let (_, at) = self.scan_at_coordinator(range(first), ScanKind::Forward).await?;
         let ranges: Vec<_> = bounds.into_iter().map(|bounds| stored_range(range(bounds))).collect();
@@ -73,7 +73,7 @@ impl KvTransaction {
             .map_err(translated)
     }
 
-    async fn scan_rest(&mut self, ranges: Vec<Range>, how: ReadMode, at: Timestamp) -> Result<Vec<Page>> {
+    async fn scan_rest(&mut self, ranges: Vec<Range>, read_mode: ReadMode, at: Timestamp) -> Result<Vec<Page>> {
         let written = self.written_keys(&ranges).await?;
         let direct: Vec<Range> = ranges
             .iter()
@@ -84,7 +84,7 @@ impl KvTransaction {
         let mut found = self.committed(at)?.scan_all(direct).await?.into_iter();
         let mut values = self.written_values(&ranges, &written).await?;
 
-        let is_validated = how == ReadMode::Checked || self.validates_reads();
+        let is_validated = read_mode == ReadMode::Checked || self.validates_reads();
         let (mut pages, mut validated, mut bytes) = (Vec::with_capacity(ranges.len()), Vec::new(), 0);
         for (range, keys) in ranges.into_iter().zip(written) {
             let Some(keys) = keys else {
@@ -95,7 +95,7 @@ impl KvTransaction {
                 pages.push(page);
                 continue;
             };
-            if how.is_at_snapshot() {
+            if read_mode.is_at_snapshot() {
                 self.note_scan(&range.keyspace, at);
             }
             let mut page = found.next().unwrap_or_default();

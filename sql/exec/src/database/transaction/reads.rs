@@ -8,7 +8,7 @@ use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::ScanKind;
 use trandb_sql_catalog::store::{Page, Range, ReadMode, ReadScope, Values, page_bounds, stored_range};
-use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_expr::pushdown::{FragmentResults, Fragment};
 use trandb_sql_types::error::Result;
 
 /// A range with fewer keys is not pushed down.
@@ -77,7 +77,7 @@ impl KvTransaction {
         if let Some(query) = &mut self.query {
             return query.scan(range, is_reverse).await;
         }
-        if let Some(at) = self.past_of(range.how) {
+        if let Some(at) = self.past_of(range.read_mode) {
             return Box::pin(self.scan_past(range, at, is_reverse)).await;
         }
         let kind = if is_reverse { ScanKind::Reverse } else { ScanKind::Forward };
@@ -92,7 +92,7 @@ impl KvTransaction {
     ) -> Result<(Page, Timestamp)> {
         let range = stored_range(range);
         let (page, at) = self.at_snapshot().await?.scan(&range, kind).await.map_err(translated)?;
-        if range.how.is_at_snapshot() || kind != ScanKind::Forward {
+        if range.read_mode.is_at_snapshot() || kind != ScanKind::Forward {
             self.note_scan(&range.keyspace, at);
         }
         Ok((page, at))
@@ -119,14 +119,14 @@ impl KvTransaction {
     ) -> Result<Vec<(Bytes, Option<Bytes>)>> {
         let (mut next, mut writes) = (self.keyspaces.contains_key(keyspace).then_some(start), Vec::new());
         while let Some(start) = next {
-            let (limit, how) = (WRITTEN_KEYS_MAX, ReadMode::Current);
+            let (limit, read_mode) = (WRITTEN_KEYS_MAX, ReadMode::Current);
             let page = self
-                .written(Range { keyspace: keyspace.clone(), start, end: end.clone(), limit, how })
+                .written(Range { keyspace: keyspace.clone(), start, end: end.clone(), limit, read_mode })
                 .await?;
             let keys: Vec<Bytes> = page.entries.into_iter().map(|(key, _)| key).collect();
             if !keys.is_empty() {
                 let values =
-                    self.at_snapshot().await?.read(keyspace, &keys, how).await.map_err(translated)?;
+                    self.at_snapshot().await?.read(keyspace, &keys, read_mode).await.map_err(translated)?;
                 writes.extend(keys.into_iter().zip(values));
             }
             next = page.next.filter(|next| end.as_ref().is_none_or(|end| next < end));
@@ -137,20 +137,20 @@ impl KvTransaction {
     /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
     ///
     /// The leaders read committed rows at the statement's snapshot. That misses the transaction's own writes, and is not validated.
-    pub(crate) async fn send(
+    pub(crate) async fn push_down(
         &mut self,
         range: Range,
         fragment: Arc<Fragment>,
-    ) -> Result<Option<Box<dyn Answers>>> {
+    ) -> Result<Option<Box<dyn FragmentResults>>> {
         if let Some(query) = &mut self.query {
-            return query.send(range, fragment).await;
+            return query.push_down(range, fragment).await;
         }
         let read = [Some(range.keyspace.clone()), fragment.joined_keyspace().map(Arc::from)];
         let has_written = read.iter().flatten().any(|keyspace| self.keyspaces.contains_key(keyspace));
         if self.validates_reads() || has_written || !fragment.reduces_rows() {
             return Ok(None);
         }
-        let (is_large, at) = match self.past_of(range.how) {
+        let (is_large, at) = match self.past_of(range.read_mode) {
             Some(at) => (true, at),
             None => {
                 // This scan tells the statement's snapshot, and whether the range is worth a request to each leader.
@@ -161,6 +161,6 @@ impl KvTransaction {
             }
         };
         read.iter().flatten().for_each(|keyspace| self.note_scan(keyspace, at));
-        if is_large { self.committed(at)?.send(range, fragment).await } else { Ok(None) }
+        if is_large { self.committed(at)?.push_down(range, fragment).await } else { Ok(None) }
     }
 }

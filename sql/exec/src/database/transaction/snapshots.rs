@@ -45,7 +45,7 @@ impl Snapshots {
     }
 
     /// The coordinator has taken a snapshot. It also serves the enclosing statements that have not read yet.
-    pub(super) fn taken(&mut self) {
+    pub(super) fn record_snapshot(&mut self) {
         self.levels.resize(self.levels.len().max(self.level + 1), StatementSnapshot::Pending);
         self.replace(StatementSnapshot::Pending, StatementSnapshot::Current);
     }

@@ -15,37 +15,37 @@ impl SqlTransaction {
     pub fn begin_statement(&mut self) {
         self.views.reset();
         self.has_waited = false;
-        self.inner.kv.begin_statement();
+        self.destinations.kv.begin_statement();
     }
 
     /// Whether all statements share one snapshot, so that updating a row modified since then is a conflict.
     pub fn has_single_snapshot(&self) -> bool {
-        self.inner.kv.has_single_snapshot()
+        self.destinations.kv.has_single_snapshot()
     }
 
     /// The transaction's snapshot. If each statement has its own, one that is at least as recent.
     pub fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
-        Box::pin(self.inner.kv.snapshot())
+        Box::pin(self.destinations.kv.snapshot())
     }
 
     /// The cluster's timestamp at which a single query has read. Zero before its first read.
     pub fn read_at(&self) -> u64 {
-        self.inner.kv.read_at()
+        self.destinations.kv.read_at()
     }
 
     /// While this is set, `ReadMode::Current` shows what is committed now, at every isolation level. Such reads are not validated.
     pub fn read_latest(&mut self, is_set: bool) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.inner.kv.read_latest(is_set))
+        Box::pin(self.destinations.kv.read_latest(is_set))
     }
 
     /// Suspends the running statement for a volatile function.
     pub fn enter_function(&mut self) {
         self.has_several_statements();
-        self.views.enter(&mut self.inner);
+        self.views.enter(&mut self.destinations);
     }
 
     pub fn leave_function(&mut self) {
-        self.views.leave(&mut self.inner);
+        self.views.leave(&mut self.destinations);
     }
 
     /// Gives a new cursor the view of the running statement. `keyspaces` are the only ones that it reads, if they are known.
@@ -54,17 +54,17 @@ impl SqlTransaction {
         keyspaces: Option<BTreeSet<Arc<str>>>,
         is_shared: bool,
     ) -> BoxFuture<'_, Result<CursorView>> {
-        Box::pin(self.views.suspend_statement(&mut self.inner, keyspaces, is_shared))
+        Box::pin(self.views.suspend_statement(&mut self.destinations, keyspaces, is_shared))
     }
 
     /// Makes the view of a cursor the innermost one, until [`Self::suspend_cursor`].
     pub fn resume_cursor(&mut self, cursor: &CursorView) -> Result<()> {
         self.has_waited = false;
-        self.views.resume_cursor(&mut self.inner, cursor)
+        self.views.resume_cursor(&mut self.destinations, cursor)
     }
 
     pub fn suspend_cursor(&mut self, cursor: &CursorView) {
-        self.views.suspend_cursor(&mut self.inner, cursor);
+        self.views.suspend_cursor(&mut self.destinations, cursor);
     }
 
     /// Sets or releases savepoints until there are this many.
@@ -72,7 +72,7 @@ impl SqlTransaction {
         Box::pin(async move {
             self.locks.set_savepoints(count);
             self.flush().await?;
-            self.inner.set_savepoints(count).await
+            self.destinations.set_savepoints(count).await
         })
     }
 
@@ -83,29 +83,29 @@ impl SqlTransaction {
             self.discard_buffered();
             self.forget_own_reads();
             self.automatic.abandoned.clear();
-            self.inner.roll_back().await
+            self.destinations.roll_back().await
         })
     }
 
     /// Undoes all writes to a keyspace, which may have been dropped.
     pub fn discard<'a>(&'a mut self, keyspace: &'a str) -> BoxFuture<'a, Result<()>> {
-        self.waiting.retain(|(put, _)| *put.keyspace != *keyspace);
-        let keys = self.waiting.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
-        self.places = keys.zip(0..).collect();
-        Box::pin(self.inner.kv.discard(keyspace))
+        self.buffered.retain(|(put, _)| *put.keyspace != *keyspace);
+        let keys = self.buffered.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
+        self.buffer_positions = keys.zip(0..).collect();
+        Box::pin(self.destinations.kv.discard(keyspace))
     }
 
     /// Doubles the size limits, to allow for automatic indexes. Repeating it has no effect.
     pub fn double_limits(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.inner.kv.control(Control::DoubleLimits))
+        Box::pin(self.destinations.kv.control(Control::DoubleLimits))
     }
 
     /// Refuses to commit if another transaction commits a reference to one of these keys that `ReadMode::Current` does not show now.
     pub(crate) async fn forbid_references(&mut self, keyspace: &str, keys: &[Bytes]) -> Result<()> {
-        if self.inner.is_private(keyspace) {
+        if self.destinations.is_private(keyspace) {
             Ok(())
         } else {
-            Box::pin(self.inner.kv.forbid_references(keyspace, keys)).await
+            Box::pin(self.destinations.kv.forbid_references(keyspace, keys)).await
         }
     }
 
@@ -115,16 +115,16 @@ impl SqlTransaction {
         keyspace: &Arc<str>,
         bounds: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<()> {
-        if self.inner.is_private(keyspace) {
+        if self.destinations.is_private(keyspace) {
             Ok(())
         } else {
-            Box::pin(self.inner.kv.guard(keyspace, bounds)).await
+            Box::pin(self.destinations.kv.guard(keyspace, bounds)).await
         }
     }
 
     /// Counts a keyspace as scanned at the statement's snapshot, for [`Self::forbid_writes`].
     pub fn observe<'a>(&'a mut self, keyspace: &'a Arc<str>) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.inner.kv.observe(keyspace))
+        Box::pin(self.destinations.kv.observe(keyspace))
     }
 
     /// Fails if it has scanned a table's rows or indexes, and another transaction has written to the table since. Writers must be locked out.
@@ -133,27 +133,27 @@ impl SqlTransaction {
         rows: &'a Arc<str>,
         indexes: &'a [Arc<str>],
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.inner.kv.forbid_writes(rows, indexes))
+        Box::pin(self.destinations.kv.forbid_writes(rows, indexes))
     }
 
     /// Notes that it has created a keyspace, which no other session reads or writes before the commit. That permits bulk ingest.
     pub fn add_new_keyspace(&mut self, keyspace: Arc<str>) {
-        self.inner.add_new_keyspace(keyspace);
+        self.destinations.add_new_keyspace(keyspace);
     }
 
     /// Notes that the next batch of writes begins a large load, whatever its own size.
     pub fn expect_bulk(&mut self) {
-        self.inner.bulk.iter_mut().for_each(|bulk| bulk.expect_bulk());
+        self.destinations.bulk.iter_mut().for_each(|bulk| bulk.expect_bulk());
     }
 
     /// Whether it has written to this keyspace by bulk ingest.
     pub fn has_ingested(&self, keyspace: &str) -> bool {
-        self.inner.bulk.as_ref().is_some_and(|bulk| bulk.has_ingested(keyspace))
+        self.destinations.bulk.as_ref().is_some_and(|bulk| bulk.has_ingested(keyspace))
     }
 
     /// Returns a load for a keyspace that it has created and not written yet, if bulk ingest is possible. The caller must complete the load
     /// or fail its statement. `duplicate` is the error for a key that had to be new.
     pub fn begin_load(&mut self, keyspace: &Arc<str>, duplicate: &SqlError) -> Option<SortedLoad> {
-        self.inner.bulk.as_mut()?.begin_load(keyspace, duplicate)
+        self.destinations.bulk.as_mut()?.begin_load(keyspace, duplicate)
     }
 }

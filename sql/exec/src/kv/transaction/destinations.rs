@@ -203,9 +203,9 @@ impl Destinations {
     async fn write_with_bulk(&mut self, mutations: Vec<Mutation>) -> Result<usize> {
         let count = mutations.len();
         let mut split = self.bulk.as_mut().expect("the caller has checked it").split(mutations);
-        let (places, ordinary) = std::mem::take(&mut split.ordinary);
+        let (positions, ordinary) = std::mem::take(&mut split.ordinary);
         // Even without writes, this keeps the transaction from timing out as idle.
-        let refused = places.get(self.write_ordinary(ordinary).await?).copied();
+        let refused = positions.get(self.write_ordinary(ordinary).await?).copied();
         let refused_in_bulk = self.bulk.as_mut().expect("the caller has checked it").write(split).await?;
         Ok(refused.into_iter().chain(refused_in_bulk).min().unwrap_or(count))
     }

@@ -17,7 +17,7 @@ impl SqlTransaction {
         // The name of an index's keyspace has two parts.
         let planned = self.catalog.as_deref().filter(|_| keyspace.contains('.'));
         let Some((table, index)) = planned.and_then(|catalog| find(catalog, keyspace)) else { return Ok(()) };
-        let Some(resources) = &self.inner.resources else { return Ok(()) };
+        let Some(resources) = &self.destinations.resources else { return Ok(()) };
         let cached = resources.node_catalog(false).await?;
         if find(&cached, keyspace).is_some_and(|(table, index)| !table.has_retired(index.id))
             || find(&*resources.node_catalog(true).await?, keyspace).is_some()

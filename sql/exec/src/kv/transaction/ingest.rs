@@ -162,11 +162,11 @@ impl BulkIngest {
     }
 
     /// Decides how the keyspaces are written that this batch is the first to write.
-    fn classify(&mut self, puts: &[Mutation]) {
+    fn classify(&mut self, mutations: &[Mutation]) {
         let is_bulk = std::mem::take(&mut self.expects_bulk)
-            || puts.len() >= self.database.bulk_rows()
-            || puts.iter().map(Mutation::bytes).sum::<usize>() >= BULK_BYTES;
-        for Mutation { keyspace, .. } in puts.chunk_by(in_same_keyspace).filter_map(<[Mutation]>::first) {
+            || mutations.len() >= self.database.bulk_rows()
+            || mutations.iter().map(Mutation::bytes).sum::<usize>() >= BULK_BYTES;
+        for Mutation { keyspace, .. } in mutations.chunk_by(in_same_keyspace).filter_map(<[Mutation]>::first) {
             match self.private.get_mut(keyspace).filter(|private| !private.is_ingested) {
                 Some(private) if is_bulk && private.savepoints >= self.savepoints.len() => {
                     private.is_ingested = true
@@ -178,9 +178,9 @@ impl BulkIngest {
     }
 
     /// The regions that these puts write at once: one of their puts may be refused, or undone, or is a delete.
-    fn immediate_regions(&mut self, puts: &[Mutation]) -> BTreeSet<Region> {
+    fn immediate_regions(&mut self, mutations: &[Mutation]) -> BTreeSet<Region> {
         let mut immediate = BTreeSet::new();
-        for same in puts.chunk_by(in_same_keyspace) {
+        for same in mutations.chunk_by(in_same_keyspace) {
             let Some(private) = self.private.get_mut(&same[0].keyspace) else { continue };
             let can_defer = private.savepoints >= self.savepoints.len();
             for put in same {
@@ -199,25 +199,25 @@ impl BulkIngest {
     }
 
     /// Sorts a batch by how its writes are stored.
-    pub(super) fn split(&mut self, puts: Vec<Mutation>) -> Split {
-        self.classify(&puts);
-        let immediate = self.immediate_regions(&puts);
+    pub(super) fn split(&mut self, mutations: Vec<Mutation>) -> Split {
+        self.classify(&mutations);
+        let immediate = self.immediate_regions(&mutations);
         let is_private = |same: &[Mutation]| self.private.contains_key(&same[0].keyspace);
         let (mut ordinary, mut direct, mut deferred) =
             ((Vec::new(), Vec::new()), (Vec::new(), Vec::new()), Vec::new());
         // A legacy record needs the commit's timestamp.
         let is_record = |put: &Mutation| put.key.starts_with(RECORDS);
         if immediate.is_empty()
-            && !puts.iter().any(is_record)
-            && puts.chunk_by(in_same_keyspace).all(is_private)
+            && !mutations.iter().any(is_record)
+            && mutations.chunk_by(in_same_keyspace).all(is_private)
         {
-            deferred = puts;
+            deferred = mutations;
         } else {
-            for (place, put) in puts.into_iter().enumerate() {
+            for (position, put) in mutations.into_iter().enumerate() {
                 if !self.private.contains_key(&put.keyspace) || is_record(&put) {
-                    ordinary.extend([(place, put)]);
+                    ordinary.extend([(position, put)]);
                 } else if immediate.contains(&region_of(&put)) {
-                    direct.extend([(place, put)]);
+                    direct.extend([(position, put)]);
                 } else {
                     deferred.push(put);
                 }
@@ -229,7 +229,7 @@ impl BulkIngest {
     /// Stores the writes of a batch to private keyspaces. Returns the position of the first that was refused.
     pub(super) async fn write(
         &mut self,
-        Split { direct: (places, direct), deferred, immediate, .. }: Split,
+        Split { direct: (positions, direct), deferred, immediate, .. }: Split,
     ) -> Result<Option<usize>> {
         if !deferred.is_empty() {
             self.loads.write(deferred).await?;
@@ -238,12 +238,12 @@ impl BulkIngest {
             self.loads.flush(keyspace).await?;
         }
         self.log_undo(&direct).await?;
-        Ok(places.get(self.write_direct(direct).await?).copied())
+        Ok(positions.get(self.write_direct(direct).await?).copied())
     }
 
-    async fn log_undo(&mut self, puts: &[Mutation]) -> Result<()> {
+    async fn log_undo(&mut self, mutations: &[Mutation]) -> Result<()> {
         let mut keys = BTreeMap::<Arc<str>, Vec<Bytes>>::new();
-        for put in puts.iter().filter(|put| self.private[&put.keyspace].savepoints < self.savepoints.len()) {
+        for put in mutations.iter().filter(|put| self.private[&put.keyspace].savepoints < self.savepoints.len()) {
             keys.entry(put.keyspace.clone()).or_default().push(put.key.clone());
         }
         for (keyspace, keys) in keys {
@@ -262,24 +262,24 @@ impl BulkIngest {
         Ok(())
     }
 
-    async fn write_direct(&mut self, puts: Vec<Mutation>) -> Result<usize> {
-        if puts.is_empty() {
+    async fn write_direct(&mut self, mutations: Vec<Mutation>) -> Result<usize> {
+        if mutations.is_empty() {
             return Ok(0);
         }
         // It stays broken if this future is dropped.
         if std::mem::replace(&mut self.is_broken, true) {
             return Err(interrupted());
         }
-        let result = self.database.ingest(puts).await;
+        let result = self.database.ingest(mutations).await;
         self.is_broken = result.as_ref().is_err_and(SqlError::is_open);
         if self.is_broken { Err(interrupted()) } else { result }
     }
 
     /// Removes the undo log from that position on.
     fn take_undo(&mut self, from: usize) -> Vec<Mutation> {
-        let taken = self.undo.split_off(from);
-        self.undo_bytes -= taken.iter().map(|put| put.bytes() + UNDO_ENTRY_BYTES).sum::<usize>();
-        taken
+        let entries = self.undo.split_off(from);
+        self.undo_bytes -= entries.iter().map(|put| put.bytes() + UNDO_ENTRY_BYTES).sum::<usize>();
+        entries
     }
 
     pub(super) async fn set_savepoints(&mut self, count: usize) -> Result<()> {

@@ -57,8 +57,8 @@ impl Loads {
     }
 
     /// Takes puts that have values and cannot be duplicates.
-    pub(super) async fn write(&mut self, puts: Vec<Mutation>) -> Result<()> {
-        for same in puts.chunk_by(in_same_keyspace) {
+    pub(super) async fn write(&mut self, mutations: Vec<Mutation>) -> Result<()> {
+        for same in mutations.chunk_by(in_same_keyspace) {
             let keyspace = &same[0].keyspace;
             if !self.running.contains_key(keyspace) {
                 let load = self.create(keyspace, SqlError::internal("an unconditional write was refused"));
@@ -67,7 +67,7 @@ impl Loads {
             let load = self.running.get_mut(keyspace).expect("it exists or was added above");
             same.iter().for_each(|put| load.push(&put.key, put.value.as_deref().unwrap_or_default(), false));
         }
-        drop(puts);
+        drop(mutations);
 
         for (keyspace, load) in &mut self.running {
             advance(keyspace, load, &mut self.incomplete).await?;

@@ -26,7 +26,7 @@ impl SqlTransaction {
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
             self.flush_keys(keyspace, keys).await?;
-            self.inner.try_lock(keyspace, keys, lock, wait).await
+            self.destinations.try_lock(keyspace, keys, lock, wait).await
         })
     }
 
@@ -49,23 +49,23 @@ impl SqlTransaction {
     }
 
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
-    pub(super) async fn lock_new(&mut self, puts: &mut [Mutation]) -> Result<usize> {
-        let mut free = puts.len();
-        let mut keyspaces = puts.iter().filter(|put| put.is_new).map(|put| &put.keyspace);
+    pub(super) async fn lock_new(&mut self, mutations: &mut [Mutation]) -> Result<usize> {
+        let mut free = mutations.len();
+        let mut keyspaces = mutations.iter().filter(|put| put.is_new).map(|put| &put.keyspace);
         if keyspaces.next().is_some_and(|first| keyspaces.any(|other| other != first))
-            && let Some(keys) = together(new_keys(puts.iter()))
+            && let Some(keys) = combinable(new_keys(mutations.iter()))
         {
-            self.inner.lock(LockRequest::Together(&keys)).await?;
+            self.destinations.lock(LockRequest::Together(&keys)).await?;
         }
-        while let Some(keyspace) = puts[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
+        while let Some(keyspace) = mutations[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
         {
-            let places: Vec<usize> =
-                (0..free).filter(|&place| puts[place].is_new && puts[place].keyspace == keyspace).collect();
-            let keys: Vec<Bytes> = places.iter().map(|&place| puts[place].key.clone()).collect();
+            let positions: Vec<usize> =
+                (0..free).filter(|&position| mutations[position].is_new && mutations[position].keyspace == keyspace).collect();
+            let keys: Vec<Bytes> = positions.iter().map(|&position| mutations[position].key.clone()).collect();
             let values = self.wait_for(&keyspace, &keys, Lock::Absent).await?;
             self.locked_new += keys.len();
-            free = values.iter().position(Option::is_some).map_or(free, |taken| places[taken]);
-            places.into_iter().for_each(|place| puts[place].is_new = false);
+            free = values.iter().position(Option::is_some).map_or(free, |conflict| positions[conflict]);
+            positions.into_iter().for_each(|position| mutations[position].is_new = false);
         }
         Ok(free)
     }
@@ -75,13 +75,13 @@ impl SqlTransaction {
         match ahead {
             LockRequest::Together(others) => {
                 let is_usable = |(keyspace, key, _): &&(Arc<str>, Bytes, Lock)| {
-                    !self.places.contains_key(&(keyspace.clone(), key.clone()))
+                    !self.buffer_positions.contains_key(&(keyspace.clone(), key.clone()))
                         && !self.refused.contains_key(keyspace)
                 };
-                let new = new_keys(self.waiting.iter().map(|(put, _)| put));
-                match together(new.chain(others.iter().filter(is_usable).cloned())) {
+                let new = new_keys(self.buffered.iter().map(|(put, _)| put));
+                match combinable(new.chain(others.iter().filter(is_usable).cloned())) {
                     Some(keys) if self.locked_new < LOCKED_NEW_MAX => {
-                        self.inner.lock(LockRequest::Together(&keys)).await
+                        self.destinations.lock(LockRequest::Together(&keys)).await
                     }
                     _ => Ok(LockResult::Done),
                 }
@@ -89,20 +89,20 @@ impl SqlTransaction {
             LockRequest::InOrder { keys, .. } => {
                 keys.iter().try_for_each(|(keyspace, ..)| self.check_access(keyspace))?;
                 self.flush().await?;
-                self.inner.lock(ahead).await
+                self.destinations.lock(ahead).await
             }
             LockRequest::Keys { keyspace, keys, .. } | LockRequest::FirstFree { keyspace, keys, .. } => {
                 self.flush_keys(keyspace, keys).await?;
-                self.inner.lock(ahead).await
+                self.destinations.lock(ahead).await
             }
             LockRequest::Rows { keyspace, keys, mode, filter, wait, tries_latest } => {
                 self.flush_keys(keyspace, keys).await?;
                 if self.views.has_images(keyspace, ReadMode::Snapshot) {
-                    return Box::pin(self.inner.lock_one_by_one(ahead)).await;
+                    return Box::pin(self.destinations.lock_one_by_one(ahead)).await;
                 }
                 let wait = wait.min({ self.lock_timeout }.step()?);
                 let ahead = LockRequest::Rows { keyspace, keys, mode, filter, wait, tries_latest };
-                let locked = self.inner.lock(ahead).await?;
+                let locked = self.destinations.lock(ahead).await?;
                 self.check_cancelled()?;
                 self.has_waited = locked == LockResult::TimedOut;
                 Ok(locked)
@@ -117,7 +117,7 @@ impl SqlTransaction {
             let wait = if self.session.is_some() { lock_timeout.wait()? } else { LockTimeout::STEP };
             let values = match std::mem::take(&mut self.has_waited) {
                 true => None,
-                false => self.inner.try_lock(keyspace, keys, lock, wait).await?,
+                false => self.destinations.try_lock(keyspace, keys, lock, wait).await?,
             };
             self.check_cancelled()?;
             match values {
@@ -141,12 +141,12 @@ impl SqlTransaction {
 }
 
 /// The locks that the writes of new keys need.
-fn new_keys<'a>(puts: impl Iterator<Item = &'a Mutation>) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
-    puts.filter(|put| put.is_new).map(|put| (put.keyspace.clone(), put.key.clone(), Lock::Absent))
+fn new_keys<'a>(mutations: impl Iterator<Item = &'a Mutation>) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
+    mutations.filter(|put| put.is_new).map(|put| (put.keyspace.clone(), put.key.clone(), Lock::Absent))
 }
 
 /// The locks, if they are few enough for one request and more than one.
-fn together<T>(locks: impl Iterator<Item = T>) -> Option<Vec<T>> {
+fn combinable<T>(locks: impl Iterator<Item = T>) -> Option<Vec<T>> {
     let locks: Vec<T> = locks.take(TOGETHER_MAX + 1).collect();
     (2..=TOGETHER_MAX).contains(&locks.len()).then_some(locks)
 }

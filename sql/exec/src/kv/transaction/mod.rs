@@ -65,7 +65,7 @@ pub struct SessionLink {
 
 /// See the [module](self). Dropping it rolls it back.
 pub struct SqlTransaction {
-    inner: Destinations,
+    destinations: Destinations,
     session: Option<SessionLink>,
     /// The lock timeout of the current statement.
     pub lock_timeout: LockTimeout,
@@ -75,9 +75,9 @@ pub struct SqlTransaction {
     pub locks: TransactionLocks,
     /// New keys that were locked.
     locked_new: usize,
-    waiting: Vec<(Mutation, Option<DuplicateError>)>,
+    buffered: Vec<(Mutation, Option<DuplicateError>)>,
     /// The position of each key among the buffered writes.
-    places: HashMap<Key, usize, FixedState>,
+    buffer_positions: HashMap<Key, usize, FixedState>,
     bytes: usize,
     /// The first inserted keys, to report a duplicate if another transaction has inserted one of them too.
     new: Vec<(Key, DuplicateError)>,
@@ -107,21 +107,21 @@ impl dyn Database + '_ {
 }
 
 impl SqlTransaction {
-    fn new(inner: Destinations, session: Option<SessionLink>) -> Box<Self> {
+    fn new(destinations: Destinations, session: Option<SessionLink>) -> Box<Self> {
         let locks = match &session {
             Some(session) => TransactionLocks::new(&session.locks),
             None => TransactionLocks::new(&Locks::default()),
         };
         Box::new(Self {
-            inner,
+            destinations,
             session,
             lock_timeout: LockTimeout::new(None),
             has_waited: false,
             views: Views::default(),
             locks,
             locked_new: 0,
-            waiting: Vec::new(),
-            places: HashMap::default(),
+            buffered: Vec::new(),
+            buffer_positions: HashMap::default(),
             bytes: 0,
             new: Vec::new(),
             has_one_statement: false,
@@ -148,12 +148,12 @@ impl SqlTransaction {
 
     /// See [`KvTransaction::join_session`].
     pub fn join_session(&mut self, transactions: &TransactionList) {
-        self.inner.kv.join_session(transactions);
+        self.destinations.kv.join_session(transactions);
     }
 
     /// Lets it commit whether or not the session's other transactions still have their locks.
     pub fn leave_session(&mut self) {
-        self.inner.kv.leave_session();
+        self.destinations.kv.leave_session();
     }
 
     /// Fails all further access to a table, because it was replaced after the snapshot.
@@ -190,8 +190,8 @@ impl SqlTransaction {
             self.locks.confirm().await?;
         }
         for keyspace in dropped.iter().filter(|name| self.read_whole.contains(&***name)) {
-            if !self.inner.is_private(keyspace) {
-                self.inner.kv.close(keyspace).await?;
+            if !self.destinations.is_private(keyspace) {
+                self.destinations.kv.close(keyspace).await?;
             }
         }
         if self.has_one_statement { Ok(()) } else { self.flush().await }
@@ -223,16 +223,16 @@ impl SqlTransaction {
 
     /// Limits the time in which the commit may be decided.
     pub fn set_lease(&mut self, lease: Lease) {
-        self.inner.kv.set_lease(lease);
+        self.destinations.kv.set_lease(lease);
     }
 
     /// Makes all writes durable and visible, together.
     pub fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
             let result = match self.write_last().await {
-                Ok(()) => self.inner.commit().await,
+                Ok(()) => self.destinations.commit().await,
                 Err(error) => {
-                    self.inner.abort().await;
+                    self.destinations.abort().await;
                     Err(error)
                 }
             };
@@ -244,7 +244,7 @@ impl SqlTransaction {
     /// Rolls the transaction back.
     pub fn abort(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.inner.abort().await;
+            self.destinations.abort().await;
             self.locks.release().await;
         })
     }

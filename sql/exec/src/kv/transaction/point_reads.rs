@@ -19,10 +19,10 @@ pub(super) struct PointReads {
 
 impl SqlTransaction {
     /// Whether [`Self::note_reads`] wants such a read.
-    pub(super) fn tracks_reads(&self, keyspace: &Arc<str>, how: ReadMode) -> bool {
+    pub(super) fn tracks_reads(&self, keyspace: &Arc<str>, read_mode: ReadMode) -> bool {
         self.session.is_some()
             && !self.has_one_statement
-            && how == ReadMode::Snapshot
+            && read_mode == ReadMode::Snapshot
             && &**keyspace != CATALOG
             && !is_temporary(keyspace)
             && !self.point_reads.scanned.contains(keyspace)
@@ -43,7 +43,7 @@ impl SqlTransaction {
         }
         if is_full {
             reads.scanned.insert(keyspace.clone());
-            Box::pin(self.inner.kv.observe(keyspace)).await?;
+            Box::pin(self.destinations.kv.observe(keyspace)).await?;
         }
         Ok(())
     }
@@ -67,7 +67,7 @@ impl SqlTransaction {
         for ((key, _), _) in keys.into_iter().zip(seen).zip(current?).filter(|((_, seen), now)| seen != now) {
             let end = Some([&key[..], &[0]].concat().into());
             let own =
-                Range { keyspace: keyspace.clone(), start: key, end, limit: 1, how: ReadMode::Snapshot };
+                Range { keyspace: keyspace.clone(), start: key, end, limit: 1, read_mode: ReadMode::Snapshot };
             if self.written(own).await?.entries.is_empty() {
                 return Ok(true);
             }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Page, Range, ReadMode};
-use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_expr::pushdown::{FragmentResults, Fragment};
 use trandb_sql_types::error::Result;
 
 impl SqlTransaction {
@@ -13,7 +13,7 @@ impl SqlTransaction {
     pub fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
             self.flush().await?;
-            self.inner.written(range).await
+            self.destinations.written(range).await
         })
     }
 
@@ -22,23 +22,23 @@ impl SqlTransaction {
         &'a mut self,
         keyspace: &'a Arc<str>,
         key: Bytes,
-        how: ReadMode,
+        read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
             self.check_access(keyspace)?;
-            if self.views.has_images(keyspace, how) {
-                return Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten());
+            if self.views.has_images(keyspace, read_mode) {
+                return Ok(self.get_all(keyspace, vec![key], read_mode).await?.pop().flatten());
             }
             let key = (keyspace.clone(), key);
-            if let Some(&place) = self.places.get(&key) {
-                if let (put, None) = &self.waiting[place] {
+            if let Some(&position) = self.buffer_positions.get(&key) {
+                if let (put, None) = &self.buffered[position] {
                     return Ok(put.value.clone());
                 }
                 self.flush().await?;
             }
-            let tracked = self.tracks_reads(keyspace, how).then(|| [key.1.clone()]);
-            let how = self.reading(how);
-            let value = self.inner.get(keyspace, key.1, how).await?;
+            let tracked = self.tracks_reads(keyspace, read_mode).then(|| [key.1.clone()]);
+            let read_mode = self.store_read_mode(read_mode);
+            let value = self.destinations.get(keyspace, key.1, read_mode).await?;
             self.require_maintained(keyspace).await?;
             if let Some(keys) = tracked {
                 self.note_reads(keyspace, &keys, std::slice::from_ref(&value)).await?;
@@ -52,13 +52,13 @@ impl SqlTransaction {
         &'a mut self,
         keyspace: &'a Arc<str>,
         keys: Vec<Bytes>,
-        how: ReadMode,
+        read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             self.flush_keys(keyspace, &keys).await?;
             let (has_images, is_tracked) =
-                (self.views.has_images(keyspace, how), self.tracks_reads(keyspace, how));
-            let mut values = self.inner.get_all(keyspace, &keys, how).await?;
+                (self.views.has_images(keyspace, read_mode), self.tracks_reads(keyspace, read_mode));
+            let mut values = self.destinations.get_all(keyspace, &keys, read_mode).await?;
             self.require_maintained(keyspace).await?;
             if is_tracked {
                 self.note_reads(keyspace, &keys, &values).await?;
@@ -83,11 +83,11 @@ impl SqlTransaction {
     fn scan_page(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
             self.prepare_scan(&range.keyspace).await?;
-            if range.how == ReadMode::Checked && !is_reverse && range.start.is_empty() && range.end.is_none()
+            if range.read_mode == ReadMode::Checked && !is_reverse && range.start.is_empty() && range.end.is_none()
             {
                 self.read_whole.insert(range.keyspace.clone());
             }
-            let page = self.inner.scan(range.clone(), is_reverse).await?;
+            let page = self.destinations.scan(range.clone(), is_reverse).await?;
             self.require_maintained(&range.keyspace).await?;
             self.views.correct(page, &range, is_reverse).await
         })
@@ -99,7 +99,7 @@ impl SqlTransaction {
             for range in &ranges {
                 self.prepare_scan(&range.keyspace).await?;
             }
-            if ranges.iter().any(|range| self.views.has_images(&range.keyspace, range.how)) {
+            if ranges.iter().any(|range| self.views.has_images(&range.keyspace, range.read_mode)) {
                 let mut pages = Vec::with_capacity(ranges.len());
                 for range in ranges {
                     pages.push(self.scan(range).await?);
@@ -108,7 +108,7 @@ impl SqlTransaction {
             }
             let mut keyspaces = Vec::from_iter(ranges.iter().map(|range| range.keyspace.clone()));
             keyspaces.dedup();
-            let pages = self.inner.scan_all(ranges).await?;
+            let pages = self.destinations.scan_all(ranges).await?;
             for keyspace in keyspaces {
                 self.require_maintained(&keyspace).await?;
             }
@@ -117,11 +117,11 @@ impl SqlTransaction {
     }
 
     /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
-    pub fn send(
+    pub fn push_down(
         &mut self,
         range: Range,
         fragment: Arc<Fragment>,
-    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+    ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>> {
         Box::pin(async move {
             self.check_access(&range.keyspace)?;
             if let Some(keyspace) = fragment.joined_keyspace() {
@@ -132,12 +132,12 @@ impl SqlTransaction {
             if [&*range.keyspace]
                 .into_iter()
                 .chain(fragment.joined_keyspace())
-                .any(|read| self.views.has_images(read, range.how) || self.inner.is_private(read))
+                .any(|read| self.views.has_images(read, range.read_mode) || self.destinations.is_private(read))
             {
                 return Ok(None);
             }
             let keyspace = range.keyspace.clone();
-            let answers = self.inner.kv.send(range, fragment.clone()).await?;
+            let answers = self.destinations.kv.push_down(range, fragment.clone()).await?;
             for keyspace in [&*keyspace].into_iter().chain(fragment.joined_keyspace()) {
                 self.require_maintained(keyspace).await?;
             }
@@ -146,8 +146,8 @@ impl SqlTransaction {
     }
 
     /// The mode in which a statement's read is sent to the store.
-    fn reading(&self, how: ReadMode) -> ReadMode {
+    fn store_read_mode(&self, read_mode: ReadMode) -> ReadMode {
         let needs_no_snapshot = self.views.current.reads_one_key && !self.has_single_snapshot();
-        if how == ReadMode::Snapshot && needs_no_snapshot { ReadMode::Latest } else { how }
+        if read_mode == ReadMode::Snapshot && needs_no_snapshot { ReadMode::Latest } else { read_mode }
     }
 }

@@ -175,7 +175,7 @@ impl Views {
     }
 
     /// Whether a write to a keyspace needs before-images for a cursor or an enclosing statement.
-    pub(super) fn is_read_by_others(&self, keyspace: &str) -> bool {
+    pub(super) fn needs_before_images(&self, keyspace: &str) -> bool {
         let mut open = self.cursors.iter().filter(|(cursor, _)| cursor.strong_count() > 0);
         open.any(|(_, view)| view.may_read(keyspace))
             || self.enclosing.iter().any(|view| view.may_read(keyspace))
@@ -236,8 +236,8 @@ impl Views {
     }
 
     /// Whether a read must apply before-images.
-    pub(super) fn has_images(&self, keyspace: &str, how: ReadMode) -> bool {
-        self.current.images.has_keyspace(keyspace) && how == ReadMode::Snapshot && !self.current.shows_writes
+    pub(super) fn has_images(&self, keyspace: &str, read_mode: ReadMode) -> bool {
+        self.current.images.has_keyspace(keyspace) && read_mode == ReadMode::Snapshot && !self.current.shows_writes
     }
 
     /// Corrects the values of keys for which [`Self::has_images`] holds.
@@ -257,7 +257,7 @@ impl Views {
 
     /// Corrects a page of a range.
     pub(super) async fn correct(&mut self, page: Page, range: &Range, is_reverse: bool) -> Result<Page> {
-        match self.has_images(&range.keyspace, range.how) {
+        match self.has_images(&range.keyspace, range.read_mode) {
             true => Box::pin(self.current.images.correct(page, range, is_reverse)).await,
             false => Ok(page),
         }

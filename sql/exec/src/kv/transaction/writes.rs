@@ -10,10 +10,10 @@ use trandb_sql_catalog::store::{DuplicateError, Mutation};
 use trandb_sql_types::error::Result;
 
 /// The limit on buffered writes.
-const WAITING_MAX: usize = 1024;
+const BUFFERED_MAX: usize = 1024;
 
 /// The limit on their size.
-const WAITING_BYTES_MAX: usize = 1 << 20;
+const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes that stay buffered after an `INSERT` in a function. A value that is too large must fail within its statement.
 const DEFERRED_BYTES_MAX: usize = 32 << 10;
@@ -26,16 +26,16 @@ const NEW_MAX: usize = 1024;
 
 impl SqlTransaction {
     /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
-    pub fn write_all(&mut self, puts: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
+    pub fn write_all(&mut self, mutations: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move {
             self.flush().await?;
-            for same in puts.chunk_by(|left, right| left.keyspace == right.keyspace) {
-                if self.views.is_read_by_others(&same[0].keyspace) {
+            for same in mutations.chunk_by(|left, right| left.keyspace == right.keyspace) {
+                if self.views.needs_before_images(&same[0].keyspace) {
                     same.iter().for_each(|put| self.views.note_write(&put.keyspace, &put.key, None));
                 }
             }
             self.read_before_images().await?;
-            self.inner.write(puts).await
+            self.destinations.write(mutations).await
         })
     }
 
@@ -49,22 +49,22 @@ impl SqlTransaction {
         self.put(keyspace, key, value, None)
     }
 
-    /// Buffers a write until [`Self::flush`] at the latest. With `taken`, the key must be new. Outside of a session nothing is buffered.
+    /// Buffers a write until [`Self::flush`] at the latest. With `duplicate_error`, the key must be new. Outside of a session nothing is buffered.
     /// Fails if this write or a buffered one has failed.
     pub fn put<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
         key: Bytes,
         value: Option<Bytes>,
-        taken: Option<DuplicateError>,
+        duplicate_error: Option<DuplicateError>,
     ) -> BoxFuture<'a, Result<()>> {
         if self.session.is_none() {
             return Box::pin(async move {
                 let done = self
-                    .inner
-                    .write(vec![Mutation::new(keyspace.clone(), key, value, taken.is_some())])
+                    .destinations
+                    .write(vec![Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some())])
                     .await?;
-                taken.filter(|_| done == 0).map_or(Ok(()), |duplicate| Err(duplicate()))
+                duplicate_error.filter(|_| done == 0).map_or(Ok(()), |duplicate| Err(duplicate()))
             });
         }
         Box::pin(async move {
@@ -74,40 +74,40 @@ impl SqlTransaction {
             }
             self.locks.note_write(keyspace, &key);
             let known = (keyspace.clone(), key.clone());
-            let place = self.places.get(&known).copied();
-            self.views.note_write(keyspace, &key, place.map(|place| &self.waiting[place].0.value));
+            let position = self.buffer_positions.get(&known).copied();
+            self.views.note_write(keyspace, &key, position.map(|position| &self.buffered[position].0.value));
             // A key that the transaction has just deleted is free, and others cannot take it before the commit.
-            if let Some(place) = place
-                && let (waiting, None) = &mut self.waiting[place]
-                && (taken.is_none() || waiting.value.is_none())
+            if let Some(position) = position
+                && let (buffered, None) = &mut self.buffered[position]
+                && (duplicate_error.is_none() || buffered.value.is_none())
             {
-                self.bytes += value.as_ref().filter(|_| waiting.value.is_none()).map_or(0, Bytes::len);
-                waiting.value = value;
+                self.bytes += value.as_ref().filter(|_| buffered.value.is_none()).map_or(0, Bytes::len);
+                buffered.value = value;
                 return Ok(());
             }
-            let is_full = self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX;
-            if is_full || place.is_some() {
+            let is_full = self.buffered.len() >= BUFFERED_MAX || self.bytes >= BUFFERED_BYTES_MAX;
+            if is_full || position.is_some() {
                 self.flush().await?;
             }
-            self.places.insert(known, self.waiting.len());
-            let put = Mutation::new(keyspace.clone(), key, value, taken.is_some());
+            self.buffer_positions.insert(known, self.buffered.len());
+            let put = Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some());
             self.bytes += put.key.len() + put.value.as_ref().map_or(0, Bytes::len);
-            self.waiting.push((put, taken));
+            self.buffered.push((put, duplicate_error));
             Ok(())
         })
     }
 
     /// Flushes the buffered writes.
     pub fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
-        match self.waiting.is_empty() {
+        match self.buffered.is_empty() {
             true => Box::pin(std::future::ready(Ok(()))),
-            false => Box::pin(self.write_waiting()),
+            false => Box::pin(self.write_buffered()),
         }
     }
 
     /// Flushes them if one could be a duplicate key.
     pub fn flush_inserts(&mut self) -> BoxFuture<'_, Result<()>> {
-        match self.waiting.iter().any(|(_, taken)| taken.is_some()) {
+        match self.buffered.iter().any(|(_, duplicate_error)| duplicate_error.is_some()) {
             true if self.defers_flush() => Box::pin(self.check_new()),
             true => self.flush(),
             false => Box::pin(std::future::ready(Ok(()))),
@@ -116,11 +116,11 @@ impl SqlTransaction {
 
     /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
     pub fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
-        if self.inner.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty()) && !self.views.is_in_function()
+        if self.destinations.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty()) && !self.views.is_in_function()
         {
             return Box::pin(async move {
                 self.flush().await?;
-                match &mut self.inner.bulk {
+                match &mut self.destinations.bulk {
                     Some(bulk) => bulk.loads.flush_all().await,
                     None => Ok(()),
                 }
@@ -134,37 +134,37 @@ impl SqlTransaction {
 
     pub(super) async fn read_before_images(&mut self) -> Result<()> {
         if self.views.has_pending()
-            && let (Some(session), Some(resources)) = (&self.session, self.inner.resources.clone())
+            && let (Some(session), Some(resources)) = (&self.session, self.destinations.resources.clone())
         {
-            Box::pin(self.views.read_pending(&mut self.inner, &*resources, &session.account)).await?;
+            Box::pin(self.views.read_pending(&mut self.destinations, &*resources, &session.account)).await?;
         }
         Ok(())
     }
 
     /// Buffers a value of the change log, which no statement reads.
     pub async fn put_record(&mut self, put: Mutation) -> Result<()> {
-        if self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX {
+        if self.buffered.len() >= BUFFERED_MAX || self.bytes >= BUFFERED_BYTES_MAX {
             self.flush().await?;
         }
         if !self.written.contains(&put.keyspace) {
             self.written.insert(put.keyspace.clone());
         }
         self.bytes += put.bytes();
-        self.waiting.push((put, None));
+        self.buffered.push((put, None));
         Ok(())
     }
 
     /// Whether the whole transaction is a write of one key.
     pub(super) fn is_one_write(&self) -> bool {
-        self.has_one_statement && self.waiting.len() == 1
+        self.has_one_statement && self.buffered.len() == 1
     }
 
     /// Flushes the buffer, together with the commit if possible.
     pub(super) async fn write_last(&mut self) -> Result<()> {
         if self.is_one_write() {
-            let done = self.inner.write_autocommit(&self.waiting[0].0).await?;
+            let done = self.destinations.write_autocommit(&self.buffered[0].0).await?;
             if let Some(done) = done {
-                let (_, keys) = self.take_waiting();
+                let (_, keys) = self.take_buffered();
                 return self.note_written(keys, usize::from(done));
             }
         }
@@ -173,31 +173,31 @@ impl SqlTransaction {
 
     /// Discards the buffered writes of a failed statement.
     pub(super) fn discard_buffered(&mut self) {
-        self.waiting.clear();
-        self.places.clear();
+        self.buffered.clear();
+        self.buffer_positions.clear();
         self.bytes = 0;
     }
 
     /// The buffered writes, and for each whose key must be new, the key and its error.
-    pub(super) fn take_waiting(&mut self) -> (Vec<Mutation>, Vec<Option<(Key, DuplicateError)>>) {
-        let waiting = std::mem::take(&mut self.waiting);
+    pub(super) fn take_buffered(&mut self) -> (Vec<Mutation>, Vec<Option<(Key, DuplicateError)>>) {
+        let buffered = std::mem::take(&mut self.buffered);
         self.discard_buffered();
-        let with_key = |(put, taken): (Mutation, Option<DuplicateError>)| {
-            let new = taken.map(|taken| ((put.keyspace.clone(), put.key.clone()), taken));
+        let with_key = |(put, duplicate_error): (Mutation, Option<DuplicateError>)| {
+            let new = duplicate_error.map(|duplicate_error| ((put.keyspace.clone(), put.key.clone()), duplicate_error));
             (put, new)
         };
-        waiting.into_iter().map(with_key).unzip()
+        buffered.into_iter().map(with_key).unzip()
     }
 
-    pub(super) async fn write_waiting(&mut self) -> Result<()> {
+    pub(super) async fn write_buffered(&mut self) -> Result<()> {
         self.read_before_images().await?;
-        let (mut puts, mut keys) = self.take_waiting();
+        let (mut mutations, mut keys) = self.take_buffered();
         if self.locked_new < LOCKED_NEW_MAX {
-            let free = self.lock_new(&mut puts).await?;
+            let free = self.lock_new(&mut mutations).await?;
             keys[..free].fill_with(|| None);
-            puts.truncate(free);
+            mutations.truncate(free);
         }
-        let done = self.inner.write(puts).await?;
+        let done = self.destinations.write(mutations).await?;
         self.note_written(keys, done)
     }
 
@@ -209,16 +209,16 @@ impl SqlTransaction {
     /// Locks the buffered keys that must be new. Their writes stay buffered, and can no longer be duplicates.
     pub(super) async fn check_new(&mut self) -> Result<()> {
         let mut new: Vec<Mutation> =
-            self.waiting.iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
+            self.buffered.iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
         let checked = self.lock_new(&mut new).await.and_then(|free| {
-            self.waiting
+            self.buffered
                 .iter()
-                .filter_map(|(_, taken)| taken.as_ref())
+                .filter_map(|(_, duplicate_error)| duplicate_error.as_ref())
                 .nth(free)
-                .map_or(Ok(()), |taken| Err(taken()))
+                .map_or(Ok(()), |duplicate_error| Err(duplicate_error()))
         });
         match checked {
-            Ok(()) => self.waiting.iter_mut().for_each(|(put, taken)| (put.is_new, *taken) = (false, None)),
+            Ok(()) => self.buffered.iter_mut().for_each(|(put, duplicate_error)| (put.is_new, *duplicate_error) = (false, None)),
             Err(_) => self.discard_buffered(),
         }
         checked
@@ -229,8 +229,8 @@ impl SqlTransaction {
         keys: Vec<Option<(Key, DuplicateError)>>,
         done: usize,
     ) -> Result<()> {
-        if let Some(Some((_, taken))) = keys.get(done) {
-            return Err(taken());
+        if let Some(Some((_, duplicate_error))) = keys.get(done) {
+            return Err(duplicate_error());
         }
         let new = keys.into_iter().flatten();
         self.new.extend(new.take(NEW_MAX.saturating_sub(self.new.len())));
@@ -240,14 +240,14 @@ impl SqlTransaction {
     /// Flushes the buffer if it contains one of these keys.
     pub(super) async fn flush_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
         self.check_access(keyspace)?;
-        let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
-        if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.flush().await }
+        let waits = |key: &Bytes| self.buffer_positions.contains_key(&(keyspace.clone(), key.clone()));
+        if self.buffer_positions.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.flush().await }
     }
 
     /// Flushes the buffered writes if a scan of this keyspace has to see some of them.
     pub(super) async fn prepare_scan(&mut self, keyspace: &Arc<str>) -> Result<()> {
         self.check_access(keyspace)?;
-        let has_unwritten = self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace);
+        let has_unwritten = self.buffered.iter().any(|(put, _)| put.keyspace == *keyspace);
         if has_unwritten { self.flush().await } else { Ok(()) }
     }
 

@@ -62,7 +62,7 @@ impl RowCursor {
             start,
             end: None,
             limit: self.limit,
-            how: ReadMode::Current,
+            read_mode: ReadMode::Current,
         };
         let page = crate::kv::rows::scan_stored(&mut exec.store, range, &|column| !table.has_dropped(column))
             .await?;

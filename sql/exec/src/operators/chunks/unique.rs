@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, ObjectId, Table, TimeSpan};
 use trandb_sql_catalog::store::ReadMode;
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
@@ -43,7 +43,7 @@ fn new_keys<'a>(exec: &'a mut Exec<'_>) -> &'a mut NewKeys {
 }
 
 fn entry_of(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
-    is_alone(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
+    must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
 }
 
 /// Queues a row that was written to a table with compression. Returns whether the queue is full.
@@ -62,14 +62,14 @@ pub(super) fn note_new_keys(table: &Arc<Table>, old: Option<&Row>, row: &Row, ex
 
 pub(super) async fn check_new_keys(exec: &mut Exec<'_>) -> Result<()> {
     // A transaction with one snapshot cannot see later batches, so its commit must fail if there are any.
-    let how = if exec.store.has_single_snapshot() { ReadMode::Checked } else { ReadMode::Current };
+    let read_mode = if exec.store.has_single_snapshot() { ReadMode::Checked } else { ReadMode::Current };
     let queue = std::mem::take(new_keys(exec));
     for (table, rows) in queue.rows.values() {
         exec.store.flush().await?;
         let rows: Vec<&[Value]> = rows.iter().map(Vec::as_slice).collect();
         for index in table.enforced_indexes().filter(|index| index.is_unique) {
             if let Some((_, row)) =
-                find_compressed((table, index), (&rows, &column_ids(index)), how, exec).await?.first()
+                find_compressed((table, index), (&rows, &column_ids(index)), read_mode, exec).await?.first()
             {
                 let entry = entry_of(table, index, &row.values).unwrap_or_default();
                 let is_race = queue.arbitrated.contains(&(index.id, entry));

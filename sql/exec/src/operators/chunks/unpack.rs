@@ -10,7 +10,7 @@ use trandb_sql_catalog::columnar::Batch;
 use trandb_sql_catalog::definitions::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -31,7 +31,7 @@ pub(super) fn column_ids(index: &Index) -> Vec<u32> {
 pub(super) async fn find_compressed(
     (table, index): (&Table, &Index),
     (rows, known): (&[&[Value]], &[u32]),
-    how: ReadMode,
+    read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<(Bytes, StoredRow)>> {
     let times: BTreeSet<i64> = rows.iter().filter_map(|row| time_in(table, row)).collect();
@@ -39,18 +39,18 @@ pub(super) async fn find_compressed(
         return Ok(Vec::new());
     };
     let has_any = |span: &TimeSpan| times.range(span.first..).next().is_some_and(|time| *time <= span.last);
-    let mut chunks = compressed_chunks(table, span, how, exec).await?;
+    let mut chunks = compressed_chunks(table, span, read_mode, exec).await?;
     chunks.retain(has_any);
     if chunks.is_empty() {
         return Ok(Vec::new());
     }
 
     let entry =
-        |row: &[Value]| is_alone(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0);
+        |row: &[Value]| must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0);
     let wanted: BTreeSet<Bytes> = rows.iter().filter_map(|row| entry(row)).collect();
     let is_wanted = |value: &Value| Hypertable::time_of(value).is_some_and(|time| times.contains(&time));
     let (mut batches, mut found) =
-        (Batches::new(table, chunks, Selection::of_rows(table, span, rows, known), how), Vec::new());
+        (Batches::new(table, chunks, Selection::of_rows(table, span, rows, known), read_mode), Vec::new());
     while let Some(stored) = batches.next(exec).await? {
         let batch = Batch::parse(&stored.value)?;
         if !has_any(&stored.times) || !batch.column(table, time)?.iter().any(is_wanted) {

@@ -11,13 +11,13 @@ use trandb_sql_types::error::Result;
 
 /// The batches or chunks in a page, and the ranges that share one.
 const PAGE_ENTRIES: usize = 256;
-const RANGES_AT_ONCE: usize = 32;
+const RANGES_PER_REQUEST: usize = 32;
 
 /// The compressed chunks that overlap a span, by their ends.
 pub fn compressed_chunks<'f>(
     table: &'f Table,
     times: TimeSpan,
-    how: ReadMode,
+    read_mode: ReadMode,
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<Vec<TimeSpan>>> {
     Box::pin(async move {
@@ -27,7 +27,7 @@ pub fn compressed_chunks<'f>(
         while let Some(start) = next {
             exec.check()?;
             let range =
-                Range { keyspace: keyspace.clone(), start, end: Some(end.clone()), limit: PAGE_ENTRIES, how };
+                Range { keyspace: keyspace.clone(), start, end: Some(end.clone()), limit: PAGE_ENTRIES, read_mode };
             let page = exec.store.scan(range).await?;
             for (key, _) in &page.entries {
                 chunks.extend(Some(chunk_of_key(key)?).filter(|chunk| chunk.overlaps(times)));
@@ -49,7 +49,7 @@ pub struct StoredBatch {
 pub struct Batches<'t> {
     table: &'t Table,
     selection: Selection,
-    how: ReadMode,
+    read_mode: ReadMode,
     chunks: std::vec::IntoIter<TimeSpan>,
     /// The unread keys of the current chunk.
     ranges: Vec<KeyRange>,
@@ -57,11 +57,11 @@ pub struct Batches<'t> {
 }
 
 impl<'t> Batches<'t> {
-    pub fn new(table: &'t Table, chunks: Vec<TimeSpan>, selection: Selection, how: ReadMode) -> Self {
+    pub fn new(table: &'t Table, chunks: Vec<TimeSpan>, selection: Selection, read_mode: ReadMode) -> Self {
         Self {
             table,
             selection,
-            how,
+            read_mode,
             chunks: chunks.into_iter(),
             ranges: Vec::new(),
             page: Vec::new().into_iter(),
@@ -87,14 +87,14 @@ impl<'t> Batches<'t> {
         }
         exec.check()?;
 
-        let count = if self.how == ReadMode::Snapshot { self.ranges.len().min(RANGES_AT_ONCE) } else { 1 };
-        let (keys, how) = (self.ranges.split_off(self.ranges.len() - count), self.how);
+        let count = if self.read_mode == ReadMode::Snapshot { self.ranges.len().min(RANGES_PER_REQUEST) } else { 1 };
+        let (keys, read_mode) = (self.ranges.split_off(self.ranges.len() - count), self.read_mode);
         let range = |(start, end)| Range {
             keyspace: keyspace.clone(),
             start,
             end: Some(end),
             limit: PAGE_ENTRIES / count,
-            how,
+            read_mode,
         };
         let pages = match &keys[..] {
             [only] => vec![exec.store.scan(range(only.clone())).await?],

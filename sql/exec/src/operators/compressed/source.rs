@@ -17,24 +17,24 @@ pub(super) struct Source<'p> {
     selection: Selection,
     filter: Option<Expr>,
     outer: Outer,
-    how: ReadMode,
+    read_mode: ReadMode,
 }
 
 impl<'p> Source<'p> {
     pub(super) async fn open(
         scan: &'p Scan,
         outer: Outer,
-        how: ReadMode,
+        read_mode: ReadMode,
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
         let selection = Selection::of_scan(scan, &outer, exec).await?;
-        let chunks = compressed_chunks(&scan.table, selection.times, how, exec).await?;
+        let chunks = compressed_chunks(&scan.table, selection.times, read_mode, exec).await?;
         let filter = scan.filter.as_ref().map(|filter| exec.computed_once(filter));
-        Ok(Self { scan, chunks, selection, filter, outer, how })
+        Ok(Self { scan, chunks, selection, filter, outer, read_mode })
     }
 
     pub(super) fn batches(&self, chunks: &[TimeSpan]) -> Batches<'p> {
-        Batches::new(&self.scan.table, chunks.to_vec(), self.selection.clone(), self.how)
+        Batches::new(&self.scan.table, chunks.to_vec(), self.selection.clone(), self.read_mode)
     }
 
     /// The rows of a batch that pass the filter, each with its position.

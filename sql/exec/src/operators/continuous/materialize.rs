@@ -34,7 +34,7 @@ struct Batch<'a> {
 
 /// The old or the new rows of a batch so far.
 #[derive(Default)]
-struct Taken {
+struct BatchRows {
     bytes: usize,
     last_bucket: Option<i64>,
 }
@@ -45,7 +45,7 @@ impl Batch<'_> {
     }
 
     /// Whether the next row still belongs to the batch. A bucket is never split.
-    fn admits(&mut self, row: &[Value], taken: &mut Taken, exec: &mut Exec<'_>) -> Result<bool> {
+    fn admits(&mut self, row: &[Value], taken: &mut BatchRows, exec: &mut Exec<'_>) -> Result<bool> {
         let (bucket, bytes) =
             (self.bucket(row), size_of::<Row>() + row.iter().map(Value::weight).sum::<usize>());
         if taken.last_bucket.replace(bucket) != Some(bucket)
@@ -70,11 +70,11 @@ impl Batch<'_> {
             .checked_add(1)
             .filter(|after| time_of(&value_at(*after, self.ty)) == Some(*after));
         let (mut next, end) = (Some(self.key(*self.times.start())), after.map(|after| self.key(after)));
-        let (mut rows, mut taken) = (Vec::new(), Taken::default());
+        let (mut rows, mut taken) = (Vec::new(), BatchRows::default());
         while let Some(start) = next {
             let keyspace = self.table.rows.keyspace.clone();
             let range =
-                Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, how: ReadMode::Snapshot };
+                Range { keyspace, start, end: end.clone(), limit: PAGE_ROWS, read_mode: ReadMode::Snapshot };
             let page = crate::kv::rows::scan_stored(&mut exec.store, range, &|_| true).await?;
             exec.pause(page.entries.len()).await?;
             for (key, value) in page.entries {
@@ -90,7 +90,7 @@ impl Batch<'_> {
     }
 
     async fn new_rows(&mut self, plan: &Plan, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
-        let (mut rows, mut taken) = (Vec::new(), Taken::default());
+        let (mut rows, mut taken) = (Vec::new(), BatchRows::default());
         let mut running = Operator::new(plan, Outer::default());
         while let Some(more) = running.next(exec).await? {
             for row in more {

@@ -28,7 +28,7 @@ const RECORD_PREFIX: &[u8] = b"log/";
 const STATE_RANGES_MAX: usize = 1024;
 
 /// The log records that one transaction merges.
-const MERGED_AT_ONCE: usize = 4096;
+const RECORDS_PER_MERGE: usize = 4096;
 
 /// The queries that a refresh starts with. With more invalid ranges, it also recomputes the smallest gaps.
 const QUERIES_MAX: usize = 32;
@@ -62,7 +62,7 @@ fn decode<T: DeserializeOwned>(bytes: Bytes) -> Result<T> {
 }
 
 fn records(log: &Arc<str>, start: Bytes, limit: usize) -> Range {
-    Range { keyspace: log.clone(), start, end: Some(STATE_KEY.clone()), limit, how: ReadMode::Snapshot }
+    Range { keyspace: log.clone(), start, end: Some(STATE_KEY.clone()), limit, read_mode: ReadMode::Snapshot }
 }
 
 /// Adds a record under a random key. So writers share no key, and cannot keep a scan of the log from ending.
@@ -162,7 +162,7 @@ impl LockedState {
         store: &'f mut SqlTransaction,
     ) -> BoxFuture<'f, Result<Option<Bytes>>> {
         Box::pin(async move {
-            let page = store.scan(records(&self.log, start, MERGED_AT_ONCE)).await?;
+            let page = store.scan(records(&self.log, start, RECORDS_PER_MERGE)).await?;
             let mut changed = Vec::new();
             for (key, value) in page.entries {
                 changed.extend(decode::<Ranges>(value)?.iter());

@@ -25,7 +25,7 @@ pub(in crate::operators) trait TableAccess: Sync {
         &self,
         table: &'a Arc<Table>,
         rows: &'a [Seen<'_>],
-        how: (LockMode, LockWait),
+        lock_options: (LockMode, LockWait),
         exec: &'a mut Exec<'_>,
     ) -> BoxFuture<'a, Result<Option<Values>>>;
 

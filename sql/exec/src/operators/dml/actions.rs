@@ -6,7 +6,7 @@
 use super::children::{Place, Searches, Wanted};
 use super::member::Members;
 use super::parents::{entry_of, index_of};
-use super::references::{ParentChange, ROWS_AT_ONCE, Reference, columns};
+use super::references::{ParentChange, ROWS_PER_BATCH, Reference, columns};
 use super::triggers::Firing;
 use super::violations::still_needed;
 use super::writer::{Locked, Writer};
@@ -93,7 +93,7 @@ pub(super) async fn run_actions(exec: &mut Exec<'_>) -> Result<()> {
     while steps <= STEPS_MAX {
         for (keyspace, mut queue) in std::mem::take(&mut exec.pending().foreign_keys().rekeyed) {
             while let Some(keys) = queue.next(exec).await? {
-                for keys in keys.chunks(ROWS_AT_ONCE) {
+                for keys in keys.chunks(ROWS_PER_BATCH) {
                     exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
                 }
             }
@@ -122,7 +122,7 @@ async fn run_window(writers: &mut Writers, exec: &mut Exec<'_>) -> Result<usize>
     changes.retain(|change| !change.old.iter().any(Value::is_null));
 
     let mut are_retired = Vec::with_capacity(changes.len());
-    for changes in changes.chunks(ROWS_AT_ONCE) {
+    for changes in changes.chunks(ROWS_PER_BATCH) {
         are_retired.extend(retire_keys(changes, None, exec).await?);
         exec.pause(changes.len()).await?;
     }

@@ -103,9 +103,9 @@ pub(super) async fn append(
         let (mut puts, mut bytes, mut checked) = (Vec::with_capacity(expected), 0, Ok(()));
         while puts.len() < BATCH
             && bytes < REQUEST_BYTES
-            && let Some(given) = rows.next()
+            && let Some(supplied) = rows.next()
         {
-            let mut row = whole_row(given, places, table.columns.len());
+            let mut row = whole_row(supplied, places, table.columns.len());
             for (place, default) in defaults {
                 row[*place] = exec.of_row(default, &[]).await?;
             }

@@ -17,7 +17,7 @@ use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The rows in one batch.
-const ROWS_AT_ONCE: usize = 500;
+const ROWS_PER_BATCH: usize = 500;
 
 pub(in crate::operators) fn changed_concurrently(table: &Table) -> SqlError {
     let message =
@@ -81,7 +81,7 @@ pub fn catch_up<'f>(
         }
         let rules = trandb_sql_planner::bind::write_rules(table, true, exec.environment)?;
         // The rows are locked, so their committed versions are the before-images.
-        let begin = Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() };
+        let begin = Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
         exec.store.begin_statement();
 
@@ -167,7 +167,7 @@ pub(super) async fn written_keys(
     let keyspace = table.rows.keyspace.clone();
     let page = exec
         .store
-        .written(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how: ReadMode::Snapshot })
+        .written(Range { keyspace, start, end: None, limit: ROWS_PER_BATCH, read_mode: ReadMode::Snapshot })
         .await?;
     *next = page.next;
     Ok(Some(page.entries.into_iter().map(|(key, _)| key).collect()))

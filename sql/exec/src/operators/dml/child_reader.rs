@@ -1,6 +1,6 @@
 //! Reads the referencing rows of many keys from one table, within a bound on memory.
 
-use super::references::ROWS_AT_ONCE;
+use super::references::ROWS_PER_BATCH;
 use crate::kv::rows::scan_stored;
 use crate::operators::Exec;
 use crate::operators::keys::after;
@@ -98,7 +98,7 @@ impl ChildReader<'_> {
             (exec.store.has_single_snapshot(), |id: u32| self.table.is_key_column(id));
         while let Some(start) = next {
             let keyspace = self.table.rows.keyspace.clone();
-            let range = Range { keyspace, start, end: None, limit: PAGE, how: ReadMode::Current };
+            let range = Range { keyspace, start, end: None, limit: PAGE, read_mode: ReadMode::Current };
             let page = scan_stored(&mut exec.store, range, &is_wanted).await?;
             exec.pause(page.entries.len()).await?;
             (next, rows_left) = (page.next, rows_left.saturating_sub(page.entries.len()));
@@ -137,7 +137,7 @@ impl ChildReader<'_> {
     ) -> Result<Children> {
         let table = self.table;
         let index = position.map_or(&table.rows, |position| &table.indexes[position]);
-        let count = if cursor.is_some() { 1 } else { ROWS_AT_ONCE.min(self.keys.values.len() - self.first) };
+        let count = if cursor.is_some() { 1 } else { ROWS_PER_BATCH.min(self.keys.values.len() - self.first) };
         exec.count_events(table, Event::IndexScan(index.id), count);
         let mut ranges = Vec::with_capacity(count);
         for values in &self.keys.values[self.first..][..count] {
@@ -148,7 +148,7 @@ impl ChildReader<'_> {
             }
             let (prefix, keyspace) = (prefix.finish(), index.keyspace.clone());
             let (end, start) = (after(&prefix), cursor.take().unwrap_or(prefix));
-            ranges.push(Range { keyspace, start, end, limit: FIRST_PAGE, how: ReadMode::Current });
+            ranges.push(Range { keyspace, start, end, limit: FIRST_PAGE, read_mode: ReadMode::Current });
         }
         let pages = exec.store.scan_all(ranges.clone()).await?;
 

@@ -13,7 +13,7 @@ use super::child_reader::{ChildReader, Keys, ROWS_PER_SEARCH};
 use super::large::read_locked;
 use super::lock::{lock, lock_in_order};
 use super::recheck::{concurrent_update, is_updated};
-use super::references::{ROWS_AT_ONCE, columns, referencing_tables};
+use super::references::{ROWS_PER_BATCH, columns, referencing_tables};
 use crate::operators::queue::values_bytes;
 use crate::operators::{Exec, rows_with};
 use bytes::Bytes;
@@ -296,13 +296,13 @@ impl Search {
         }
     }
 
-    /// Locks the first child, and unless `is_alone` those after it that are free.
-    async fn lock_ahead(&mut self, mode: LockMode, is_alone: bool, exec: &mut Exec<'_>) -> Result<()> {
+    /// Locks the first child, and unless `only_first` those after it that are free.
+    async fn lock_ahead(&mut self, mode: LockMode, only_first: bool, exec: &mut Exec<'_>) -> Result<()> {
         let (keyspace, mut previous) = (&self.table.rows.keyspace, None);
         let (mut locks, mut children) = (Vec::new(), Vec::new());
         for ((number, key), child) in &mut self.children {
             let is_wanted = previous.replace(*number) != Some(*number) || mode != LockMode::KeyShare;
-            if children.len() == ROWS_AT_ONCE || !children.is_empty() && (is_alone || child.locked.is_some())
+            if children.len() == ROWS_PER_BATCH || !children.is_empty() && (only_first || child.locked.is_some())
             {
                 break;
             }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, ObjectId, Table, TriggerEvent, TriggerTiming};
 use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
 use trandb_sql_expr::plan::Conflict;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
@@ -65,7 +65,7 @@ fn arbiters<'t>(table: &'t Table, conflict: &Conflict, catalog: &Catalog) -> Vec
 
 /// A row's entry in a unique index, unless the row can conflict with no other there.
 fn entry_in(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
-    is_alone(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
+    must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
 }
 
 /// The results of one `INSERT … ON CONFLICT` that are known ahead.
@@ -316,7 +316,7 @@ async fn find_holders(probes: &mut Vec<Probe>, exec: &mut Exec<'_>) -> Result<()
 /// Reads keys with one request for each keyspace.
 async fn read_all(
     keys: Vec<Option<(&Arc<str>, Bytes)>>,
-    how: ReadMode,
+    read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Values> {
     let mut values = vec![None; keys.len()];
@@ -327,7 +327,7 @@ async fn read_all(
         }
     }
     for (keyspace, (positions, keys)) in groups {
-        let found = exec.store.get_all(keyspace, keys, how).await?;
+        let found = exec.store.get_all(keyspace, keys, read_mode).await?;
         positions.into_iter().zip(found).for_each(|(position, value)| values[position] = value);
     }
     Ok(values)

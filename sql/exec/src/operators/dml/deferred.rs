@@ -6,7 +6,7 @@
 use super::children::{Searches, Wanted};
 use super::exclusion::find_violations;
 use super::parents::parents_exist;
-use super::references::{ROWS_AT_ONCE, still_refers};
+use super::references::{ROWS_PER_BATCH, still_refers};
 use super::unique::{NewValues, find_duplicates};
 use super::violations::{missing, still_needed};
 use crate::operators::{Exec, table_access};
@@ -20,7 +20,7 @@ use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::Value;
 
 /// The checks that run together. There are many, because a referencing table without an index is read once for each window.
-const WINDOW: usize = 64 * ROWS_AT_ONCE;
+const WINDOW: usize = 64 * ROWS_PER_BATCH;
 
 /// Checks the deferred violations: all, or those that are no longer deferred. They stay listed, because a rollback to a savepoint may
 /// bring them back.
@@ -70,7 +70,7 @@ async fn first_duplicate(
     waiting: &[&Waiting],
     exec: &mut Exec<'_>,
 ) -> Result<Option<(usize, SqlError)>> {
-    for (number, batch) in waiting.chunks(ROWS_AT_ONCE).enumerate() {
+    for (number, batch) in waiting.chunks(ROWS_PER_BATCH).enumerate() {
         let batch: Vec<NewValues> = (batch.iter())
             .map(|waiting| NewValues { table: table.clone(), position, values: waiting.wanted.clone() })
             .collect();
@@ -81,7 +81,7 @@ async fn first_duplicate(
             }
         };
         if let Some((first, error)) = found {
-            return Ok(Some((number * ROWS_AT_ONCE + first, error)));
+            return Ok(Some((number * ROWS_PER_BATCH + first, error)));
         }
     }
     Ok(None)
@@ -94,7 +94,7 @@ async fn first_orphan(
     exec: &mut Exec<'_>,
 ) -> Result<Option<(usize, SqlError)>> {
     let mut exist = Vec::with_capacity(waiting.len());
-    for batch in waiting.chunks(ROWS_AT_ONCE) {
+    for batch in waiting.chunks(ROWS_PER_BATCH) {
         let wanted: Vec<&[Value]> = batch.iter().map(|waiting| &waiting.wanted[..]).collect();
         exist.extend(parents_exist(key, &wanted, exec).await?);
         exec.pause(batch.len()).await?;

@@ -4,7 +4,7 @@
 //! would fail the commit of a transaction that has read it.
 
 use super::exclusion_search::Search;
-use super::references::ROWS_AT_ONCE;
+use super::references::ROWS_PER_BATCH;
 use super::unique::NewValues;
 use super::write::key_values_text;
 use crate::operators::Exec;
@@ -84,7 +84,7 @@ pub(super) async fn check_queued(exec: &mut Exec<'_>) -> Result<()> {
             by_index.entry(row.index().id).or_default().push(row);
         }
         for rows in by_index.values() {
-            for batch in rows.chunks(ROWS_AT_ONCE) {
+            for batch in rows.chunks(ROWS_PER_BATCH) {
                 Box::pin(check_batch(batch, exec)).await?;
             }
         }

@@ -5,7 +5,7 @@
 
 use super::lock::lock_in_order;
 use super::recheck::concurrent_update;
-use super::references::ROWS_AT_ONCE;
+use super::references::ROWS_PER_BATCH;
 use crate::kv::Fault;
 use crate::operators::Exec;
 use bytes::Bytes;
@@ -29,7 +29,7 @@ const ENTRIES_PER_ROW: usize = 2;
 /// The locks and first pages for a batch of rows.
 pub(super) struct Search<'a> {
     constraint: Exclusion<'a>,
-    how: ReadMode,
+    read_mode: ReadMode,
     /// For some groups, a wide range with all its entries. It replaces the pages of the ranges within it.
     windows: BTreeMap<KeyRange, (KeyRange, Page)>,
     /// The first page of each other range.
@@ -50,14 +50,14 @@ async fn lock(constraint: Exclusion<'_>, keys: Vec<(Bytes, bool)>, exec: &mut Ex
         modes.into_iter().map(|(key, mode)| (keyspace.clone(), key, Lock::Any(mode))).collect();
     let mut locked = 0;
     while locked < locks.len() {
-        locked += lock_in_order(&locks[locked..locks.len().min(locked + ROWS_AT_ONCE)], exec).await?.len();
+        locked += lock_in_order(&locks[locked..locks.len().min(locked + ROWS_PER_BATCH)], exec).await?.len();
     }
     Ok(())
 }
 
 async fn read(ranges: Vec<Range>, exec: &mut Exec<'_>) -> Result<Vec<Page>> {
     let mut pages = Vec::with_capacity(ranges.len());
-    for batch in ranges.chunks(ROWS_AT_ONCE) {
+    for batch in ranges.chunks(ROWS_PER_BATCH) {
         exec.pause(batch.len()).await?;
         pages.extend(exec.store.scan_all(batch.to_vec()).await?);
     }
@@ -86,8 +86,8 @@ impl<'a> Search<'a> {
         lock(constraint, keys, exec).await?;
 
         let is_guarded = !exec.database.is_planted(Fault::ExclusionChecksUnguarded);
-        let how = if is_guarded && !is_by_group { ReadMode::Checked } else { ReadMode::Current };
-        let mut search = Self { constraint, how, windows: BTreeMap::new(), pages: BTreeMap::new() };
+        let read_mode = if is_guarded && !is_by_group { ReadMode::Checked } else { ReadMode::Current };
+        let mut search = Self { constraint, read_mode, windows: BTreeMap::new(), pages: BTreeMap::new() };
         if is_by_group {
             if is_guarded {
                 let groups = Vec::from_iter(BTreeSet::from_iter(new.iter().map(Location::group)));
@@ -111,7 +111,7 @@ impl<'a> Search<'a> {
     }
 
     fn range(&self, (start, end): KeyRange, limit: usize) -> Range {
-        Range { keyspace: self.constraint.index.keyspace.clone(), start, end, limit, how: self.how }
+        Range { keyspace: self.constraint.index.keyspace.clone(), start, end, limit, read_mode: self.read_mode }
     }
 
     /// Gives each group without a window the hull of one range per row, unless that has many entries of other rows.

@@ -26,7 +26,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
 /// A batch ends once it has so many rows. They are locked together.
-pub(super) const LOCKED_AT_ONCE: usize = 4096;
+pub(super) const LOCK_BATCH_ROWS: usize = 4096;
 
 /// A filter's constant parts are evaluated in advance for a page of more rows.
 const SHORT_PAGE_ROWS: usize = 64;
@@ -271,7 +271,7 @@ impl<'p> ToChange<'p> {
 
     async fn lock_batch(&mut self, part: &mut Part<'_>, exec: &mut Exec<'_>) -> Result<()> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        while rows.len() < LOCKED_AT_ONCE
+        while rows.len() < LOCK_BATCH_ROWS
             && bytes <= exec.batch_bytes_max()
             && let Some(mut more) = self.source.next(exec).await?
         {

@@ -89,15 +89,15 @@ async fn insert_all(
             conflicts.as_mut().filter(|conflicts| conflicts.looks_ahead && rows.len() > 1)
         {
             let whole =
-                rows.drain(..).map(|given| whole_row(given, places, change.table.columns.len())).collect();
+                rows.drain(..).map(|supplied| whole_row(supplied, places, change.table.columns.len())).collect();
             Box::pin(upsert_all(part, conflicts, whole, defaults, exec)).await?;
         }
         let count = rows.len();
-        for (number, given) in (1..).zip(rows) {
+        for (number, supplied) in (1..).zip(rows) {
             if number % BATCH == 0 {
                 exec.pause(BATCH).await?;
             }
-            let row = whole_row(given, places, change.table.columns.len());
+            let row = whole_row(supplied, places, change.table.columns.len());
             exec.defaults_left = count + 1 - number;
             insert_row(part, row, defaults, conflicts.as_mut(), exec).await?;
         }
@@ -126,7 +126,7 @@ async fn insert_row(
     exec.defaults_left = 0;
     if let Some(conflicts) = conflicts {
         Box::pin(upsert(part, conflicts, row, exec)).await?;
-    } else if exec.is_met(part.filter, &row).await? {
+    } else if exec.condition_holds(part.filter, &row).await? {
         let row = part.writer.insert(row, exec).await?;
         part.output(row, XMAX_INSERTED, exec).await?;
     }
@@ -134,13 +134,13 @@ async fn insert_row(
 }
 
 /// Puts values at their places in a row, whose other columns are NULL.
-pub(super) fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
-    if given.capacity() >= width && places.iter().copied().eq(0..given.len()) {
-        given.resize(width, Value::Null);
-        return given;
+pub(super) fn whole_row(mut supplied: Row, places: &[usize], width: usize) -> Row {
+    if supplied.capacity() >= width && places.iter().copied().eq(0..supplied.len()) {
+        supplied.resize(width, Value::Null);
+        return supplied;
     }
     let mut row = vec![Value::Null; width];
-    places.iter().zip(given).for_each(|(place, value)| row[*place] = value);
+    places.iter().zip(supplied).for_each(|(place, value)| row[*place] = value);
     row
 }
 
@@ -164,7 +164,7 @@ async fn upsert(
             (Outcome::Locked(existing), Some(assignments)) => (existing, assignments),
             _ => return Ok(()),
         };
-    exec.given().expire_reserves();
+    exec.sequence_values().expire_reserves();
     if is_touched(member.table(), &existing, exec).await? {
         return Err(SqlError::new(state::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
             .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
@@ -189,7 +189,7 @@ async fn upsert(
     let mut old = Locked { member, row: existing, rewrites: exec.nested_rewrites() };
     // The constraint has found the row regardless of policies, so these must pass before any other expression sees it.
     part.writer.check(CheckedRow::Existing(TriggerEvent::Update), &both, exec).await?;
-    if !exec.is_met(conflict.condition.as_ref(), &both).await? {
+    if !exec.condition_holds(conflict.condition.as_ref(), &both).await? {
         return Ok(());
     }
     let row = assigned(assignments, &old, &both, exec).await?;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, equal};
@@ -95,7 +95,7 @@ pub(super) async fn find_in_index(
     updates: bool,
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
-    if !is_alone(table, index, new) {
+    if !must_be_unique(table, index, new) {
         return Ok(None);
     }
     if index.is_building {
@@ -115,11 +115,11 @@ pub(super) async fn find_in_index(
         return read_locked(table, entry, value, |_| false, exec).await;
     }
     let still_conflicts =
-        |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
-    let how = if has_single_snapshot { ReadMode::Checked } else { ReadMode::Current };
+        |row: &StoredRow| must_be_unique(table, index, &row.values) && entry_of(&row.values) == entry;
+    let read_mode = if has_single_snapshot { ReadMode::Checked } else { ReadMode::Current };
     let mut has_entry = false;
     loop {
-        if let Some(seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {
+        if let Some(seen) = find_unique(exec, table, index, new, read_mode).await?.filter(still_conflicts) {
             let newest = match updates {
                 true => lock(table, &seen, LockMode::Update, exec).await?,
                 false => await_row(table, seen.key, exec).await?,

@@ -79,8 +79,8 @@ pub(super) async fn lock_by_key(
         let locked = exec.store.lock_ahead(ahead).await?;
         (Some(key), locked)
     } else if exec.database.is_distributed() && is_by_primary_key(scan) {
-        let how = (mode, LockWait::Wait);
-        let (mut keys, locked) = Box::pin(lock_remote_rows(scan, how, tries_latest, &NO_OUTER, exec)).await?;
+        let lock_options = (mode, LockWait::Wait);
+        let (mut keys, locked) = Box::pin(lock_remote_rows(scan, lock_options, tries_latest, &NO_OUTER, exec)).await?;
         (keys.pop(), locked)
     } else {
         return Ok(None);
@@ -91,7 +91,7 @@ pub(super) async fn lock_by_key(
     let (mut result, exists) = (None, value.is_some());
     if let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
         let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
-        result = exec.is_met(scan.filter.as_ref(), &found).await?.then_some((found, row));
+        result = exec.condition_holds(scan.filter.as_ref(), &found).await?.then_some((found, row));
     }
     if result.is_some() && !is_locked {
         // The leader could not evaluate the filter.

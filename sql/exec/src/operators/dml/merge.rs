@@ -1,6 +1,6 @@
 //! `MERGE`.
 
-use super::find::{Candidate, LOCKED_AT_ONCE, lock_candidates};
+use super::find::{Candidate, LOCK_BATCH_ROWS, lock_candidates};
 use super::part::{Part, assigned};
 use super::recheck::{is_absent, is_touched, recheck_target};
 use super::source::{begin_row_by_row, is_row_by_row, may_read_tables};
@@ -66,7 +66,7 @@ pub(super) async fn merge(
     let mut queue = Queue::of_rows(&mut Operator::new(found, Outer::default()), exec).await?;
     while !queue.is_empty() {
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        while rows.len() < LOCKED_AT_ONCE
+        while rows.len() < LOCK_BATCH_ROWS
             && bytes <= exec.batch_bytes_max()
             && let Some(mut more) = queue.next(exec).await?
         {
@@ -196,7 +196,7 @@ async fn apply(part: &mut Part<'_>, changes: Vec<(Decision, Row)>, exec: &mut Ex
         }
     }
     for (keyspace, keys) in deleted {
-        for keys in keys.chunks(LOCKED_AT_ONCE) {
+        for keys in keys.chunks(LOCK_BATCH_ROWS) {
             exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
         }
     }
@@ -223,7 +223,7 @@ async fn choose<'c>(
     exec: &mut Exec<'_>,
 ) -> Result<Option<&'c MergeAction>> {
     for clause in clauses {
-        if clause.is_matched != is_matched || !exec.is_met(clause.condition.as_ref(), found).await? {
+        if clause.is_matched != is_matched || !exec.condition_holds(clause.condition.as_ref(), found).await? {
             continue;
         }
         let event = match clause.action {

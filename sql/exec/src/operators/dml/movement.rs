@@ -39,7 +39,7 @@ const ORIGIN_BYTES: usize = 8;
 type Slots = BTreeMap<Bytes, Bytes>;
 
 /// A row's key and version, as a statement has seen them.
-type Sought<'a> = (&'a Bytes, RowVersion);
+type SeenRow<'a> = (&'a Bytes, RowVersion);
 
 fn slot_of(key: &[u8]) -> u32 {
     checksum(&[key]) % SLOTS
@@ -59,7 +59,7 @@ fn has_identities(table: &Table) -> bool {
 }
 
 /// Whether a stored row is a version of the sought one, and not another row that has taken its key.
-pub(super) fn is_same_row(table: &Table, (key, version): Sought<'_>, row: &StoredRow) -> bool {
+pub(super) fn is_same_row(table: &Table, (key, version): SeenRow<'_>, row: &StoredRow) -> bool {
     version == row.version && *key == row.key
         || !has_identities(table)
         || version.identity(key) == row.version.identity(&row.key)
@@ -103,7 +103,7 @@ fn origin(identity: u32, key: &[u8]) -> [u8; ORIGIN_BYTES] {
 /// Locks the rows that are no longer at their keys, unless they were deleted. None if one is locked and the statement does not wait.
 pub(super) async fn follow(
     layout: &Layout,
-    gone: &[Sought<'_>],
+    gone: &[SeenRow<'_>],
     (mode, wait): (LockMode, LockWait),
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
@@ -183,11 +183,11 @@ async fn session_records(table: &Table, exec: &mut Exec<'_>) -> Result<Vec<Recor
     Ok(current.into_iter().map(|(slot, bytes)| Record::new(bytes, at_snapshot.get(&slot), exec)).collect())
 }
 
-async fn read_slots(prefix: String, how: ReadMode, exec: &mut Exec<'_>) -> Result<Slots> {
+async fn read_slots(prefix: String, read_mode: ReadMode, exec: &mut Exec<'_>) -> Result<Slots> {
     let prefix = Bytes::from(prefix);
     let (end, mut next, mut slots) = (after(&prefix), Some(prefix), BTreeMap::new());
     while let Some(start) = next {
-        let range = Range { keyspace: CATALOG.into(), start, end: end.clone(), limit: BATCH, how };
+        let range = Range { keyspace: CATALOG.into(), start, end: end.clone(), limit: BATCH, read_mode };
         let page = exec.store.scan(range).await?;
         slots.extend(page.entries);
         next = page.next;

@@ -36,12 +36,12 @@ pub(super) async fn is_touched(table: &Table, row: &StoredRow, exec: &mut Exec<'
 pub(super) async fn lock_newest(
     layout: &Layout,
     seen: &[Seen<'_>],
-    how: (LockMode, LockWait),
+    lock_options: (LockMode, LockWait),
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
-    let Some(values) = table_access(table).lock_rows(table, seen, how, exec).await? else { return Ok(None) };
-    newest_versions(layout, seen, values, how, exec).await
+    let Some(values) = table_access(table).lock_rows(table, seen, lock_options, exec).await? else { return Ok(None) };
+    newest_versions(layout, seen, values, lock_options, exec).await
 }
 
 /// The same once the keys are locked, and have these values.
@@ -49,13 +49,13 @@ pub(super) async fn newest_versions(
     layout: &Layout,
     seen: &[Seen<'_>],
     mut values: Values,
-    how: (LockMode, LockWait),
+    lock_options: (LockMode, LockWait),
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
-    exec.given().expire_reserves();
+    exec.sequence_values().expire_reserves();
     if values.iter().flatten().any(|row| has_pointers(row)) {
-        Box::pin(load_like_seen(layout, seen, &mut values, how.0, exec)).await?;
+        Box::pin(load_like_seen(layout, seen, &mut values, lock_options.0, exec)).await?;
     }
 
     let (mut rows, mut gone) = (Vec::with_capacity(seen.len()), Vec::new());
@@ -73,9 +73,9 @@ pub(super) async fn newest_versions(
         return Err(concurrent_update());
     }
     // `SKIP LOCKED` may leave out a row that has just moved.
-    if !gone.is_empty() && how.1 != LockWait::Skip {
+    if !gone.is_empty() && lock_options.1 != LockWait::Skip {
         let (places, gone): (Vec<usize>, Vec<_>) = gone.into_iter().unzip();
-        let Some(moved) = Box::pin(movement::follow(layout, &gone, how, exec)).await? else {
+        let Some(moved) = Box::pin(movement::follow(layout, &gone, lock_options, exec)).await? else {
             return Ok(None);
         };
         for (place, mut row) in places.into_iter().zip(moved) {
@@ -102,8 +102,8 @@ async fn load_like_seen(
     let is_wanted = |row: usize, column| table.is_key_column(column) || layout.is_loaded(seen[row].1, column);
     // This mode accepts a row whose other columns have changed since the snapshot.
     let is_lenient = mode == LockMode::KeyShare && exec.store.has_single_snapshot();
-    let how = if is_lenient { ReadMode::Snapshot } else { ReadMode::Current };
-    load(&mut exec.store, &table.rows.keyspace, (&keys[..], rows), how, &is_wanted).await
+    let read_mode = if is_lenient { ReadMode::Snapshot } else { ReadMode::Current };
+    load(&mut exec.store, &table.rows.keyspace, (&keys[..], rows), read_mode, &is_wanted).await
 }
 
 /// Whether a row was updated between two reads, possibly to equal values.

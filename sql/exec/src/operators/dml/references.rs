@@ -20,7 +20,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
 
 /// Rows that are locked together.
-pub(super) const ROWS_AT_ONCE: usize = 1024;
+pub(super) const ROWS_PER_BATCH: usize = 1024;
 
 /// With more children, each foreign key has a request of its own.
 const CHILDREN_AHEAD_MAX: usize = 64;
@@ -337,7 +337,7 @@ pub(super) async fn check_children(is_final: bool, exec: &mut Exec<'_>) -> Resul
 
 async fn without_parent(key: &ForeignKey, children: Vec<Child>, exec: &mut Exec<'_>) -> Result<Vec<Child>> {
     let mut exist = Vec::with_capacity(children.len());
-    for children in children.chunks(ROWS_AT_ONCE) {
+    for children in children.chunks(ROWS_PER_BATCH) {
         let wanted: Vec<&[Value]> = children.iter().map(|child| &child.wanted[..]).collect();
         exist.extend(parents_exist(key, &wanted, exec).await?);
         exec.pause(children.len()).await?;

@@ -118,7 +118,7 @@ impl Exec<'_> {
     }
 
     /// Whether a condition is true, or absent.
-    pub(super) async fn is_met(&mut self, condition: Option<&Expr>, row: &[Value]) -> Result<bool> {
+    pub(super) async fn condition_holds(&mut self, condition: Option<&Expr>, row: &[Value]) -> Result<bool> {
         match condition {
             Some(condition) => Ok(self.of_row(condition, row).await?.is_true()),
             None => Ok(true),

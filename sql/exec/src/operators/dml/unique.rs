@@ -4,7 +4,7 @@
 //! entries are also read as [`ReadMode::Checked`].
 
 use super::lock::lock_in_order;
-use super::references::{ROWS_AT_ONCE, columns};
+use super::references::{ROWS_PER_BATCH, columns};
 use super::write;
 use crate::operators::keys::after;
 use crate::operators::queue::{Definitions, Queued, pop_number, values_bytes};
@@ -87,7 +87,7 @@ pub(super) fn note_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &
 pub(super) async fn check_queued(exec: &mut Exec<'_>) -> Result<()> {
     let Some(mut queue) = exec.pending().unique.take() else { return Ok(()) };
     while let Some(all) = queue.next(exec).await? {
-        for batch in all.chunks(ROWS_AT_ONCE) {
+        for batch in all.chunks(ROWS_PER_BATCH) {
             for position in Box::pin(find_duplicates(batch, exec)).await? {
                 let (new, deferred) = (&batch[position], &exec.environment.deferred);
                 let index = new.index();
@@ -111,7 +111,7 @@ pub(super) async fn find_duplicates(all: &[NewValues], exec: &mut Exec<'_>) -> R
         let keyspace = new.index().keyspace.clone();
         positions.push(position);
         locks.push((keyspace.clone(), start.clone(), Lock::Any(LockMode::Update)));
-        ranges.push(Range { keyspace, end: after(&start), start, limit: 2, how: ReadMode::Checked });
+        ranges.push(Range { keyspace, end: after(&start), start, limit: 2, read_mode: ReadMode::Checked });
     }
     if positions.is_empty() {
         return Ok(positions);

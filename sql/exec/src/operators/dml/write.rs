@@ -33,7 +33,7 @@ pub(super) async fn check_partition(
     row: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    if exec.is_met(rules.partition.as_ref(), row).await? {
+    if exec.condition_holds(rules.partition.as_ref(), row).await? {
         Ok(())
     } else {
         Err(outside_partition(table, row))
@@ -128,7 +128,7 @@ pub(in crate::operators) fn duplicate(table: &Table, index: &Index, row: &[Value
 }
 
 /// The duplicate key error for a new row. `index` is the position of a secondary index, or `None` for the primary one.
-fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> DuplicateError {
+fn duplicate_key_error(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> DuplicateError {
     let (table, row) = (table.clone(), row.clone());
     Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
 }
@@ -169,8 +169,8 @@ async fn insert_entries(
         if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
             continue;
         }
-        let taken = entry.is_unique().then(|| taken(table, Some(place), row));
-        exec.store.put(&index.keyspace, entry.key, Some(entry.value), taken).await?;
+        let duplicate_error = entry.is_unique().then(|| duplicate_key_error(table, Some(place), row));
+        exec.store.put(&index.keyspace, entry.key, Some(entry.value), duplicate_error).await?;
     }
     Ok(())
 }
@@ -232,8 +232,8 @@ pub(in crate::operators) async fn insert_version(
         return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
     }
     let row = Arc::from(row);
-    let taken = table.has_primary_key().then(|| taken(table, None, &row));
-    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    let duplicate_error = table.has_primary_key().then(|| duplicate_key_error(table, None, &row));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), duplicate_error).await?;
     for place in 0..table.indexes.len() {
         index_row(table, place, &row, &key, exec).await?;
     }
@@ -280,8 +280,8 @@ pub(in crate::operators) async fn update(
         Box::pin(movement::record(table, before, Some(&key), exec)).await?;
         exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     }
-    let taken = is_moved.then(|| taken(table, None, &Arc::from(row)));
-    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    let duplicate_error = is_moved.then(|| duplicate_key_error(table, None, &Arc::from(row)));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), duplicate_error).await?;
     for (place, index) in table.indexes.iter().enumerate() {
         if !is_moved && is_kept(index) {
             continue;

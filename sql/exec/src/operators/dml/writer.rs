@@ -99,7 +99,7 @@ impl<'a> Writer<'a> {
         write::check(table, rules, &row, exec).await?;
 
         let is_routed = !Arc::ptr_eq(&member, &self.members.root);
-        if (!is_routed || !table.triggers.is_empty()) && !exec.is_met(rules.partition.as_ref(), &row).await? {
+        if (!is_routed || !table.triggers.is_empty()) && !exec.condition_holds(rules.partition.as_ref(), &row).await? {
             return Err(match is_routed && triggers::has_inherited_before_insert(table) {
                 true => SqlError::new(
                     state::FEATURE_NOT_SUPPORTED,
@@ -177,7 +177,7 @@ impl<'a> Writer<'a> {
         let (table, rules) = (member.table(), &*member.rules);
         if !self.is_view() {
             write::generate(rules, &mut row, exec).await?;
-            if !exec.is_met(rules.partition.as_ref(), &row).await? {
+            if !exec.condition_holds(rules.partition.as_ref(), &row).await? {
                 return Box::pin(self.move_row(old, row, exec)).await;
             }
             self.check_new(CheckedRow::New(TriggerEvent::Update), &member, &row, exec).await?;

@@ -83,7 +83,7 @@ pub(super) struct JoinState<'p> {
 struct Current<'p> {
     left: Row,
     number: usize,
-    others: Others<'p>,
+    others: RightCandidates<'p>,
     /// The number of candidates tested so far.
     tried: usize,
     has_pair: bool,
@@ -92,7 +92,7 @@ struct Current<'p> {
 }
 
 /// The candidate right rows of a left row.
-enum Others<'p> {
+enum RightCandidates<'p> {
     LookedUp(Matches<'p>),
     /// All right rows, with their number.
     All(usize),
@@ -155,7 +155,7 @@ impl<'p> JoinState<'p> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(more) = running.next(exec).await? {
             let added = weight(&more);
-            let is_full = !exec.has_room(added);
+            let is_full = !exec.fits_in_memory(added);
             if is_full && exec.may_keep(bytes + added) {
                 rows.extend(more);
                 self.split(rows, running, exec).await?;
@@ -277,8 +277,8 @@ impl<'p> JoinState<'p> {
         if let Some(sent) = &mut self.sent {
             return Box::pin(sent.next(exec)).await;
         }
-        let (mut pairs, room) = (Vec::new(), exec.batch_room());
-        while pairs.len() < BATCH && room.is_left() {
+        let (mut pairs, allowance) = (Vec::new(), exec.batch_allowance());
+        while pairs.len() < BATCH && allowance.is_left() {
             if self.current.is_none() {
                 if self.right.is_none() && self.found.len() == 0 && self.lefts.len() > 0 {
                     Box::pin(self.look_up_lefts(exec)).await?;
@@ -301,7 +301,7 @@ impl<'p> JoinState<'p> {
                 };
                 let before = exec.memory;
                 let others = match &self.right {
-                    None => Others::LookedUp(match self.found.next() {
+                    None => RightCandidates::LookedUp(match self.found.next() {
                         Some(found) => found,
                         None => Matches {
                             rows: exec.collect(&self.join.right, &within(&self.outer, &left)).await?,
@@ -329,7 +329,7 @@ impl<'p> JoinState<'p> {
         let Some(mut current) = self.current.take() else { return Ok(0) };
         let needs = self.join.on.as_ref().is_some_and(Expr::needs_database);
         for tried in 0..BATCH {
-            if let Others::LookedUp(Matches { rows, rest }) = &mut current.others
+            if let RightCandidates::LookedUp(Matches { rows, rest }) = &mut current.others
                 && current.tried == rows.len()
                 && let Some(scan) = rest
             {
@@ -341,12 +341,12 @@ impl<'p> JoinState<'p> {
                 return Ok(tried);
             }
             let (other, place) = match (&current.others, &self.right) {
-                (Others::LookedUp(matches), _) => (matches.rows.get(current.tried), None),
-                (Others::All(count), Some(right)) => (
+                (RightCandidates::LookedUp(matches), _) => (matches.rows.get(current.tried), None),
+                (RightCandidates::All(count), Some(right)) => (
                     right.table.rows.get(current.tried).filter(|_| current.tried < *count),
                     Some(current.tried),
                 ),
-                (Others::Some(places), Some(right)) => {
+                (RightCandidates::Some(places), Some(right)) => {
                     let place = places.get(current.tried).copied();
                     (place.and_then(|place| right.table.rows.get(place)), place)
                 }
@@ -385,11 +385,11 @@ impl<'p> JoinState<'p> {
         Ok(BATCH)
     }
 
-    fn candidates(&self, right: &Right, left: &Row, exec: &Exec<'_>) -> Result<Others<'p>> {
+    fn candidates(&self, right: &Right, left: &Row, exec: &Exec<'_>) -> Result<RightCandidates<'p>> {
         if self.join.keys.is_empty() {
             return Ok(match &right.tree {
-                Some(tree) => Others::Some(tree.candidates(left, &self.outer, exec)),
-                None => Others::All(right.table.rows.len()),
+                Some(tree) => RightCandidates::Some(tree.candidates(left, &self.outer, exec)),
+                None => RightCandidates::All(right.table.rows.len()),
             });
         }
         let key = self
@@ -403,10 +403,10 @@ impl<'p> JoinState<'p> {
         {
             let mut candidates = tree.candidates(left, &self.outer, exec);
             candidates.retain(|row| right.table.has_key(*row, &key));
-            return Ok(Others::Some(candidates));
+            return Ok(RightCandidates::Some(candidates));
         }
         let needed = if self.join.kind.returns_right() || self.join.on.is_some() { usize::MAX } else { 1 };
-        Ok(Others::Some(right.table.matches(&key).take(needed).collect()))
+        Ok(RightCandidates::Some(right.table.matches(&key).take(needed).collect()))
     }
 
     /// The unmatched right rows, if the join returns them.

@@ -62,7 +62,7 @@ impl<'p> JoinState<'p> {
             exec.charge(added)?;
             bytes += added;
             rows.extend(more);
-            if !exec.has_room(added) {
+            if !exec.fits_in_memory(added) {
                 break;
             }
         }

@@ -11,7 +11,7 @@ use trandb_sql_catalog::store::{Page, Range};
 use trandb_sql_types::error::Result;
 
 /// The classes that are probed together. The sizes in a table are mostly adjacent.
-const PROBES_AT_ONCE: usize = 4;
+const PROBES_PER_BATCH: usize = 4;
 
 /// Each asks for the first key from one of the next classes on.
 fn probes(index: &Index, after: Class, count: usize) -> Vec<Range> {
@@ -45,7 +45,7 @@ pub(super) async fn discover(
             classes.extend(last);
         }
         let Some(last) = last else { break };
-        probed = exec.store.scan_all(probes(index, last, PROBES_AT_ONCE)).await?;
+        probed = exec.store.scan_all(probes(index, last, PROBES_PER_BATCH)).await?;
     }
     classes.dedup();
     exec.lookups.entry(place_of(index)).or_default().size_classes = Some(classes.clone());

@@ -18,7 +18,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 fn range(index: &Index, KeyRange { start, end }: KeyRange, limit: usize) -> Range {
-    Range { keyspace: index.keyspace.clone(), start, end: Some(end), limit, how: ReadMode::Snapshot }
+    Range { keyspace: index.keyspace.clone(), start, end: Some(end), limit, read_mode: ReadMode::Snapshot }
 }
 
 fn region_of(condition: &SpatialCondition, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Region {

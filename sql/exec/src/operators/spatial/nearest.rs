@@ -8,7 +8,7 @@
 //! every range and entry. If the queues outgrow their memory, or the filter rejects too much, passes over the table find the remaining rows.
 
 use super::{classes, range, regions_of};
-use crate::operators::fetch::{Entries, KEYS_AT_ONCE, rows_of};
+use crate::operators::fetch::{Entries, KEYS_PER_REQUEST, rows_of};
 use crate::operators::gather::Each;
 use crate::operators::{Exec, Outer, place_of};
 use bytes::Bytes;
@@ -78,7 +78,7 @@ impl Candidates {
             if self.queue.peek().is_some_and(|entry| entry.0.0 == least) {
                 entries.extend(self.queue.pop().map(|Reverse((_, key, value))| (key, value)));
             } else if let Some([before, after]) = self.frontier.take_nearest() {
-                self.page_size = (self.page_size + self.page_size / 8).max(count / 2).min(KEYS_AT_ONCE);
+                self.page_size = (self.page_size + self.page_size / 8).max(count / 2).min(KEYS_PER_REQUEST);
                 self.read(scan, before, true, exec).await?;
                 self.read(scan, after, false, exec).await?;
             }
@@ -161,7 +161,7 @@ impl<'p> NearestScan<'p> {
             filter: scan.filter.as_ref().map(|filter| exec.computed_once(filter)),
             distance,
             candidates,
-            batch: scan.first_page.unwrap_or(LOCAL_PAGE_MIN).clamp(1, KEYS_AT_ONCE),
+            batch: scan.first_page.unwrap_or(LOCAL_PAGE_MIN).clamp(1, KEYS_PER_REQUEST),
             rejected: 0,
             rows: BTreeMap::new(),
             row_bytes: 0,
@@ -220,14 +220,14 @@ impl<'p> NearestScan<'p> {
         let (scan, Some(candidates)) = (self.scan, &mut self.candidates) else { return Ok(()) };
         let table_rows = scan.table.statistics.as_ref().map_or(u64::MAX, |statistics| statistics.rows);
         if self.row_bytes + candidates.queue.len() * ENTRY_BYTES > queue_bytes_max(exec)
-            || self.rejected > (table_rows / ROWS_PER_FETCH).max(KEYS_AT_ONCE as u64)
+            || self.rejected > (table_rows / ROWS_PER_FETCH).max(KEYS_PER_REQUEST as u64)
         {
             (self.candidates, self.rows, self.row_bytes) = Default::default();
             return Ok(());
         }
 
         let entries = candidates.take(scan, self.batch, exec).await?;
-        self.batch = (self.batch + self.batch.div_ceil(4)).min(KEYS_AT_ONCE);
+        self.batch = (self.batch + self.batch.div_ceil(4)).min(KEYS_PER_REQUEST);
         self.enqueue(&scan.access, entries, None, exec).await
     }
 
@@ -238,7 +238,7 @@ impl<'p> NearestScan<'p> {
             let keyspace = self.scan.table.rows.keyspace.clone();
             let mut page = exec
                 .store
-                .scan(Range { keyspace, start, end: None, limit: KEYS_AT_ONCE, how: ReadMode::Snapshot })
+                .scan(Range { keyspace, start, end: None, limit: KEYS_PER_REQUEST, read_mode: ReadMode::Snapshot })
                 .await?;
             let scan = self.scan;
             limit_values(&mut page, false, &|column| scan.loads(column))?;

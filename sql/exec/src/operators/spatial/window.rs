@@ -13,10 +13,10 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
 /// The entries that one search asks for at a time, over all its spans.
-const ENTRIES_AT_ONCE: usize = 4096;
+const ENTRIES_PER_REQUEST: usize = 4096;
 
 /// The left rows of a join that are looked up together, and the rows that are fetched for each of them.
-const LEFTS_AT_ONCE: usize = 32;
+const LEFT_ROWS_PER_BATCH: usize = 32;
 const ROWS_PER_LEFT: usize = 64;
 
 /// A running search.
@@ -75,7 +75,7 @@ async fn advance(index: &Index, scans: &mut [WindowScan], exec: &mut Exec<'_>) -
     let has_classes = add_classes(index, scans, exec);
     let (mut spans, mut ranges) = (Vec::new(), Vec::new());
     for (owner, scan) in scans.iter_mut().enumerate() {
-        for span in scan.search.take_spans(ENTRIES_AT_ONCE) {
+        for span in scan.search.take_spans(ENTRIES_PER_REQUEST) {
             ranges.push(range(index, span.keys.clone(), span.page_size));
             spans.push((owner, span));
         }
@@ -102,7 +102,7 @@ pub(in crate::operators) async fn look_up_windows<'p>(
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Matches<'p>>> {
     let (index, mut windows) = (access.index_of(&scan.table), Vec::new());
-    for left in lefts.iter().take(LEFTS_AT_ONCE) {
+    for left in lefts.iter().take(LEFT_ROWS_PER_BATCH) {
         exec.count_scans(&scan.table, access, 1);
         windows.push(WindowScan::begin(access, left, outer, exec).await?);
     }

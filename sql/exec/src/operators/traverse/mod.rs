@@ -57,8 +57,8 @@ impl<'p> Traverse<'p> {
 
     /// Returns the next rows, or none at the end. A batch may be empty.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let room = exec.batch_room();
-        while self.found.len() < self.batch_min(exec) || self.found.len() < BATCH && room.is_left() {
+        let allowance = exec.batch_allowance();
+        while self.found.len() < self.batch_min(exec) || self.found.len() < BATCH && allowance.is_left() {
             if self.cursor.is_some() {
                 self.step(exec).await?;
             } else if let Some(row) = self.waiting.next() {

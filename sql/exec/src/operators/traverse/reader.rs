@@ -1,7 +1,7 @@
 //! Reads the edges of a frontier, and checks that its vertices exist, in one batch of index ranges.
 
 use super::graph::{Aspect, Graph, Role, VertexId};
-use crate::operators::fetch::{Entries, KEYS_AT_ONCE, rows_of};
+use crate::operators::fetch::{Entries, KEYS_PER_REQUEST, rows_of};
 use crate::operators::gather::Each;
 use crate::operators::keys::after;
 use crate::operators::{Exec, Operator, Outer, place_of};
@@ -199,7 +199,7 @@ impl<'p> Reader<'p> {
             let (start, keyspace) = (key.finish(), index.keyspace.clone());
             (
                 Lookup { source, branch, vertex },
-                Range { keyspace, end: after(&start), start, limit: PAGE, how: ReadMode::Snapshot },
+                Range { keyspace, end: after(&start), start, limit: PAGE, read_mode: ReadMode::Snapshot },
             )
         };
         vertices.iter().map(range).collect()
@@ -221,7 +221,7 @@ impl<'p> Reader<'p> {
             for of_branch in
                 owners.chunk_by(|first, next| (first.source, first.branch) == (next.source, next.branch))
             {
-                for owners in of_branch.chunks(KEYS_AT_ONCE) {
+                for owners in of_branch.chunks(KEYS_PER_REQUEST) {
                     self.add_entries(owners, entries.by_ref().take(owners.len()).collect(), exec).await?;
                 }
             }

@@ -206,7 +206,7 @@ impl Dfa {
             return row as usize;
         }
         let own = program.automata[automaton];
-        self.make_room();
+        self.clear_if_full();
         let row = self.row(Key {
             automaton,
             before,
@@ -216,7 +216,7 @@ impl Dfa {
         row
     }
 
-    fn make_room(&mut self) {
+    fn clear_if_full(&mut self) {
         if self.bytes > COMPILED_BYTES_MAX {
             self.table.clear();
             self.wide.clear();
@@ -262,7 +262,7 @@ impl Dfa {
 
         let flags = if accepts { ACCEPTS } else { 0 } | if states.is_empty() { IS_IDLE } else { 0 };
         let is_kept = tested.is_empty() && self.bytes <= COMPILED_BYTES_MAX;
-        self.make_room();
+        self.clear_if_full();
         let next = self.row(Key { automaton: key.automaton, before: self.neighbor(character), states });
         let transition = (next as Transition) << FLAG_BITS | flags;
         match character {

@@ -22,9 +22,9 @@ struct Demand(BTreeMap<usize, Use>);
 
 impl Demand {
     /// Adds the columns of an expression. None if it must be evaluated for every row.
-    fn with(mut self, expr: &Expr, how: Use) -> Option<Self> {
-        let how = if strip_casts(expr).as_column().is_some() { how } else { Use::Exact };
-        expr.columns(0, &mut |column| self.add(column, how));
+    fn with(mut self, expr: &Expr, usage: Use) -> Option<Self> {
+        let usage = if strip_casts(expr).as_column().is_some() { usage } else { Use::Exact };
+        expr.columns(0, &mut |column| self.add(column, usage));
         (!expr.is_volatile()).then_some(self)
     }
 
@@ -32,13 +32,13 @@ impl Demand {
         exprs.into_iter().try_fold(self, |demand, expr| demand.with(expr, Use::Exact))
     }
 
-    fn add(&mut self, column: usize, how: Use) {
-        self.0.entry(column).and_modify(|known| *known = how.max(*known)).or_insert(how);
+    fn add(&mut self, column: usize, usage: Use) {
+        self.0.entry(column).and_modify(|known| *known = usage.max(*known)).or_insert(usage);
     }
 
     /// Removes the columns from `width` on, and returns them renumbered.
     fn split_off(&mut self, width: usize) -> Self {
-        Self(self.0.split_off(&width).into_iter().map(|(column, how)| (column - width, how)).collect())
+        Self(self.0.split_off(&width).into_iter().map(|(column, usage)| (column - width, usage)).collect())
     }
 }
 
@@ -81,7 +81,7 @@ fn of_input(plan: &Plan, demand: Option<Demand>) -> Option<Demand> {
             demand?
                 .0
                 .into_iter()
-                .try_fold(Demand::default(), |below, (column, how)| below.with(&exprs[column], how))
+                .try_fold(Demand::default(), |below, (column, usage)| below.with(&exprs[column], usage))
         }
         Plan::Sort { keys, .. } => keys.iter().try_fold(demand?, |below, key| {
             below.with(&key.expr, if key.descending { Use::Exact } else { Use::Minimized })
@@ -97,14 +97,14 @@ fn of_input(plan: &Plan, demand: Option<Demand>) -> Option<Demand> {
 
 fn of_grouping(grouping: &Grouping) -> Option<Demand> {
     grouping.aggregates.iter().try_fold(Demand::default().with_all(&grouping.groups)?, |demand, aggregate| {
-        let how = match aggregate.kind {
+        let usage = match aggregate.kind {
             AggregateKind::Min => Use::Minimized,
             AggregateKind::Max | AggregateKind::All | AggregateKind::Any | AggregateKind::First => Use::Exact,
             _ if aggregate.distinct => Use::Exact,
             _ => return None,
         };
         let clauses = aggregate.order.iter().map(|key| &key.expr).chain(aggregate.filter.as_deref());
-        aggregate.args.iter().try_fold(demand.with_all(clauses)?, |demand, arg| demand.with(arg, how))
+        aggregate.args.iter().try_fold(demand.with_all(clauses)?, |demand, arg| demand.with(arg, usage))
     })
 }
 

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::advisor::SECOND;
 use trandb_sql_catalog::definitions::auto_index::{Decision, State};
 use trandb_sql_catalog::definitions::{Catalog, Index, Mark, Object, ObjectId, Table};
-use trandb_sql_ddl::{Backfill, ROWS_AT_ONCE, fill_next};
+use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, fill_next};
 use trandb_sql_types::error::Result;
 
 /// How long one step fills an index.
@@ -114,7 +114,7 @@ async fn advance_automatic(
 async fn fill_slice(session: &Session, table: ObjectId, index: &Index) -> Result<bool> {
     let (database, backfills) = (&*session.shared.database, &session.shared.node.backfills);
     let mut start = backfills.resume(index, &*session.shared.catalog(true).await?);
-    let (deadline, mut rows) = (database.now() + SLICE, ROWS_AT_ONCE);
+    let (deadline, mut rows) = (database.now() + SLICE, ROWS_PER_BATCH);
     while database.now() < deadline && !database.is_under_pressure() {
         session.check_cancelled()?;
         let environment = session.environment(session.committed_catalog(false).await?);
@@ -137,7 +137,7 @@ async fn fill_slice(session: &Session, table: ObjectId, index: &Index) -> Result
             Ok(None) => return Ok(true),
             Ok(Some(next)) => {
                 backfills.positions().insert(index.keyspace.clone(), next.clone());
-                (start, rows) = (next, ROWS_AT_ONCE.min(2 * rows));
+                (start, rows) = (next, ROWS_PER_BATCH.min(2 * rows));
             }
             // A client has locked one of the rows, or the outcome is unknown.
             Err(error) if error.is_retryable() || error.is_open() => rows = rows.div_ceil(4),

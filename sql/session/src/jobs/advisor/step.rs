@@ -88,7 +88,7 @@ async fn incomplete_indexes(shared: &Shared, catalog: &Catalog) -> Result<BTreeM
     for index in indexes {
         let mut store = shared
             .database
-            .begin(Begin { read_only: true, once: Some(ReadScope::More), ..Begin::default() })
+            .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
             .await?;
         let found = first_marker(&mut store, index).await;
         store.abort().await;

@@ -92,7 +92,7 @@ impl Origins {
         let (name, catalog) = (&subscription.name, session.committed_catalog(false).await?);
         let current = catalog.subscriptions().iter().find(|current| current.id == subscription.id);
         let rows =
-            match ask_publisher(current.unwrap_or(subscription), SUBSCRIBED_SLOTS, &session.shared).await {
+            match query_publisher(current.unwrap_or(subscription), SUBSCRIBED_SLOTS, &session.shared).await {
                 Ok(rows) => rows,
                 Err(error) => return Ok(Some(error)),
             };
@@ -103,7 +103,7 @@ impl Origins {
     }
 }
 
-async fn ask_publisher(subscription: &Subscription, query: &str, shared: &Shared) -> Result<Vec<TextRow>> {
+async fn query_publisher(subscription: &Subscription, query: &str, shared: &Shared) -> Result<Vec<TextRow>> {
     let (database, name) = (&shared.database, &subscription.name);
     let ask = Box::pin(async {
         database.connect_to_publisher(&subscription.connection, name).await?.query(query).await
@@ -137,7 +137,7 @@ pub(super) async fn check_table_copy(slot: &str, session: &Session) -> Result<()
         if timeline.is_none_or(|timeline| timeline.system != system) {
             continue;
         }
-        for row in ask_publisher(own, &query, &session.shared).await? {
+        for row in query_publisher(own, &query, &session.shared).await? {
             let [Some(schema), Some(name), Some(filters_origins)] = &row[..] else { continue };
             let mut tables = own.tables.keys().flat_map(|id| catalog.descendants(*id));
             let is_subscribed =

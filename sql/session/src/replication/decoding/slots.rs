@@ -6,7 +6,7 @@ use super::origins::check_table_copy;
 use super::start::{Consumer, check_start};
 use crate::errors::{failed, inside_transaction_block};
 use crate::schema::catalog_steps::CatalogSteps;
-use crate::{Answer, Open, Session, Shared, Status};
+use crate::{StatementResult, Open, Session, Shared, Status};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub(crate) type SessionSlots = BTreeMap<String, Arc<dyn OwnedSlot>>;
 /// The result of a replication command.
 pub enum Reply {
     /// It is complete.
-    Done(Box<Answer>),
+    Done(Box<StatementResult>),
     /// The caller streams the changes, and then calls [`Session::finish_slot`].
     Stream(Arc<dyn OwnedSlot>, Box<Decoder>),
 }
@@ -46,12 +46,12 @@ fn check_name(name: &str) -> Result<()> {
         .hint("Use 1 to 63 lower case letters, digits and underscores."))
 }
 
-fn single_row(tag: &str, columns: [(&str, Value); 4]) -> Answer {
+fn single_row(tag: &str, columns: [(&str, Value); 4]) -> StatementResult {
     let field = |(name, value): &(&str, Value)| {
         Field::new(*name, if value.as_int().is_some() { Type::Int4 } else { Type::Text }, Modifier::NONE)
     };
     let fields = columns.iter().map(field).collect();
-    Answer::Rows {
+    StatementResult::Rows {
         fields,
         rows: vec![columns.map(|(_, value)| value).to_vec()],
         tag: tag.to_owned(),
@@ -125,7 +125,7 @@ impl Session {
                 }
                 Command::DropSlot { name, waits } => {
                     drop_slot(self, name, *waits).await?;
-                    Answer::Done("DROP_REPLICATION_SLOT".to_owned())
+                    StatementResult::Done("DROP_REPLICATION_SLOT".to_owned())
                 }
                 Command::Start { slot, lsn, options } => {
                     return start_replication(self, slot, *lsn, options, consumer).await;
@@ -234,7 +234,7 @@ pub(super) async fn use_slot(session: &Session, name: &str) -> Result<Arc<dyn Ow
     Ok(owned)
 }
 
-async fn identify_system(session: &Session) -> Result<Answer> {
+async fn identify_system(session: &Session) -> Result<StatementResult> {
     let position = session.shared.replication()?.position().await?;
     let system = session.shared.database.system_identifier();
     let columns = [
@@ -251,7 +251,7 @@ async fn create_slot_with_snapshot(
     (name, plugin): (&str, &str),
     is_temporary: bool,
     action: SnapshotAction,
-) -> Result<Answer> {
+) -> Result<StatementResult> {
     let can_import = session.open.as_ref().is_some_and(|open| {
         !open.has_run && open.savepoints.is_empty() && open.begin.isolation.has_single_snapshot()
     });

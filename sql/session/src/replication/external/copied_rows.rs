@@ -14,7 +14,7 @@ use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::large::{Encoded, split};
 use trandb_sql_catalog::store::{Begin, Mutation, Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row, row_key};
-use trandb_sql_ddl::{ROWS_AT_ONCE, SchemaHost, write_entries};
+use trandb_sql_ddl::{ROWS_PER_BATCH, SchemaHost, write_entries};
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::kv::rows::scan_stored;
 use trandb_sql_expr::eval::{Context, eval};
@@ -264,11 +264,11 @@ impl Session {
 }
 
 async fn rewrite_keyspace(session: &mut Session, source: &Source<'_>, catalog: &Arc<Catalog>) -> Result<()> {
-    let limit_max = if source.batches.is_some() { BATCHES_PER_PAGE } else { ROWS_AT_ONCE };
+    let limit_max = if source.batches.is_some() { BATCHES_PER_PAGE } else { ROWS_PER_BATCH };
     let (mut next, mut limit, mut attempts) = (Some(Bytes::new()), limit_max, 0);
     while let Some(start) = next.clone() {
         let range =
-            Range { keyspace: source.loaded.clone(), start, end: None, limit, how: ReadMode::Snapshot };
+            Range { keyspace: source.loaded.clone(), start, end: None, limit, read_mode: ReadMode::Snapshot };
         let result = rewrite_page(session, source, range, catalog).await;
         session.roll_back().await;
 

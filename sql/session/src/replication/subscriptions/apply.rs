@@ -8,7 +8,7 @@ use super::target::{Identity, Target, local_table, quoted_name};
 use crate::errors::concurrent_change;
 use crate::planning::automatic_indexes::note_writes;
 use crate::schema::table_locks::weak::lock_for_writing;
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -220,7 +220,7 @@ pub(super) async fn begin_applying(session: &mut Session) -> Result<()> {
 }
 
 /// Runs a statement without committing it.
-pub(super) async fn execute_in_open(session: &mut Session, text: &str) -> Result<Answer> {
+pub(super) async fn execute_in_open(session: &mut Session, text: &str) -> Result<StatementResult> {
     let prepared = session.prepare(text, Vec::new()).await?;
     session.execute(&prepared, &[], false, None).await
 }

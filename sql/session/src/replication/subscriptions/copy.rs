@@ -7,7 +7,7 @@ use super::position::WAIT_MICROS_MAX;
 use super::publisher::{Publisher, identifier, list};
 use super::target::{local_place, quoted_name};
 use super::worker::Worker;
-use crate::Answer;
+use crate::StatementResult;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::CATALOG;
 use trandb_sql_exec::kv::CopyOutput;
@@ -50,7 +50,7 @@ impl Worker<'_> {
 
     /// The transaction is an implicit one, in which a large `COPY` can switch to bulk ingest. Closing the connection drops its slot.
     async fn load(&mut self, mut publisher: Publisher, statement: &str) -> Result<()> {
-        let Answer::CopyIn(mut copy) = execute_in_open(self.session, statement).await? else {
+        let StatementResult::CopyIn(mut copy) = execute_in_open(self.session, statement).await? else {
             return Err(SqlError::internal("COPY does not wait for its rows"));
         };
         loop {

@@ -6,7 +6,7 @@ use super::target::local_table;
 use crate::errors::concurrent_change;
 use crate::notices::Notices;
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::subscriptions::{SubscribedTables, Subscription};
 use trandb_sql_catalog::store::{CATALOG, Isolation};
@@ -22,7 +22,7 @@ pub(crate) async fn run_subscription_statement(
     session: &mut Session,
     statement: &SubscriptionStatement,
     environment: &Environment,
-) -> Result<Answer> {
+) -> Result<StatementResult> {
     let database = session.shared.database.clone();
     if database.is_in_recovery() {
         let message = format!("cannot execute {} on a read-only cluster", statement.command());
@@ -38,7 +38,7 @@ pub(crate) async fn run_subscription_statement(
         }
         Some(change) => Box::pin(put_subscription(session, change)).await?,
     }
-    Ok(Answer::Done(statement.command().to_owned()))
+    Ok(StatementResult::Done(statement.command().to_owned()))
 }
 
 /// A rollback cannot undo the work on a publisher.

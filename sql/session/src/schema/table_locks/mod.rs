@@ -8,7 +8,7 @@ pub(crate) mod weak;
 pub(crate) use users::Registration;
 pub use users::TableUsers;
 
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use strong::request_tables;
@@ -86,7 +86,7 @@ fn tables_to_lock(
     Ok(tables)
 }
 
-pub(crate) async fn lock_tables(session: &mut Session, lock: &LockTables) -> Result<Answer> {
+pub(crate) async fn lock_tables(session: &mut Session, lock: &LockTables) -> Result<StatementResult> {
     if !session.is_nested()
         && session.open.as_ref().is_none_or(|open| open.is_implicit && open.store.is_single_statement())
     {
@@ -105,7 +105,7 @@ pub(crate) async fn lock_tables(session: &mut Session, lock: &LockTables) -> Res
         if reads_past
             || !request_tables(session, tables.clone(), TableRequest::explicit(lock.mode), wait).await?
         {
-            return Ok(Answer::Done("LOCK TABLE".to_owned()));
+            return Ok(StatementResult::Done("LOCK TABLE".to_owned()));
         }
         if lock.mode <= LockMode::RowExclusive {
             use_tables(session, &Vec::from_iter(tables.into_iter().map(|id| (id, lock.mode))), wait).await?;

@@ -32,10 +32,10 @@ pub(super) async fn plan_large_copy(session: &mut Session, copy: &mut CopyIn, by
             for keyspace in
                 [&keyspace].into_iter().chain(copy.change.table.batch_keyspace()).filter(|_| may_switch)
             {
-                let (keyspace, how) = (keyspace.clone(), ReadMode::Snapshot);
+                let (keyspace, read_mode) = (keyspace.clone(), ReadMode::Snapshot);
                 let page = open
                     .store
-                    .scan(Range { keyspace, start: Bytes::new(), end: None, limit: 1, how })
+                    .scan(Range { keyspace, start: Bytes::new(), end: None, limit: 1, read_mode })
                     .await?;
                 is_empty &= page.entries.is_empty() && page.next.is_none();
             }

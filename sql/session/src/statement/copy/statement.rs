@@ -5,7 +5,7 @@ use super::{CopyIn, Format, Part};
 use crate::errors::{read_only_transaction, without_transaction};
 use crate::planning::automatic_indexes::note_writes;
 use crate::statement::run::stream_rows;
-use crate::{Answer, Receiver, Session};
+use crate::{StatementResult, Receiver, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_exec::operators::dml::run_copy_batch;
@@ -52,7 +52,7 @@ impl Session {
         bytes: &'f [u8],
         is_last: bool,
         is_autocommit: bool,
-    ) -> BoxFuture<'f, Result<Option<Answer>>> {
+    ) -> BoxFuture<'f, Result<Option<StatementResult>>> {
         Box::pin(async move {
             copy.incoming.extend_from_slice(bytes);
             if copy.incoming.len() < COPY_CHUNK_BYTES && !is_last {
@@ -70,7 +70,7 @@ impl Session {
                 }
                 return self.note_failure(Err(error));
             }
-            Ok(is_last.then(|| Answer::Done(format!("COPY {}", copy.count))))
+            Ok(is_last.then(|| StatementResult::Done(format!("COPY {}", copy.count))))
         })
     }
 }
@@ -80,7 +80,7 @@ pub(crate) async fn run_copy(
     copy: &ast::CopyStatement,
     environment: &Environment,
     receiver: Option<(&mut dyn Receiver, &mut u64)>,
-) -> Result<Answer> {
+) -> Result<StatementResult> {
     let format = Format::new(&copy.options, matches!(copy.kind, CopyKind::FromStdin { .. }))?;
     let binder = || Binder::new(environment, Vec::new());
     let query = match &copy.kind {
@@ -92,7 +92,7 @@ pub(crate) async fn run_copy(
                 .as_ref()
                 .map(|condition| binder.copy_condition(&change.table, condition))
                 .transpose()?;
-            return Ok(Answer::CopyIn(Box::new(CopyIn::new(change, condition, format)?)));
+            return Ok(StatementResult::CopyIn(Box::new(CopyIn::new(change, condition, format)?)));
         }
         CopyKind::ToStdout(query) if copy.is_whole_table => {
             without_generated(binder().whole_query(query)?, environment)
@@ -175,7 +175,7 @@ async fn copy_out(
     mut format: Format,
     environment: &Environment,
     receiver: Option<(&mut dyn Receiver, &mut u64)>,
-) -> Result<Answer> {
+) -> Result<StatementResult> {
     session.optimizer(environment).query(&mut query.plan);
     let types: Vec<Type> = query.fields.iter().map(|field| field.ty).collect();
     let names: Vec<String> = query.fields.iter().map(|field| field.name.clone()).collect();
@@ -206,7 +206,7 @@ async fn copy_out(
     let messages = format.messages(&names, &types, &rows, part, environment)?;
     let (width, is_binary) = (types.len(), format.is_binary);
     let tag = format!("COPY {}", taken + rows.len() as u64);
-    Ok(Answer::CopyOut { width, is_binary, messages, tag, has_begun: taken > 0 })
+    Ok(StatementResult::CopyOut { width, is_binary, messages, tag, has_begun: taken > 0 })
 }
 
 /// Encodes rows as `COPY` messages, and streams them.

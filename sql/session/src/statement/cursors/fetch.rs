@@ -2,7 +2,7 @@
 
 use super::{Cursor, Source, shown_name};
 use crate::statement::run::STREAMED_FROM;
-use crate::{Answer, Receiver, Session};
+use crate::{StatementResult, Receiver, Session};
 use trandb_memory::{Charge, Kind};
 use trandb_sql_exec::operators::out_of_memory;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -232,14 +232,14 @@ impl Session {
         direction: FetchDirection,
         returns_rows: bool,
         receiver: Option<&mut dyn Receiver>,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         let returned = if returns_rows { ReturnedRows::All } else { ReturnedRows::None };
         let Fetched { count, rows, .. } = self.move_cursor(name, direction, returned, receiver).await?;
         if !returns_rows {
-            return Ok(Answer::Done(format!("MOVE {count}")));
+            return Ok(StatementResult::Done(format!("MOVE {count}")));
         }
         let (cursor, taken) = (self.cursors.find(name)?, count - rows.len() as u64);
         let (fields, names) = (cursor.fields.clone(), cursor.names.clone());
-        Ok(Answer::Rows { fields, rows, tag: format!("FETCH {count}"), names, taken })
+        Ok(StatementResult::Rows { fields, rows, tag: format!("FETCH {count}"), names, taken })
     }
 }

@@ -15,7 +15,7 @@ mod rows;
 pub(crate) use fetch::ReturnedRows;
 pub(crate) use query::CursorQuery;
 
-use crate::{Answer, Session, Status};
+use crate::{StatementResult, Session, Status};
 use rows::CursorRows;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -120,12 +120,12 @@ impl Cursors {
         Ok(())
     }
 
-    pub(crate) fn close(&mut self, cursor: Option<&str>) -> Result<Answer> {
+    pub(crate) fn close(&mut self, cursor: Option<&str>) -> Result<StatementResult> {
         match cursor {
             None => self.by_name.retain(|name, _| name.starts_with(HIDDEN)),
             Some(name) => drop(self.by_name.remove(name).ok_or_else(|| missing(name))?),
         }
-        Ok(Answer::Done(if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned()))
+        Ok(StatementResult::Done(if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned()))
     }
 
     /// Closes the cursors of a transaction that has ended, except those declared `WITH HOLD`.
@@ -221,11 +221,11 @@ impl Session {
         text: &str,
         opened: Opened,
         environment: Arc<Environment>,
-    ) -> Result<Answer> {
+    ) -> Result<StatementResult> {
         let charge = self.charge(Kind::Cursor, text.len())?;
         let cursor = self.add_cursor(&declared.name.name, opened, Some(environment), declared.scroll).await?;
         (cursor.is_held, cursor.statement) = (declared.with_hold, Some((text.into(), charge)));
-        Ok(Answer::Done("DECLARE CURSOR".to_owned()))
+        Ok(StatementResult::Done("DECLARE CURSOR".to_owned()))
     }
 
     pub(crate) async fn add_cursor(

@@ -1,7 +1,7 @@
 //! Portals whose client asks for a limited number of rows. The rest of such a result is a hidden cursor.
 
 use crate::planning::demand::{Demand, Prefix};
-use crate::{Answer, Prepared, Session, Status};
+use crate::{StatementResult, Prepared, Session, Status};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{FetchDirection, Ident, Statement};
 
@@ -28,13 +28,13 @@ impl Session {
     /// The remaining rows exceed the memory limit.
     pub async fn split_result(
         &mut self,
-        answer: Option<&mut Answer>,
+        answer: Option<&mut StatementResult>,
         count: usize,
         portal: u64,
     ) -> Result<Option<String>> {
         self.nesting.demand = Demand::All;
         let query = self.routines.suspended.take();
-        let Some(Answer::Rows { fields, rows, names, .. }) = answer else { return Ok(None) };
+        let Some(StatementResult::Rows { fields, rows, names, .. }) = answer else { return Ok(None) };
         let rest = rows.split_off(count.min(rows.len()));
         if rest.is_empty() && query.is_none() {
             return Ok(None);

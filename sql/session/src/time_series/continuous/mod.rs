@@ -4,7 +4,7 @@ mod refresh;
 
 use crate::natives::{Call, Native, Returns, optional, required};
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::{Answer, Session};
+use crate::{StatementResult, Session};
 use refresh::{Refresh, aggregate};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Mark, ObjectId};
@@ -90,7 +90,7 @@ async fn commit_and_refresh(session: &mut Session, refresh: Refresh) -> Result<(
 }
 
 /// `CREATE MATERIALIZED VIEW … WITH DATA` for a continuous aggregate.
-pub(crate) async fn create_and_refresh(session: &mut Session, ddl: &Ddl) -> Result<Answer> {
+pub(crate) async fn create_and_refresh(session: &mut Session, ddl: &Ddl) -> Result<StatementResult> {
     session
         .require_own_transaction("CREATE MATERIALIZED VIEW ... WITH DATA")
         .map_err(|error| error.hint("Create the continuous aggregate WITH NO DATA, and refresh it later."))?;

@@ -136,7 +136,7 @@ pub(super) struct Changes {
 impl Changes {
     /// Returns false if the transaction is too large.
     pub(super) fn add(&mut self, change: Change) -> bool {
-        let has_room = self.bytes <= BYTES_MAX;
+        let is_below_limit = self.bytes <= BYTES_MAX;
         self.bytes += change.old.iter().chain(&change.new).map(Image::weight).sum::<usize>();
         if change.new.as_ref().is_some_and(|new| new.is_transient) {
             self.transient.push(change);
@@ -146,7 +146,7 @@ impl Changes {
             self.removed.extend(change.old.map(|old| Change { old: Some(old), new: None }));
             self.added.extend(change.new);
         }
-        has_room
+        is_below_limit
     }
 
     /// Joins the two halves of each update that has changed a primary key.
