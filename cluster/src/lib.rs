@@ -25,7 +25,7 @@ pub mod exits;
 pub mod feed;
 pub mod feed_spans;
 pub mod forgotten;
-pub mod forming;
+pub mod formation;
 pub mod ingest;
 pub mod jobs;
 mod key_map;
@@ -50,7 +50,7 @@ pub mod round_trip;
 pub mod run;
 pub mod shared;
 #[cfg(feature = "raft")]
-pub mod stepped;
+pub mod step_record;
 #[cfg(feature = "raft")]
 pub mod stored;
 pub mod switchover;

@@ -24,7 +24,7 @@ mod share;
 #[cfg(test)]
 mod testing;
 mod trace;
-mod used;
+mod open_transactions;
 
 pub use grpc::serve_grpc;
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};

@@ -272,7 +272,7 @@ pub(crate) async fn run(arguments: ListenerArguments) {
             // It is an error only when the actor's task was cancelled, which ends the listener as well.
             let _ = ended.await;
         }
-        Err(error) => tracing::error!(target: LOG_TARGET, door = name, %error, "door did not start"),
+        Err(error) => tracing::error!(target: LOG_TARGET, door = name, %error, "listener did not start"),
     }
 }
 

@@ -179,7 +179,7 @@ fn check(operations: Vec<&Operation>) -> Vec<String> {
                 None => unknown.contains(&value),
             };
             if !right {
-                violations.push(format!("{}: nobody wrote what was read: {operation:?}", operation.key));
+                violations.push(format!("{}: a read returned a value that was never written: {operation:?}", operation.key));
             }
         }
     }

@@ -26,7 +26,7 @@ pub mod entries;
 pub mod fault;
 pub mod history;
 pub mod host;
-pub mod hunt;
+pub mod planted_search;
 pub mod invariant;
 pub mod listen;
 pub mod liveness;

@@ -139,7 +139,7 @@ impl Authentication for Startup {
         _credentials: Option<Credentials>,
         _from: Option<IpAddr>,
     ) -> BoxFuture<'static, Result<Option<SignedIn>, Error>> {
-        // Users are not known yet, so nobody can sign in.
+        // Sign-in is impossible until the users are loaded.
         let allows_monitoring = self.progress().allows_monitoring;
         if allows_monitoring { Box::pin(ready(Ok(None))) } else { self.refuse() }
     }

@@ -14,7 +14,7 @@ mod feeds;
 mod fitness;
 mod granted;
 mod headroom;
-mod held;
+mod held_space;
 mod job_resources;
 mod large_responses;
 mod lifecycle;

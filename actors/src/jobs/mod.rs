@@ -3,7 +3,7 @@
 //! Every node has one [`JobsActor`]. It runs the jobs that the system group assigns to its node, each on a task. The one on the system
 //! leader also claims the jobs of nodes that are down, and lets history holds expire.
 
-mod ages;
+mod backup_ages;
 mod backup;
 mod backup_writer;
 mod holds;
@@ -22,7 +22,7 @@ use crate::context::Principal;
 use crate::kv::KvClient;
 use crate::replication::Replication;
 use crate::system::SystemClient;
-use ages::BackupAges;
+use backup_ages::BackupAges;
 use futures_util::future::BoxFuture;
 use holds::{Ending, HoldWatch};
 use metrics::gauge;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::calls::Gossip;
-use trandb_cluster::forming::normalize;
+use trandb_cluster::formation::normalize;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::regions::RegionCommand;
 use trandb_cluster::system::{
@@ -45,7 +45,7 @@ pub(super) async fn admit(
         && let Some(known) = system.nodes.get(&node)
         && (known.instance, &known.addresses, known.removed) == (instance, &addresses, false)
     {
-        return BootstrapResponse::Joined { node, cluster, members: super::forming::peers(&system) };
+        return BootstrapResponse::Joined { node, cluster, members: super::formation::peers(&system) };
     }
     if leader != Some(context.node) {
         let leader_addr = leader
@@ -75,7 +75,7 @@ pub(super) async fn admit(
     match tokio::time::timeout(DEADLINE, propose(context, command)).await {
         Ok(Ok(SystemApplied::Joined(node))) => {
             tracing::info!(%node, peer, "node admitted to the cluster");
-            BootstrapResponse::Joined { node, cluster, members: super::forming::peers(&context.system()) }
+            BootstrapResponse::Joined { node, cluster, members: super::formation::peers(&context.system()) }
         }
         Ok(Ok(other)) => BootstrapResponse::Refused(format!("unexpected response from the system group: {other:?}")),
         Ok(Err(why)) => BootstrapResponse::Refused(why),
@@ -273,9 +273,9 @@ pub(super) async fn announce(context: Arc<NodeContext>, addresses: NodeAddresses
             let silent = peers.iter().filter(|(node, _)| (**node < context.node || !is_led) && down(node));
             targets.extend(silent.map(|(_, at)| at.clone()));
         }
-        let still: Vec<&String> = targets.iter().filter(|door| before.contains(*door)).collect();
+        let still: Vec<&String> = targets.iter().filter(|address| before.contains(*address)).collect();
         if !is_planted(Planted::MovedUnsaid) {
-            futures_util::future::join_all(still.iter().map(|door| announce_to(&context, door, &addresses)))
+            futures_util::future::join_all(still.iter().map(|address| announce_to(&context, address, &addresses)))
                 .await;
         }
         before = targets;
@@ -283,7 +283,7 @@ pub(super) async fn announce(context: Arc<NodeContext>, addresses: NodeAddresses
 }
 
 /// Sends this node's addresses to one peer listener.
-async fn announce_to(context: &NodeContext, door: &str, addresses: &NodeAddresses) {
+async fn announce_to(context: &NodeContext, address: &str, addresses: &NodeAddresses) {
     let request = BootstrapRequest::Join {
         instance: context.instance,
         node: context.node,
@@ -291,13 +291,13 @@ async fn announce_to(context: &NodeContext, door: &str, addresses: &NodeAddresse
         token: None,
         was: None,
     };
-    match context.hub.bootstrap_call(door, request).await {
+    match context.hub.bootstrap_call(address, request).await {
         Ok(BootstrapResponse::Removed) => {
-            tracing::error!(door, "this node was removed from the cluster");
+            tracing::error!(door = address, "this node was removed from the cluster");
             context.lifecycle.fail(Fatal::removed(context.node));
         }
-        Ok(answer) => tracing::debug!(door, ?answer, "it was said where this node is"),
-        Err(error) => tracing::debug!(door, %error, "it was not said where this node is"),
+        Ok(answer) => tracing::debug!(door = address, ?answer, "announced this node's address"),
+        Err(error) => tracing::debug!(door = address, %error, "cannot announce this node's address"),
     }
 }
 

@@ -18,7 +18,7 @@ mod disk_space_tests;
 mod error;
 mod first_admin;
 mod fitness;
-mod forming;
+mod formation;
 mod handover;
 mod kill;
 #[cfg(test)]
@@ -50,7 +50,7 @@ pub use status::NodeStatus;
 
 use crate::context::NodeContext;
 use crate::mailboxes::RootMessage;
-use forming::JoinHandler;
+use formation::JoinHandler;
 use futures_util::future::BoxFuture;
 use parts::Parts;
 use starting::{Serving, Starting};
@@ -63,7 +63,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trandb_backend::{Backend, SqlJobs, SqlService, Startup};
-use trandb_cluster::forming::normalize;
+use trandb_cluster::formation::normalize;
 use trandb_cluster::system::{LEVEL, NodeAddresses};
 use trandb_cluster::{ClusterId, NodeId};
 use trandb_runtime::config::Config;

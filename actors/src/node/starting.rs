@@ -1,6 +1,6 @@
 //! The second half of startup: from acquired resources to a serving node.
 
-use super::forming::{self, Formed, JoinHandler, Newcomer};
+use super::formation::{self, Formed, JoinHandler, Newcomer};
 use super::options::ProcessInfo;
 use super::parts::Parts;
 use super::root::{self, RootArguments};
@@ -343,7 +343,7 @@ impl StartView {
             startup.allow_monitoring();
         }
         if let (Some(me), Some(cluster)) = (identity.node, identity.cluster) {
-            forming::check_seeds(hub, seeds, instance, cluster).await?;
+            formation::check_seeds(hub, seeds, instance, cluster).await?;
             if is_planted(Planted::PeersForgotten) {
                 return Ok(Self { me, peers: BTreeMap::new(), founders: None, expected: None });
             }
@@ -355,7 +355,7 @@ impl StartView {
                     hub.set_cluster(renamed);
                 }
                 hub.set_instances(system.instances());
-                let peers = forming::peers(system).into_iter().map(|(id, at)| (id, at.peer)).collect();
+                let peers = formation::peers(system).into_iter().map(|(id, at)| (id, at.peer)).collect();
                 return Ok(Self { me, peers, founders: None, expected: Some(Arc::new(expected)) });
             }
         }
@@ -378,7 +378,7 @@ impl StartView {
                 let token = (!join.is_empty()).then(|| Token::new(join.expose()));
                 let newcomer =
                     Newcomer { instance, belongs_to, was: identity.was, token, bootstrap, addresses: own };
-                forming::form(hub, &newcomer, seeds, startup).await
+                formation::form(hub, &newcomer, seeds, startup).await
             }
         };
         match formed {

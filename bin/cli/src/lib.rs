@@ -22,7 +22,7 @@ mod demo;
 mod destination;
 mod export;
 mod failure;
-mod habits;
+mod suggestions;
 mod import;
 mod invite;
 mod job;
@@ -81,7 +81,7 @@ pub fn main(version: &'static str) -> ExitCode {
         }
         Ok(cli)
     });
-    let cli = parsed.unwrap_or_else(|error| habits::advise(error, &definition(version)).exit());
+    let cli = parsed.unwrap_or_else(|error| suggestions::advise(error, &definition(version)).exit());
     match run(cli, version) {
         Ok(code) => code,
         Err(failure) => failure.report(),

@@ -11,13 +11,13 @@
 //! The node is passed in as a [`Service`], so that the life cycle can be tested without a real node.
 
 mod conversion;
-mod drive;
+mod lifecycle;
 mod process;
 mod recover;
 mod repair;
 mod run;
 mod serve;
 
-pub use drive::{Addresses, Failure, Service};
+pub use lifecycle::{Addresses, Failure, Service};
 pub use run::{Launch, run};
 pub use serve::{Node, serve};

@@ -1,6 +1,6 @@
 //! Process-wide concerns: signals, panics and file descriptors.
 
-use super::drive::EX_INTERRUPTED;
+use super::lifecycle::EX_INTERRUPTED;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! `--repair`: a node with corrupt data moves it aside and rebuilds it from the other nodes.
 
-use super::drive::{EX_DATAERR, Failure};
+use super::lifecycle::{EX_DATAERR, Failure};
 use trandb_runtime::config::Config;
 use trandb_runtime::datadir::DataDir;
 use trandb_runtime::random::Random;

@@ -1,6 +1,6 @@
 //! The startup and shutdown sequence of the process.
 
-use super::drive::{Addresses, Failure, Service, drive};
+use super::lifecycle::{Addresses, Failure, Service, run_service};
 use super::process;
 use super::recover;
 use super::repair::Repair;
@@ -114,9 +114,9 @@ where
         process::supervise("metrics", metrics.clone().upkeep());
         let mut repair = Repair::new(repair, &config);
         let launch = Launch { control, metrics, label, version: VERSION, commit: COMMIT };
-        drive(|| start(launch.clone()), |failure| repair.attempt(failure), &mut signals, announce).await
+        run_service(|| start(launch.clone()), |failure| repair.attempt(failure), &mut signals, announce).await
     });
-    if code != super::drive::EX_INTERRUPTED {
+    if code != super::lifecycle::EX_INTERRUPTED {
         telemetry.shutdown();
         runtime.shutdown_timeout(RUNTIME_END);
     } else {

@@ -1,7 +1,7 @@
 //! The real node as a `Service`.
 
 use super::conversion;
-use super::drive::{Addresses, Failure, Service};
+use super::lifecycle::{Addresses, Failure, Service};
 use super::run::Launch;
 use std::sync::Arc;
 use tokio_util::sync::DropGuard;

@@ -9,7 +9,7 @@ use trandb_cluster::error::Error;
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::partition::Load;
 use trandb_cluster::raft::{Committed, LogId, Output, RaftError};
-use trandb_cluster::stepped::StepRecord;
+use trandb_cluster::step_record::StepRecord;
 
 use std::time::Duration;
 use trandb_cluster::timestamp::Timestamp;

@@ -1,7 +1,7 @@
 //! Enforces the fence of a switchover, and the revocations of locks, on a batch that has just received its timestamps.
 
 use super::Effects;
-use super::answer::Refusal;
+use super::responses::Refusal;
 use super::writes::Batch;
 use trandb_cluster::command::Write;
 use trandb_cluster::error::Error;

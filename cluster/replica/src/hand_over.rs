@@ -1,6 +1,6 @@
 //! Leadership transfer. Operations in flight complete first, so that none is left with an unknown outcome.
 
-use super::answer::{Refusal, Reply};
+use super::responses::{Refusal, Reply};
 use super::{Caller, Effects, Now, Replica};
 use std::time::Duration;
 use trandb_cluster::ids::NodeId;

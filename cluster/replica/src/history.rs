@@ -1,6 +1,6 @@
 //! History scans at a leader. They wait like scans (`reads`), and also read keyspaces that are closed but not yet purged.
 
-use super::answer::{LeaderResponse, Reply};
+use super::responses::{LeaderResponse, Reply};
 use super::loads::Purpose;
 use super::reads::Read;
 use super::writes::keyspace_dropped;

@@ -9,7 +9,7 @@
 //!
 //! The gathering ends only after the locks of the nodes that do not answer are [revoked](trandb_cluster::txn::Revocations).
 
-use super::answer::{LeaderResponse, LockResponse, LockOperation, Refusal, Reply};
+use super::responses::{LeaderResponse, LockResponse, LockOperation, Refusal, Reply};
 use super::lock_checks::LockChecks;
 use super::wait_reports::WaitReports;
 use super::writes::Batch;

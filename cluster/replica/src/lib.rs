@@ -21,7 +21,7 @@
 //! | idle partitions | `floor` (advancing the GC floor), `sleep` (what keeps a group awake, and its work while asleep) |
 //! | leadership transfer | `hand_over` |
 
-mod answer;
+mod responses;
 mod apply;
 #[cfg(test)]
 mod apply_tests;
@@ -50,12 +50,12 @@ mod unstamped;
 mod wait_reports;
 mod writes;
 
-pub use answer::{LeaderResponse, LockResponse, LockOperation, Reply};
+pub use responses::{LeaderResponse, LockResponse, LockOperation, Reply};
 pub use garbage::Garbage;
 pub use turn::{BatchingPolicy, Caller, Effects, Input, LockCheck, Now, Push, Stamps};
 pub use writes::keyspace_dropped;
 
-use answer::Refusal;
+use responses::Refusal;
 use backlog::Backlog;
 use blocked::Blocked;
 use closing::Closing;

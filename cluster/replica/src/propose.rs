@@ -1,6 +1,6 @@
 //! Turns batches into log entries.
 
-use super::answer::Refusal;
+use super::responses::Refusal;
 use super::writes::{Batch, CallerStep, InFlight, Next};
 use super::{Caller, Effects, Now, Replica};
 use trandb_cluster::command::{Command, Write, WriteBatch};

@@ -3,7 +3,7 @@
 //! A snapshot read also waits for writes of its keys that were in flight when it arrived, because their
 //! timestamps may be below the snapshot. Writes of other keys do not delay a scan or a read of a few keys.
 
-use super::answer::{LeaderResponse, Refusal, Reply};
+use super::responses::{LeaderResponse, Refusal, Reply};
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Accepts writes and steps of transactions, or refuses them if this replica cannot commit.
 
-use super::answer::{LeaderResponse, Refusal, Reply};
+use super::responses::{LeaderResponse, Refusal, Reply};
 use super::lazy_resolve;
 use super::loads::Proposal;
 use super::reads::Read;

@@ -1,6 +1,6 @@
 //! The inputs and effects of a replica's turn.
 
-use super::answer::{LockOperation, Reply};
+use super::responses::{LockOperation, Reply};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::error::Error;
@@ -11,7 +11,7 @@ use trandb_cluster::ids::{KeyspaceId, NodeId, PartitionId};
 use trandb_cluster::partition::{Load, Loaded, gc_floor};
 use trandb_cluster::placement::Members;
 use trandb_cluster::raft::{GroupMessage, LogId, Record, SnapshotOffer};
-use trandb_cluster::stepped::StepRecord;
+use trandb_cluster::step_record::StepRecord;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, Revocations, Tickets, TxnApplied, TxnId, TxnStep};

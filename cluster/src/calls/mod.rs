@@ -2,7 +2,7 @@
 //!
 //! They are defined here, apart from their mailboxes, so that their codecs are compiled once: see [`crate::wire::Message`].
 
-mod answers;
+mod responses;
 mod control;
 mod coordinators;
 mod forward;
@@ -11,7 +11,7 @@ mod leaders;
 mod oracle;
 mod partition;
 
-pub use answers::{LeaderResponse, LockResponse, LockOperation};
+pub use responses::{LeaderResponse, LockResponse, LockOperation};
 pub use control::{BaseProgress, ClosedPartitions, ControlResponse, ControlCall, CopyPage, FragmentCall};
 pub use coordinators::{ClaimsAnswer, ClaimsCall, DeadlockCall, HoldersAnswer, HoldersCall, ForwardedTxnRequest};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};

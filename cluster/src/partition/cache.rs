@@ -1,7 +1,7 @@
 //! Memory as a cache of the runs: inserts loaded keys, evicts unused ones, and warms up when memory is free.
 //!
 //! These stay in memory: versions that no checkpoint has, unpacked transaction records, keys with an intent, pinned keyspaces, and the keys
-//! that the next log entry has [reserved](super::needs::Reserved). So do values with a TTL until a checkpoint has the expiry index.
+//! that the next log entry has [reserved](super::required_keys::Reserved). So do values with a TTL until a checkpoint has the expiry index.
 
 use super::PartitionState;
 use super::chain::Chain;

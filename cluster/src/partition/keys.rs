@@ -19,7 +19,7 @@
 mod coverage;
 
 use super::chain::Chain;
-use super::heads::Heads;
+use super::leaf_bounds::LeafBounds;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use coverage::{Coverage, Used};
@@ -54,7 +54,7 @@ pub(super) struct Keys {
     /// The first leaf starts at the empty key.
     #[allow(clippy::vec_box, reason = "a split moves all later elements")]
     leaves: Vec<Box<Leaf>>,
-    heads: Heads,
+    heads: LeafBounds,
     /// Leaves that are not complete.
     partial: usize,
     /// No leaf's floor is above this.
@@ -67,7 +67,7 @@ impl Default for Keys {
         let first = Leaf { from: Box::default(), tags: Vec::new(), chains: Vec::new(), coverage, used };
         Self {
             leaves: vec![Box::new(first)],
-            heads: Heads::default(),
+            heads: LeafBounds::default(),
             partial: 0,
             floor_max: Timestamp::ZERO,
         }

@@ -6,7 +6,7 @@ mod held_locks;
 mod lock_request;
 mod lock_spans;
 mod locks;
-mod names;
+mod id_block;
 mod revocations;
 mod step;
 mod waits;
@@ -22,7 +22,7 @@ pub use lock_request::{
 };
 pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
-pub use names::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};
+pub use id_block::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use step::{
     Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,

@@ -11,7 +11,7 @@
 //! (writes and large values are batched apart). If its values do not fit in memory together, some of its reads fail
 //! with `overloaded`.
 
-mod greeting;
+mod handshake;
 mod input;
 mod large;
 mod output;
@@ -76,7 +76,7 @@ impl Protocol for NativeProtocol {
     }
 
     fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
-        Box::pin(greeting::is_reload(stream))
+        Box::pin(handshake::is_reload(stream))
     }
 
     fn refuse(&self, mut stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {

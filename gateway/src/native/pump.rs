@@ -10,9 +10,9 @@
 
 use super::super::connection::{Closed, Connection, Slot, close_with_message};
 use super::super::listen::{BoxedStream, CertifiedUser};
-use super::super::used::OpenTransactions;
+use super::super::open_transactions::OpenTransactions;
 use super::Native;
-use super::greeting::{HELLO_BYTES_MAX, HELLO_TIMEOUT, accept_hello};
+use super::handshake::{HELLO_BYTES_MAX, HELLO_TIMEOUT, accept_hello};
 use super::input::{Front, HEADER_BYTES, Input};
 use super::large::{HEAD_BYTES, Head, LargeFrame};
 use super::output::Output;

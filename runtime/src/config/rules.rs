@@ -7,7 +7,7 @@ use crate::cipher::KEY_CHARACTERS_MIN;
 use crate::wal::RECORD_BYTES_MAX;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use trandb_cluster::forming::Bootstrap;
+use trandb_cluster::formation::Bootstrap;
 use trandb_cluster::keyspace::check_name;
 use trandb_cluster::limits::{
     CLIENT_FRAME_BYTES_MAX, HISTORY_MS_MAX, HISTORY_MS_MIN, NODES_MAX, PARTITIONS_MAX, REPLICATION_MAX,

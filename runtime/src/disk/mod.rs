@@ -14,13 +14,13 @@
 mod real;
 mod sim;
 mod sim_content;
-mod sim_mishaps;
+mod sim_faults;
 #[cfg(test)]
 mod sim_tests;
 
 pub use real::{RealDisk, Space, has_free_space, lacks_free_space, space};
 pub use sim::SimDisk;
-pub use sim_mishaps::{Call, Full};
+pub use sim_faults::{Call, Full};
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -5,7 +5,7 @@
 //! into sectors. Directory entries work the same way. All choices derive from the given seed, so a run is reproducible.
 
 use super::sim_content::{Content, SplitMix, Write};
-use super::sim_mishaps::{Call, DiskFaults, failed};
+use super::sim_faults::{Call, DiskFaults, failed};
 use super::{Disk, DiskFile, DiskLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

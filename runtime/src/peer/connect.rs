@@ -1,6 +1,6 @@
 //! Accepts peer connections and dispatches them by purpose, and redials lost links.
 
-use super::ask::BOOTSTRAP_BYTES_MAX;
+use super::bootstrap::BOOTSTRAP_BYTES_MAX;
 use super::dial::{BACKOFF_MS, Dialed, dial, report_failure};
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::{Hub, lost};

@@ -1,6 +1,6 @@
 //! Outgoing connections.
 
-use super::ask::{BOOTSTRAP_BYTES_MAX, BootstrapResponse, BootstrapRequest};
+use super::bootstrap::{BOOTSTRAP_BYTES_MAX, BootstrapResponse, BootstrapRequest};
 use super::frame;
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::Hub;

@@ -1,7 +1,7 @@
 //! The state that the tasks of a hub share.
 
-use super::ask::BootstrapHandler;
-use super::complaints::LogDeduplicator;
+use super::bootstrap::BootstrapHandler;
+use super::log_deduplicator::LogDeduplicator;
 use super::envelope::{Envelope, Kind};
 use super::handshake::Identity;
 use super::link::{Link, Peer, Sender};

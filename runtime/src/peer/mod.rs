@@ -49,12 +49,12 @@
 //! itself correctly in message heads. A message in the mailbox of an actor that dies is reported as `Lost` although it was not executed,
 //! because its caller cannot know that.
 
-mod ask;
-mod beat;
+mod bootstrap;
+mod heartbeats;
 mod bulk;
 mod calls;
 mod carrier;
-mod complaints;
+mod log_deduplicator;
 mod connect;
 mod dial;
 mod envelope;
@@ -78,8 +78,8 @@ mod tests;
 mod timing;
 mod token;
 
-pub use ask::{BootstrapResponse, BootstrapRequest, BootstrapHandler};
-pub use beat::GOSSIP_BYTES_MAX;
+pub use bootstrap::{BootstrapResponse, BootstrapRequest, BootstrapHandler};
+pub use heartbeats::GOSSIP_BYTES_MAX;
 pub use calls::CALLS;
 pub use handshake::{FRAME_BYTES_MAX, HANDSHAKE_MAX, HandshakeError, Refusal, VERSION};
 pub use options::{PeerError, PeerOptions, PeerState, Reverted};

@@ -1,6 +1,6 @@
 //! A hub's options, peer states and errors.
 
-use super::ask::BootstrapHandler;
+use super::bootstrap::BootstrapHandler;
 use super::handshake::HandshakeError;
 use crate::clock::Clock;
 use crate::config::Transport;

@@ -1,12 +1,12 @@
 //! Starts the hub's tasks, and follows the set of peers.
 
-use super::complaints::LogDeduplicator;
+use super::log_deduplicator::LogDeduplicator;
 use super::handshake::VERSION_MIN;
 use super::hub::{Hub, Relays};
 use super::link::Peer;
 use super::lock::lock;
 use super::options::{PeerError, PeerOptions, PeerState};
-use super::{beat, connect};
+use super::{heartbeats, connect};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU16, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -68,7 +68,7 @@ impl Hub {
             hub.identify(node).await?;
         }
         hub.supervise("listener", connect::listen(hub.clone(), options.listener));
-        hub.supervise("heartbeats", beat::run(hub.clone()));
+        hub.supervise("heartbeats", heartbeats::run(hub.clone()));
         hub.supervise("flush", flush(hub.clone()));
         Ok(hub)
     }

@@ -4,7 +4,7 @@
 use super::codec::encode_payload;
 use trandb_cluster::PartitionId;
 use trandb_cluster::raft::{LogId, Payload};
-use trandb_cluster::stepped::StepRecord;
+use trandb_cluster::step_record::StepRecord;
 
 /// Target of these events.
 pub const ENTRIES: &str = "trandb_entries";

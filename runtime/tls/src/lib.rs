@@ -14,7 +14,7 @@ mod certificate;
 mod client;
 mod files;
 #[cfg(feature = "make")]
-mod make;
+mod generate;
 mod node;
 mod policy;
 mod stream;
@@ -25,7 +25,7 @@ mod verification;
 pub use certificate::Certificate;
 pub use client::ClientTls;
 #[cfg(feature = "make")]
-pub use make::{Issued, Wanted, issued, make, make_client};
+pub use generate::{Issued, Wanted, issued, make, make_client};
 pub use node::{RequiredCertificate, Expiry, NodeTls};
 pub use policy::Policy;
 pub use stream::{Io, TlsStream};

@@ -19,7 +19,7 @@ mod level;
 mod lists;
 mod recorder;
 mod registers;
-mod seen;
+mod read_anomalies;
 mod transactions;
 mod versions;
 
@@ -53,7 +53,7 @@ impl fmt::Display for Anomaly {
 /// complete for lists that are all read at the end, and for registers that are read before they are written.
 pub fn anomalies(history: &History) -> Vec<Anomaly> {
     let run = transactions::Run::of(history);
-    let mut found = seen::anomalies(&run);
+    let mut found = read_anomalies::anomalies(&run);
     found.extend(registers::anomalies(&run));
     let (edges, of_versions) = versions::edges(&run);
     found.extend(of_versions);

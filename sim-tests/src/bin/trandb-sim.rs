@@ -18,7 +18,7 @@ use trandb_sim::scenario::{SCENARIOS, STORM, Scenario, file, find, scale};
 use trandb_sim::sweep::{COVERED, Sweep, USAGE, VIOLATED};
 use trandb_sim::trace::Trace;
 use trandb_sim::workload::{WORKLOADS, places};
-use trandb_sim::{draw, hunt, park, watchdog};
+use trandb_sim::{draw, planted_search, park, watchdog};
 
 /// Faster than the system allocator for many small, short-lived allocations. The server's jemalloc does not run under a simulated clock.
 #[global_allocator]
@@ -209,10 +209,10 @@ fn simulate(arguments: &Arguments) -> Result<ExitCode, String> {
     arguments.check()?;
     let sweep = arguments.sweep();
     if let Some(seeds) = arguments.seeds.as_ref().filter(|_| arguments.hunt) {
-        return hunt::run(&sweep, arguments.plant.as_deref(), seeds);
+        return planted_search::run(&sweep, arguments.plant.as_deref(), seeds);
     }
     if let Some(name) = &arguments.plant {
-        hunt::plantable(Some(name))?;
+        planted_search::plantable(Some(name))?;
         assert!(plant_named(name), "a plantable fault can be planted");
     }
 
@@ -277,7 +277,7 @@ fn list() {
     for kind in WORKLOADS {
         println!("workload {:14} {}", kind.name, kind.about);
     }
-    for (name, _) in PLANTED.iter().filter(|(_, fault)| hunt::is_simulated(*fault)) {
+    for (name, _) in PLANTED.iter().filter(|(_, fault)| planted_search::is_simulated(*fault)) {
         println!("planted  {name}");
     }
     for fault in FAULTS {

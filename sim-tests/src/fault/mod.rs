@@ -2,8 +2,8 @@
 //! and the two lanes run concurrently, so that one node can lose power while another is cut off.
 
 mod actor_panic;
-mod amnesia;
-mod behead;
+mod restart_in_lease;
+mod isolate_leader;
 mod blackout;
 mod clock_drift;
 mod clock_jump;
@@ -80,8 +80,8 @@ pub const FAULTS: &[Fault] = &[
     one_way::FAULT,
     cut_link::FAULT,
     flap::FAULT,
-    behead::FAULT,
-    amnesia::FAULT,
+    isolate_leader::FAULT,
+    restart_in_lease::FAULT,
     slow::FAULT,
     hold::FAULT,
     mute::FAULT,

@@ -81,7 +81,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         tokio::select! {
             biased;
             () = serves => {}
-            () = flapping => return Err("nobody leads while the link flickers".into()),
+            () = flapping => return Err("no leader was elected while the link was flapping".into()),
         }
         cluster.heal_all();
         liveness.whole("with the link back").await?;

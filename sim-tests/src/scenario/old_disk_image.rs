@@ -69,7 +69,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         cluster.heal(leader);
         cluster.lose_disk(node, true).await;
         cluster.recovers(node).await;
-        liveness.whole("after the node was taken in anew").await?;
+        liveness.whole("after the node was admitted again").await?;
     }
     liveness.ends_well().await
 }

@@ -59,7 +59,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         }
         remove_fault(router, "router", InjectedFault::Slow(STALL));
         sleep(STALL).await;
-        liveness.whole("with the keyspace made anew").await?;
+        liveness.whole("after the keyspace was recreated").await?;
         change(&operator, KeyspaceRequest::Drop { name: SHOP.to_owned() }).await?;
     }
     liveness.ends_well().await

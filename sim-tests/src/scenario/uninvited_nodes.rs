@@ -59,14 +59,14 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         for uninvited in members..plan.nodes {
             cluster.crash(uninvited).await;
         }
-        liveness.serves(running, "without the strangers").await?;
+        liveness.serves(running, "without the uninvited nodes").await?;
         if let Some((node, disk)) = kept {
             cluster.crash(node).await;
             cluster.host(node).put_back(disk);
             cluster.host(node).invite(true);
             cluster.bounce(node).await;
         }
-        liveness.whole("without the strangers").await?;
+        liveness.whole("without the uninvited nodes").await?;
         for uninvited in members..plan.nodes {
             cluster.bounce(uninvited).await;
         }

@@ -1,4 +1,4 @@
-//! Values with a TTL, timed by the simulation's own clock. `ends` checks expiry against the cluster's timestamps; this workload checks
+//! Values with a TTL, timed by the simulation's own clock. `expiry` checks expiry against the cluster's timestamps; this workload checks
 //! that those timestamps keep pace with real time, through elections, restarts and wrong clocks.
 
 use super::{Board, Kind, Work, Workload};

@@ -3,7 +3,7 @@
 mod bank;
 mod counter;
 mod cycle;
-mod ends;
+mod expiry;
 mod fork;
 mod imports;
 mod keyspaces;
@@ -106,7 +106,7 @@ pub const WORKLOADS: &[Kind] = &[
     steps::KIND,
     locks::KIND,
     sums::KIND,
-    ends::KIND,
+    expiry::KIND,
     lifetimes::KIND,
     programs::KIND,
     keyspaces::KIND,

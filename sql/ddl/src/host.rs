@@ -17,7 +17,7 @@ pub trait SchemaHost: Host {
     fn environment_for(&self, table: ObjectId, statement: &Environment) -> Environment;
 
     /// Locks a table against writers until the transaction ends. The statement then sees all that they have committed: at its snapshot if each statement has
-    /// one, and otherwise as `Reading::Current`.
+    /// one, and otherwise as `ReadMode::Current`.
     fn exclude_writers<'a>(&'a mut self, table: &'a Table, mode: LockMode) -> BoxFuture<'a, Result<()>>;
 
     /// Waits until all writers enforce the committed constraints, with the same effect on the statement's snapshot.

@@ -28,7 +28,7 @@
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
 mod access;
-mod answer;
+mod statement_result;
 mod catalog_cache;
 mod errors;
 pub mod forwarding;
@@ -51,7 +51,7 @@ mod temporary;
 mod time_series;
 mod transaction;
 
-pub use answer::{StatementResult, Receiver, shown};
+pub use statement_result::{StatementResult, Receiver, shown};
 pub use introspection::functions::Endpoints;
 pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
 pub use planning::prepared::Prepared;

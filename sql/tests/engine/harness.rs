@@ -5,7 +5,7 @@ use futures_util::FutureExt;
 use std::sync::Arc;
 use trandb_sql::session::{StatementResult, Session, Shared, shown as shown_value};
 
-/// Nothing here waits for anybody.
+/// No statement here blocks on another session.
 pub(crate) fn shared(statement_bytes_max: usize) -> Shared {
     Shared::new(Arc::new(Memory::default()), Arc::default(), statement_bytes_max)
 }

@@ -1,7 +1,7 @@
 //! The REPL's commands and their parser.
 
 use super::super::args::{Format, Online};
-use super::super::habits;
+use super::super::suggestions;
 use super::super::playground::NodeCommand;
 use super::words::{self, Word};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -131,7 +131,7 @@ impl Grammar {
             if error.kind() == clap::error::ErrorKind::InvalidSubcommand {
                 error.remove(clap::error::ContextKind::Usage);
             }
-            habits::advise(error, &self.commands)
+            suggestions::advise(error, &self.commands)
         })?;
         Ok(Some(command.command))
     }

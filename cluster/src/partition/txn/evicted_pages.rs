@@ -2,7 +2,7 @@
 
 use super::super::PartitionState;
 use super::super::chain::Chain;
-use super::super::needs::{Need, Visitor};
+use super::super::required_keys::{Need, Visitor};
 use super::outcome::{ABORTS, COMMITS, PAGE, PAGES_PER_ROUND, all_of};
 use super::records::name;
 use crate::key::{EncodedKey, is_internal};

@@ -12,7 +12,7 @@
 //! At every level, a locked key is checked from the time of its lock, and so is a key read by [`TxnOp::Checked`](super::TxnOp). Checks apply
 //! whether or not the transaction writes, unless all it has observed is its snapshot.
 
-mod known;
+mod locked_values;
 mod locks;
 mod observed;
 mod plan;
@@ -22,7 +22,7 @@ mod spill;
 #[cfg(test)]
 mod tests;
 
-pub use known::KNOWN_VALUES_MAX;
+pub use locked_values::KNOWN_VALUES_MAX;
 pub use plan::Plan;
 pub use spill::{SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage, SpillRead};
 
@@ -36,7 +36,7 @@ use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX, WRITE_BYTES_MAX};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
-use known::Known;
+use locked_values::Known;
 use observed::Observed;
 use savepoints::Savepoint;
 use serde::{Deserialize, Serialize};

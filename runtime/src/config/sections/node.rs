@@ -3,7 +3,7 @@
 use crate::config::secret::Secret;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use trandb_cluster::forming::Bootstrap;
+use trandb_cluster::formation::Bootstrap;
 use trandb_cluster::limits::PARTITIONS_MAX;
 
 /// The node itself.

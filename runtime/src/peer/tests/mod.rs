@@ -5,7 +5,7 @@ mod exits;
 mod links;
 mod memnet;
 mod relay;
-mod strangers;
+mod refused_connections;
 
 use super::{BootstrapResponse, BootstrapRequest, BootstrapHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
 use crate::config::Transport;

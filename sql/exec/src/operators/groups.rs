@@ -2,7 +2,7 @@
 
 use super::gather::{Each, compare_all, uncollate};
 use super::pushdown::send_groups;
-use super::sent::Sent;
+use super::running_fragment::RunningFragment;
 use super::spill::Kept;
 use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::eval::{Accumulator, order, ordered_set};
@@ -84,7 +84,7 @@ pub(super) struct Groups<'p> {
 enum Source<'p> {
     Plan(Operator<'p>),
     Disk(Kept),
-    Sent(Sent<'p>),
+    RunningFragment(RunningFragment<'p>),
 }
 
 impl<'p> Groups<'p> {
@@ -116,7 +116,7 @@ impl<'p> Groups<'p> {
         let mut input = Operator::new(&self.grouping.input, self.outer.clone());
         let sent = send_groups(self.grouping, &mut input, &self.outer, exec).await?;
         self.is_partial = sent.is_some();
-        Ok(sent.map_or(Source::Plan(input), Source::Sent))
+        Ok(sent.map_or(Source::Plan(input), Source::RunningFragment))
     }
 
     async fn gather(&mut self, mut source: Source<'p>, depth: u32, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
@@ -142,7 +142,7 @@ impl<'p> Groups<'p> {
             let rows = match &mut source {
                 Source::Plan(running) => running.next(exec).await?,
                 Source::Disk(kept) => kept.next(exec).await?,
-                Source::Sent(sent) => sent.next(exec).await?,
+                Source::RunningFragment(sent) => sent.next(exec).await?,
             };
             let Some(rows) = rows else { break };
             'rows: for mut row in rows {

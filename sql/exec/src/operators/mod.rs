@@ -32,7 +32,7 @@ mod pushdown;
 mod queue;
 mod recursive;
 mod scan;
-mod sent;
+mod running_fragment;
 mod sets;
 mod single_row;
 mod sort;

@@ -2,7 +2,7 @@
 
 use super::colocated::{Sides, sides};
 use super::measured::FragmentNodes;
-use super::sent::Sent;
+use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
@@ -215,12 +215,12 @@ pub(super) async fn send_groups<'p>(
     input: &mut Operator<'p>,
     outer: &Outer,
     exec: &mut Exec<'_>,
-) -> Result<Option<Sent<'p>>> {
+) -> Result<Option<RunningFragment<'p>>> {
     let Some(groups) = driving_scan(&grouping.input).and_then(|_| groups(grouping, exec)) else {
         return Ok(None);
     };
     let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
-    Sent::new(pipeline, Some(groups), outer, exec).await
+    RunningFragment::new(pipeline, Some(groups), outer, exec).await
 }
 
 /// Starts a fragment that returns the first rows of each node. Otherwise `input` can still be run.
@@ -230,7 +230,7 @@ pub(super) async fn send_top<'p>(
     limit: usize,
     outer: &Outer,
     exec: &mut Exec<'_>,
-) -> Result<Option<Sent<'p>>> {
+) -> Result<Option<RunningFragment<'p>>> {
     let is_large = |scan: &Scan| {
         scan.table.statistics.is_some()
             && scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * limit as f64))
@@ -241,5 +241,5 @@ pub(super) async fn send_top<'p>(
     let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
     let Some(keys) = keys.collect() else { return Ok(None) };
     let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
-    Sent::new(pipeline.then(Step::Top(keys, limit)), None, outer, exec).await
+    RunningFragment::new(pipeline.then(Step::Top(keys, limit)), None, outer, exec).await
 }

@@ -5,7 +5,7 @@ use super::gather::Each;
 use super::keys::{Keys, keys_in_range, keys_of};
 use super::postings::Postings;
 use super::pushdown::{Pipeline, portable};
-use super::sent::Sent;
+use super::running_fragment::RunningFragment;
 use super::spatial::{NearestScan, WindowScan};
 use super::{Exec, Outer, place_of};
 use crate::operators::pushdown::is_long;
@@ -65,7 +65,7 @@ pub(crate) struct ScanState<'p> {
     /// Of an intersection: the row keys of each other path.
     required: Vec<BTreeSet<Bytes>>,
     /// The rest of the scan, once it is pushed down.
-    sent: Option<Sent<'p>>,
+    sent: Option<RunningFragment<'p>>,
     /// Runtime filters of joins above, by column. They apply to the part that is pushed down.
     runtime_filters: Vec<(usize, RuntimeFilter)>,
     /// The condition of a filter above, with the results of its subqueries. It applies to that part too.
@@ -384,7 +384,7 @@ impl<'p> ScanState<'p> {
             return Ok(());
         }
         if let Some(pipeline) = self.steps(exec) {
-            self.sent = Some(Sent::of_rest(pipeline, (start.clone(), end.clone()), exec).await?);
+            self.sent = Some(RunningFragment::of_rest(pipeline, (start.clone(), end.clone()), exec).await?);
         }
         Ok(())
     }

@@ -11,13 +11,13 @@
 //! generation is valid, like that of the catalog, and renews both together.
 
 mod cache;
-mod given;
+mod session_values;
 mod numbers;
 mod order;
 mod remote;
 mod reserve;
 
-pub use given::SessionSequences;
+pub use session_values::SessionSequences;
 pub(crate) use order::Order;
 
 use crate::kv::{CatalogEpoch, Database, GuardedAdd};

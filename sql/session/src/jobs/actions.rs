@@ -2,7 +2,7 @@
 
 use super::arguments::named_job;
 use crate::Session;
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::natives::Call;
 use crate::natives::call::query_text;
 use crate::planning::demand::Demand;

@@ -2,7 +2,7 @@
 
 use super::Native;
 use crate::Session;
-use crate::answer::{Outcome, Typed};
+use crate::statement_result::{Outcome, Typed};
 use crate::errors::read_only_transaction;
 use crate::planning::demand::Demand;
 use futures_util::future::BoxFuture;

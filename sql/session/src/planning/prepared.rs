@@ -3,7 +3,7 @@
 use super::explain_options::is_generic;
 use super::memory::statement_bytes;
 use super::{Planned, Plans, explain_options};
-use crate::answer::text_field;
+use crate::statement_result::text_field;
 use crate::errors::failed;
 use crate::{StatementResult, Session};
 use futures_util::future::BoxFuture;

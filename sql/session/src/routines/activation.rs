@@ -5,7 +5,7 @@
 
 use super::code::Code;
 use super::inline::{InlinedCalls, InlinedFunction, inline_calls, may_inline};
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::planning::demand::Demand;
 use crate::planning::prepared::PlanKey;
 use crate::{Prepared, Session};

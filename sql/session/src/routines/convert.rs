@@ -1,6 +1,6 @@
 //! Converts values to the types of variables and results.
 
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::shown;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast, cast};

@@ -1,7 +1,7 @@
 //! Runs the statements of a function in its session.
 
 use super::Activation;
-use crate::answer::{Outcome, Typed};
+use crate::statement_result::{Outcome, Typed};
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::statement::explain::analyze_nested;

@@ -1,7 +1,7 @@
 //! `SET`, `RESET` and `SHOW`.
 
 use super::is_misspelled;
-use crate::answer::{done, text_field};
+use crate::statement_result::{done, text_field};
 use crate::{StatementResult, Session};
 use trandb_sql_expr::functions::system::shown_setting;
 use trandb_sql_types::error::{Result, SqlError, state};

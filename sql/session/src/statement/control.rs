@@ -1,7 +1,7 @@
 //! Session control statements: transactions, settings and prepared statements.
 
 use crate::access::roles::run_role_statement;
-use crate::answer::done;
+use crate::statement_result::done;
 use crate::errors::inside_transaction_block;
 use crate::temporary::Temporary;
 use crate::{StatementResult, Open, Prepared, Session, Status};

@@ -1,7 +1,7 @@
 //! Runs queries and the statements that change rows.
 
 use super::cursors::CursorQuery;
-use crate::answer::Outcome;
+use crate::statement_result::Outcome;
 use crate::errors::{read_only_transaction, without_transaction};
 use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, note_writes};
 use crate::planning::demand::{Demand, Prefix};

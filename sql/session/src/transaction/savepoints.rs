@@ -1,6 +1,6 @@
 //! Savepoints, and the subtransactions of exception handlers.
 
-use crate::answer::done;
+use crate::statement_result::done;
 use crate::schema::table_locks::strong::roll_back_table_locks;
 use crate::{StatementResult, Session, Settings};
 use std::collections::BTreeSet;

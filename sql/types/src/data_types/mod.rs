@@ -2,7 +2,7 @@
 
 mod composite;
 mod enums;
-mod facts;
+mod type_info;
 mod modifier;
 mod pool;
 mod range;

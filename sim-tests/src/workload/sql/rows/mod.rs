@@ -124,7 +124,7 @@ impl Rows {
             };
             match drained.await {
                 Ok(true) => Ok(Ok(())),
-                Ok(false) => Err("rows: jobs remain that nobody can take".to_owned()),
+                Ok(false) => Err("rows: some jobs cannot be claimed by any client".to_owned()),
                 Err(Problem::Failed(failure)) => {
                     Err(format!("rows: the last audit cannot be run: {failure}"))
                 }

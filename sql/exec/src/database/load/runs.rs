@@ -112,7 +112,7 @@ impl Runs {
         Ok(())
     }
 
-    /// Moves the newest run to the temporary file. False if there is no file, or no room in it.
+    /// Moves the newest run to the temporary file. False if there is no file, or it is full.
     pub(super) async fn spill(&mut self, create: impl FnOnce() -> Option<Box<dyn Scratch>>) -> bool {
         self.scratch = self.scratch.take().or_else(create);
         let (Some(scratch), Some(run)) = (&mut self.scratch, self.runs.last_mut()) else { return false };

@@ -8,7 +8,7 @@ use crate::operators::fetch::look_up_all;
 use crate::operators::keys::keys_of;
 use crate::operators::pushdown::{Pipeline, all_portable, driving_scan, is_long};
 use crate::operators::scan::ScanState;
-use crate::operators::sent::Sent;
+use crate::operators::running_fragment::RunningFragment;
 use crate::operators::spatial::look_up_windows;
 use crate::operators::spill::Kept;
 use crate::operators::{Exec, Operator, place_of, place_of_node};
@@ -72,7 +72,7 @@ impl<'p> JoinState<'p> {
         if (!exec.database.is_distributed() || sides(self.join).is_some())
             && let Some(pipeline) = self.pipeline(exec).await?
         {
-            self.sent = Sent::new(pipeline, None, &self.outer, exec).await?;
+            self.sent = RunningFragment::new(pipeline, None, &self.outer, exec).await?;
         }
         if self.sent.is_none() { self.choose_method(exec).await } else { Ok(()) }
     }

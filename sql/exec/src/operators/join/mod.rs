@@ -5,7 +5,7 @@ mod method;
 mod spill;
 
 use super::fetch::Matches;
-use super::sent::Sent;
+use super::running_fragment::RunningFragment;
 use super::spatial::JoinTree;
 use super::spill::Kept;
 use super::{Exec, Operator, Outer, computed_weight, within};
@@ -77,7 +77,7 @@ pub(super) struct JoinState<'p> {
     /// Those of joins above, if this one may be co-located.
     runtime_filters: Vec<Step>,
     /// The results, if the partition leaders run the join.
-    sent: Option<Sent<'p>>,
+    sent: Option<RunningFragment<'p>>,
 }
 
 struct Current<'p> {

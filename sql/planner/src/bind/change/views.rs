@@ -97,7 +97,7 @@ fn verb(event: TriggerEvent) -> &'static str {
 }
 
 impl Binder<'_> {
-    /// Binds the parts of a view. `target` resolves its relation, and is told whether that has `ONLY`.
+    /// Binds the parts of a view. `target` resolves its relation, given whether it has `ONLY`.
     fn split_view(
         &self,
         view: &View,

@@ -2,7 +2,7 @@
 
 use super::Interpreter;
 use super::exceptions::{extra_check, extra_check_level, flag_setting};
-use crate::answer::{Outcome, Typed};
+use crate::statement_result::{Outcome, Typed};
 use crate::planning::demand::Demand;
 use crate::routines::record_of;
 use trandb_sql_types::data_types::Type;

@@ -3,7 +3,7 @@
 //! A value that is shared with another variable or a caller is copied by its first change. A failed assignment changes nothing.
 
 use super::Interpreter;
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use std::sync::Arc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind};

@@ -2,7 +2,7 @@
 
 use super::{Flow, Interpreter};
 use crate::Session;
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::planning::demand::Demand;
 use crate::routines::{record_of, with_field_types};
 use crate::statement::cursors::ReturnedRows;

@@ -11,7 +11,7 @@ mod variables;
 pub(crate) use variables::{check_declarations, pass_trigger};
 
 use super::Activation;
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::planning::demand::Demand;
 use futures_util::future::BoxFuture;
 use trandb_sql_expr::functions::variables::Declared;

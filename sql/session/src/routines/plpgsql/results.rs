@@ -1,7 +1,7 @@
 //! The result of a function.
 
 use super::{Flow, Interpreter};
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::routines::{check_structure, record_of};
 use std::sync::Arc;
 use trandb_sql_planner::bind::Field;

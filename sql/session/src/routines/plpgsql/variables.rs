@@ -2,7 +2,7 @@
 
 use super::Interpreter;
 use super::exceptions::extra_check;
-use crate::answer::Typed;
+use crate::statement_result::Typed;
 use crate::routines::{Activation, TRIGGER_VARIABLES, convert, with_field_types};
 use crate::{Session, shown};
 use std::sync::Arc;

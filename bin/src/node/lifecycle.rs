@@ -7,6 +7,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+const LOG_TARGET: &str = "trandb::node::drive";
+
 /// The exit code after a second signal, the same that shells report for Ctrl-C.
 pub(super) const EX_INTERRUPTED: u8 = 130;
 
@@ -84,7 +86,7 @@ const REBUILD_PAUSE: Duration = Duration::from_millis(500);
 
 /// Starts a node, announces it, and runs it until it stops. A failed node is restarted if its data on disk is intact, or if the data is
 /// corrupt and `repair` reports that it has dealt with that.
-pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
+pub(super) async fn run_service<S: Service, F: Future<Output = Result<S, Failure>>>(
     mut start: impl FnMut() -> F,
     mut repair: impl FnMut(&Failure) -> Result<bool, Failure>,
     signals: &mut mpsc::Receiver<&'static str>,
@@ -95,7 +97,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
         let started = tokio::select! {
             biased;
             signal = next(signals) => {
-                tracing::info!(signal, "stopped during startup");
+                tracing::info!(target: LOG_TARGET, signal, "stopped during startup");
                 return 0;
             }
             started = start() => started,
@@ -113,7 +115,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
                 }
                 let may_restart = failure.rebuild || failure.exit_code == EX_DATAERR;
                 if may_restart && tokio::time::timeout(RELEASE_MAX, service.shutdown()).await.is_err() {
-                    tracing::warn!("the node still holds some of its resources");
+                    tracing::warn!(target: LOG_TARGET, "the node still holds some of its resources");
                 }
                 (failure, "fatal error")
             }
@@ -136,19 +138,19 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
             return failed(&failure, what);
         }
         rebuilds.push_back(Instant::now());
-        tracing::error!(count = rebuilds.len(), "the node restarts and recovers from disk: {failure}");
+        tracing::error!(target: LOG_TARGET, count = rebuilds.len(), "the node restarts and recovers from disk: {failure}");
         tokio::time::sleep(REBUILD_PAUSE).await;
     };
-    tracing::info!(signal, "shutting down; a second signal exits at once");
+    tracing::info!(target: LOG_TARGET, signal, "shutting down; a second signal exits at once");
     tokio::select! {
         biased;
         signal = next(signals) => {
-            tracing::warn!(signal, "exiting without draining");
+            tracing::warn!(target: LOG_TARGET, signal, "exiting without draining");
             EX_INTERRUPTED
         }
         done = service.shutdown() => match done {
             Ok(()) => {
-                tracing::info!("shut down");
+                tracing::info!(target: LOG_TARGET, "shut down");
                 0
             }
             Err(failure) => failed(&failure, "shutdown was not clean"),
@@ -157,7 +159,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
 }
 
 fn failed(failure: &Failure, what: &str) -> u8 {
-    tracing::error!(exit_code = failure.exit_code, "{what}: {failure}");
+    tracing::error!(target: LOG_TARGET, exit_code = failure.exit_code, "{what}: {failure}");
     failure.exit_code
 }
 
@@ -225,7 +227,7 @@ mod tests {
             pending::<()>().await;
         });
         let mut announced = None;
-        let code = drive(
+        let code = run_service(
             || ready(Ok(fake)),
             no_repair,
             &mut signals,
@@ -266,7 +268,7 @@ mod tests {
             ready(if in_use { Err(Failure::new("port 7400 is in use", 69)) } else { Ok(fake) })
         };
         let broken = Fake { ends_ms: 5, drain_ms: 5, rebuild: true };
-        let code = drive(|| start(broken), no_repair, &mut signals, |_| ()).await;
+        let code = run_service(|| start(broken), no_repair, &mut signals, |_| ()).await;
         assert_eq!((code, starts.get()), (74, 1 + REBUILDS_MAX));
     }
 
@@ -285,7 +287,7 @@ mod tests {
             let repair = |failure: &Failure| {
                 if failure.exit_code == EX_DATAERR { repaired.clone() } else { Ok(false) }
             };
-            let code = drive(start, repair, &mut signals, |_| ()).await;
+            let code = run_service(start, repair, &mut signals, |_| ()).await;
             assert_eq!((code, starts.get()), if repaired.is_ok() { (74, 2) } else { (65, 1) });
         }
     }
@@ -294,13 +296,13 @@ mod tests {
     async fn a_node_that_does_not_start_is_not_announced() {
         let (_sender, mut signals) = mpsc::channel(1);
         let start = || ready(Err::<Fake, _>(Failure::new("port 7400 is in use", 69)));
-        let code = drive(start, no_repair, &mut signals, |_| panic!("it did not start")).await;
+        let code = run_service(start, no_repair, &mut signals, |_| panic!("it did not start")).await;
         assert_eq!(code, 69);
 
         let (sender, mut signals) = mpsc::channel(1);
         sender.send("SIGTERM").await.expect("the channel has capacity");
         let code =
-            drive(pending::<Result<Fake, _>>, no_repair, &mut signals, |_| panic!("it did not start")).await;
+            run_service(pending::<Result<Fake, _>>, no_repair, &mut signals, |_| panic!("it did not start")).await;
         assert_eq!(code, 0);
     }
 }

@@ -13,7 +13,7 @@ use std::ops::Range;
 
 /// See the [module](self). The first leaf starts at the empty key and has no head.
 #[derive(Debug, Default)]
-pub(super) struct Heads {
+pub(super) struct LeafBounds {
     prefix: Box<[u8]>,
     heads: LearnedIndex,
 }
@@ -26,7 +26,7 @@ fn head(rest: &[u8]) -> u128 {
     u128::from_be_bytes(bytes)
 }
 
-impl Heads {
+impl LeafBounds {
     /// The leaves whose bounds must be compared with the key. Earlier leaves start at or before it, and later ones after it.
     pub(super) fn candidates(&self, key: &[u8]) -> Range<usize> {
         let Some(rest) = key.strip_prefix(&*self.prefix) else {
@@ -83,7 +83,7 @@ mod tests {
             removed in any::<prop::sample::Index>(),
             sought in vec(key(), 20),
         ) {
-            let (mut heads, mut leaves) = (Heads::default(), vec![Vec::new()]);
+            let (mut heads, mut leaves) = (LeafBounds::default(), vec![Vec::new()]);
             let mut left: Vec<Vec<u8>> = froms.into_iter().filter(|from| !from.is_empty()).collect();
             for next in order {
                 if left.is_empty() {

@@ -8,12 +8,14 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::Startup;
-use trandb_cluster::forming::{Bootstrap, Decision, SeedState, decide, decide_again, normalize};
+use trandb_cluster::formation::{Bootstrap, Decision, SeedState, decide, decide_again, normalize};
 use trandb_cluster::system::{NodeAddresses, NodeInfo, JoinCredentials};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{BootstrapResponse, BootstrapRequest, HandshakeError, PeerError, PeerHub, Refusal, Token};
+
+const LOG_TARGET: &str = "trandb_actors::node::forming";
 
 /// The pause between rounds of queries.
 const ROUND: Duration = Duration::from_millis(100);
@@ -120,13 +122,13 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
         match waits {
             Delay::Soon(why) => {
                 if should_log {
-                    tracing::info!(why, "waiting for a cluster");
+                    tracing::info!(target: LOG_TARGET, why, "waiting for a cluster");
                 }
                 tokio::time::sleep(ROUND).await;
             }
             Delay::Uninvited(why) => {
                 if should_log {
-                    tracing::warn!("this node was not admitted, retrying: {why}");
+                    tracing::warn!(target: LOG_TARGET, "this node was not admitted, retrying: {why}");
                 }
                 tokio::time::sleep(UNINVITED_ROUND).await;
             }

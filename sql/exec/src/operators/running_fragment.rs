@@ -29,7 +29,7 @@ const BATCHES_IN_TRANSIT: usize = 8;
 const TRANSIT_BYTES_MIN: usize = 16 << 20;
 
 /// A running fragment.
-pub(super) struct Sent<'p> {
+pub(super) struct RunningFragment<'p> {
     nodes: FragmentNodes<'p>,
     parent_nodes: Option<FragmentNodes<'p>>,
     /// It continues a scan that has an operator.
@@ -46,7 +46,7 @@ enum Source {
     Here(Box<Run>, Option<Range>),
 }
 
-impl<'p> Sent<'p> {
+impl<'p> RunningFragment<'p> {
     /// None unless the scan's keys are one range.
     pub(super) async fn new(
         pipeline: Pipeline<'p>,
