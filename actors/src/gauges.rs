@@ -164,7 +164,7 @@ impl Gauges {
     }
 
     /// This node's replica was found to be incorrect, or has been repaired.
-    pub(crate) fn wrong(&self, id: PartitionId, wrong: bool) {
+    pub(crate) fn set_divergent(&self, id: PartitionId, wrong: bool) {
         gauge!("trandb_replica_wrong", "partition" => id.0.to_string()).set(f64::from(u8::from(wrong)));
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct Leaders {
 
 impl Leaders {
     /// A log line with the groups whose leader has changed since the last one.
-    pub(crate) fn news(&mut self, leads: &BTreeMap<PartitionId, Lead>) -> Option<String> {
+    pub(crate) fn describe_changes(&mut self, leads: &BTreeMap<PartitionId, Lead>) -> Option<String> {
         self.is_due = false;
         let mut news: BTreeMap<NodeId, Vec<u32>> = BTreeMap::new();
         for (&group, lead) in leads {
@@ -60,8 +60,8 @@ mod tests {
         };
         let mut leaders = Leaders::default();
         let all = leads([Some(1), Some(1), Some(2)]);
-        assert_eq!(leaders.news(&all).as_deref(), Some("n1 leads p0 to p1; n2 leads p2"));
-        assert_eq!(leaders.news(&all), None);
-        assert_eq!(leaders.news(&leads([Some(1), None, Some(3)])).as_deref(), Some("n3 leads p2"));
+        assert_eq!(leaders.describe_changes(&all).as_deref(), Some("n1 leads p0 to p1; n2 leads p2"));
+        assert_eq!(leaders.describe_changes(&all), None);
+        assert_eq!(leaders.describe_changes(&leads([Some(1), None, Some(3)])).as_deref(), Some("n3 leads p2"));
     }
 }

@@ -88,7 +88,7 @@ impl Actor for RouterActor {
         match message {
             RouterMessage::MapChanged => router.map_changed(),
             RouterMessage::Seen(group, lead) => router.seen(group, lead),
-            RouterMessage::Heard(received) => router.handle_gossip(&received),
+            RouterMessage::PeerGossip(received) => router.handle_gossip(&received),
             RouterMessage::Publish => router.flush_soon(URGENT_PAUSE),
             RouterMessage::Flush(at) if router.flush_clock.rings(at) => router.flush(),
             RouterMessage::Flush(_) => {}
@@ -102,7 +102,7 @@ impl Actor for RouterActor {
             }
             RouterMessage::Moved(node, to) => router.moved(node, to),
             RouterMessage::LogLeaders => {
-                if let Some(news) = router.leaders.news(&router.routes.leads) {
+                if let Some(news) = router.leaders.describe_changes(&router.routes.leads) {
                     tracing::info!("{news}");
                 }
             }

@@ -218,8 +218,8 @@ mod tests {
     #[test]
     fn duplicate_seed_prevents_founding() {
         let why = "the seeds a:1 and c:1 are the same node: name each node once in --seeds";
-        for asker in [7, 8] {
-            let decision = decide(InstanceId(asker), &seeds(), &[fresh(7), fresh(8), fresh(7)]);
+        for instance in [7, 8] {
+            let decision = decide(InstanceId(instance), &seeds(), &[fresh(7), fresh(8), fresh(7)]);
             assert_eq!(decision, Decision::Wait(why.into()));
         }
     }

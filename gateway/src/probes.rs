@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use trandb_backend::Probed;
+use trandb_backend::ProbeTarget;
 use trandb_cluster::times::parse_ms;
 
 /// Further connections wait in the listen queue.
@@ -34,7 +34,7 @@ const RETRY: Duration = Duration::from_millis(200);
 
 /// Serves probes until the future is dropped.
 #[inline(never)]
-pub fn serve_probes(listener: Box<dyn Listener>, node: Arc<dyn Probed>) -> BoxFuture<'static, ()> {
+pub fn serve_probes(listener: Box<dyn Listener>, node: Arc<dyn ProbeTarget>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut connections = JoinSet::new();
         loop {
@@ -49,7 +49,7 @@ pub fn serve_probes(listener: Box<dyn Listener>, node: Arc<dyn Probed>) -> BoxFu
     })
 }
 
-async fn serve(stream: BoxedStream, node: Arc<dyn Probed>) {
+async fn serve(stream: BoxedStream, node: Arc<dyn ProbeTarget>) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (node, head) = (node.clone(), request.into_parts().0);
         async move {
@@ -69,7 +69,7 @@ async fn serve(stream: BoxedStream, node: Arc<dyn Probed>) {
     }
 }
 
-async fn answer(node: &dyn Probed, method: &Method, uri: &Uri) -> (StatusCode, String) {
+async fn answer(node: &dyn ProbeTarget, method: &Method, uri: &Uri) -> (StatusCode, String) {
     if method != Method::GET && method != Method::HEAD {
         return (StatusCode::METHOD_NOT_ALLOWED, "probes use GET or HEAD".to_owned());
     }
@@ -97,7 +97,7 @@ fn parse_wait(query: &str) -> Option<Duration> {
     parse_ms(query.strip_prefix("wait=")?).ok().map(Duration::from_millis).filter(|wait| *wait <= WAIT_MAX)
 }
 
-async fn wait_until_safe(node: &dyn Probed, deadline: Instant) -> Result<(), String> {
+async fn wait_until_safe(node: &dyn ProbeTarget, deadline: Instant) -> Result<(), String> {
     loop {
         let checked = timeout(CHECK_MAX, node.safe_to_stop()).await;
         match checked.unwrap_or_else(|_| Err("other nodes did not answer in time".to_owned())) {

@@ -134,7 +134,7 @@ fn node_options() -> NodeOptions {
         commit: "test".to_owned(),
         control: None,
     };
-    let storage = StorageSource::Given {
+    let storage = StorageSource::Injected {
         disk: Arc::new(SimDisk::new()),
         engine: Arc::new(MemoryEngine::new()),
         identity: Arc::new(Mutex::new(Identity::fresh(InstanceId(5)))),

@@ -64,7 +64,7 @@ impl fmt::Display for FaultRates {
 
 /// The fate of a segment that has reached its reader's host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum Delivery {
     /// It is delivered.
     Arrives,
     /// It was lost, and is delivered after this retransmission delay.
@@ -120,21 +120,21 @@ impl BackgroundFaults {
     }
 
     /// Draws the fate of the next segment.
-    pub fn segment(&self) -> Fate {
+    pub fn segment(&self) -> Delivery {
         let State { climate, latency_max, random, .. } = &*self.0;
         if happens(random, climate.broken) {
             tracing::debug!("a connection breaks");
-            return Fate::Broken;
+            return Delivery::Broken;
         }
         if !happens(random, climate.lost) {
-            return Fate::Arrives;
+            return Delivery::Arrives;
         }
         tracing::debug!("a segment is lost and sent again");
         if random.between(1, TIMEOUT_PERIOD) == 1 {
-            return Fate::Late(RETRANSMIT + *latency_max);
+            return Delivery::Late(RETRANSMIT + *latency_max);
         }
         // Fast retransmit: later segments revealed the loss.
-        Fate::Late(Duration::from_micros(random.between(1_000, 2 * latency_max.as_micros() as u64)))
+        Delivery::Late(Duration::from_micros(random.between(1_000, 2 * latency_max.as_micros() as u64)))
     }
 
     /// Draws the delay of an actor's next message, if any.
@@ -179,9 +179,9 @@ mod tests {
     #[test]
     fn fault_rates_match_plan() {
         let background_faults = BackgroundFaults::raging(100_000, 10_000);
-        let fates: Vec<Fate> = (0..100_000).map(|_| background_faults.segment()).collect();
-        let broken = fates.iter().filter(|fate| **fate == Fate::Broken).count();
-        let late = fates.iter().filter(|fate| matches!(fate, Fate::Late(_))).count();
+        let fates: Vec<Delivery> = (0..100_000).map(|_| background_faults.segment()).collect();
+        let broken = fates.iter().filter(|fate| **fate == Delivery::Broken).count();
+        let late = fates.iter().filter(|fate| matches!(fate, Delivery::Late(_))).count();
         assert!((900..=1_100).contains(&broken), "{broken}");
         assert!((9_500..=10_500).contains(&late), "{late}");
     }

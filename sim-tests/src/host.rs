@@ -433,7 +433,7 @@ impl Host {
             random: Random::seeded(self.seed.wrapping_add(boot)),
             meter: Arc::new(self.memory.clone()),
             memory_bytes: Some(MEMORY_BYTES),
-            storage: StorageSource::Given {
+            storage: StorageSource::Injected {
                 disk: Arc::new(disk),
                 engine: Arc::new(engine),
                 identity,

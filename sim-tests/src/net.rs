@@ -1,6 +1,6 @@
 //! The network interfaces of nodes and clients, implemented on the simulated network.
 
-use crate::background_faults::{BackgroundFaults, Fate};
+use crate::background_faults::{BackgroundFaults, Delivery};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
@@ -105,9 +105,9 @@ impl FaultyStream {
             let mut one = [0; 1];
             ready!(self.stream.poll_peek(context, &mut ReadBuf::new(&mut one)))?;
             match self.background_faults.segment() {
-                Fate::Arrives => {}
-                Fate::Late(by) => self.late = Some(Box::pin(sleep(by))),
-                Fate::Broken => self.broken = true,
+                Delivery::Arrives => {}
+                Delivery::Late(by) => self.late = Some(Box::pin(sleep(by))),
+                Delivery::Broken => self.broken = true,
             }
         }
         if let Some(late) = &mut self.late {

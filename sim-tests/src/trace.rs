@@ -62,14 +62,14 @@ impl Trace {
             (mem::take(&mut state.text), state.file.is_some())
         };
         text.clear();
-        let mut line = Line { text, content: shows.then(String::new), is_redundant: false, fate: Fate::None };
+        let mut line = Line { text, content: shows.then(String::new), is_redundant: false, fate: Delivery::None };
         event.record(&mut line);
         let Line { text, content, is_redundant, fate } = line;
         let mut state = self.state();
         match fate {
-            Fate::Delivered => state.delivered += 1,
-            Fate::Withheld => state.withheld += 1,
-            Fate::None => {}
+            Delivery::Delivered => state.delivered += 1,
+            Delivery::Withheld => state.withheld += 1,
+            Delivery::None => {}
         }
         if !is_redundant {
             state.take(event.metadata().target(), &text, content);
@@ -165,12 +165,12 @@ struct Line {
     /// Whether the event is redundant: a step of the simulation, or the sending or reading of a message, which is traced on delivery.
     is_redundant: bool,
     /// The fate of a message, if the event reports one.
-    fate: Fate,
+    fate: Delivery,
 }
 
 /// The fate of a message.
 #[derive(Clone, Copy)]
-enum Fate {
+enum Delivery {
     /// It arrived.
     Delivered,
     /// It was lost, or is held back.
@@ -199,9 +199,9 @@ impl Visit for Line {
             let message = &self.text[from + " message=".len()..];
             self.is_redundant = message.starts_with("step ") || ["Send", "Recv", "Peek"].contains(&message);
             self.fate = match message {
-                "Delivered" => Fate::Delivered,
-                "Drop" | "Hold" => Fate::Withheld,
-                _ => Fate::None,
+                "Delivered" => Delivery::Delivered,
+                "Drop" | "Hold" => Delivery::Withheld,
+                _ => Delivery::None,
             };
         }
     }

@@ -164,7 +164,7 @@ fn the_oids_of_another_database_name_nothing() {
 
 #[test]
 #[ignore = "ci"]
-fn privileges_of_missing_roles_pass_to_nobody() {
+fn privileges_of_missing_roles_are_not_inherited() {
     let (source, target, folder) = (single_node(), single_node(), tempfile::tempdir().expect("a folder"));
     let mut sql = connect_to(&source, "user=trandb dbname=trandb");
     run(

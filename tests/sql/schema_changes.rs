@@ -282,7 +282,7 @@ fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
 
 #[test]
 #[ignore = "ci"]
-fn a_migration_waits_for_a_build_of_its_table_and_goes_on_when_that_is_cancelled() {
+fn a_migration_waits_for_a_build_of_its_table_and_continues_when_that_is_cancelled() {
     let (_cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut writer, "BEGIN; UPDATE t SET n = 0");
     let cancel = changer.cancel_token();

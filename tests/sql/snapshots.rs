@@ -83,7 +83,7 @@ fn each_statement_of_a_read_only_transaction_sees_new_commits_at_read_committed(
 
 #[test]
 #[ignore = "ci"]
-fn a_staleness_that_no_snapshot_meets_still_gives_one_snapshot() {
+fn an_unsatisfiable_staleness_still_gives_one_snapshot() {
     let (_cluster, mut reader, mut writer) = start();
     for begin in ["BEGIN READ ONLY; SET trandb.staleness = '1ms'", "BEGIN READ ONLY; SAVEPOINT s"] {
         run(&mut reader, begin);

@@ -18,7 +18,7 @@ mod traits;
 
 pub use catalog_lease::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX, CatalogLease};
 pub use forwarding::{ForwardedStatement, Leader, Origin};
-pub use probes::Probed;
+pub use probes::ProbeTarget;
 pub use request::{LARGE_BYTES, REQUEST_MAX, RETRY_PAUSE, RequestContext};
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,

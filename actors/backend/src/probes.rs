@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 
 /// A node as probes see it.
-pub trait Probed: Send + Sync {
+pub trait ProbeTarget: Send + Sync {
     /// Whether it should receive requests.
     ///
     /// # Errors

@@ -154,7 +154,7 @@ pub fn response(result: KeyResult) -> Result<Response, Error> {
         KeyResult::Write(WriteOutcome::Changed { version, previous, result }) => {
             Ok(Response::Changed { version, previous, result })
         }
-        KeyResult::Write(WriteOutcome::Misfit(misfit)) => Err(misfit.into()),
+        KeyResult::Write(WriteOutcome::Misfit(error)) => Err(error.into()),
         KeyResult::Write(WriteOutcome::ConditionFailed { current }) => Err(condition_failed(current)),
         KeyResult::Write(WriteOutcome::Blocked(blocker)) => Err(blocked(&blocker)),
         KeyResult::Write(WriteOutcome::Moved) => Err(Error::moved()),

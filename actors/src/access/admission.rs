@@ -9,7 +9,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_api::txn::{CommitCondition, LockRequest, Mutation, Range};
 use trandb_backend::{OpReply, RequestContext};
-use trandb_cluster::access::{Need, Rules, UserId};
+use trandb_cluster::access::{Permission, Rules, UserId};
 use trandb_cluster::feed::FeedChange;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::keyspace::SQL_CATALOG;
@@ -281,7 +281,7 @@ impl Admission<'_> {
             return Err(Error::denied("only SQL begins the transaction of a session"));
         }
         let rules = Authorizer::of(self.kv).current_rules()?;
-        let allowed = rules.check(Authorizer::of(self.kv).user(&rules, context), &Need::SignedIn);
+        let allowed = rules.check(Authorizer::of(self.kv).user(&rules, context), &Permission::SignedIn);
         allowed.inspect_err(|error| {
             _ = Auditor::of(self.kv).audit_refusal(context, "transaction", Some(error), String::new)
         })
@@ -361,7 +361,7 @@ impl Admission<'_> {
                 | SqlAccess::Condition(CommitCondition::NoReferences { .. })
         );
         let allowed = rules
-            .check(user, &Need::SignedIn)
+            .check(user, &Permission::SignedIn)
             .and_then(|()| if only_reads { Ok(()) } else { rules.check_writable() });
         allowed.inspect_err(|error| {
             _ = Auditor::of(self.kv).audit_refusal(context, "transaction", Some(error), String::new)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use trandb_backend::{Place, SignInMethod};
 use trandb_cluster::Error;
-use trandb_cluster::access::{Credentials, Hidden, Need, Proof, Rules, SignedIn, UserId};
+use trandb_cluster::access::{Credentials, Hidden, Permission, Proof, Rules, SignedIn, UserId};
 use trandb_runtime::password::scram::Challenge;
 use trandb_runtime::password::{self, scram};
 use trandb_runtime::peer::Token;
@@ -31,7 +31,7 @@ impl Authenticator<'_> {
             return caught_up.map(|()| None);
         }
         let result = match credentials {
-            None => rules.check(None, &Need::SignedIn).map(|()| None),
+            None => rules.check(None, &Permission::SignedIn).map(|()| None),
             Some(Credentials::Token(Hidden(token))) => self.check_token(&rules, token).await.map(Some),
             Some(Credentials::Password { user, password: Hidden(text) }) => {
                 // Some protocols support only passwords, so a user's token is accepted in place of the password.

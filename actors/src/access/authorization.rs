@@ -4,7 +4,7 @@ use super::{AuditInfo, Auditor, Authorizer};
 use std::sync::Arc;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::{
-    AccessRequest, Login, Need, Proof, Right, Rules, SignedIn, UserId, is_sql_keyspace,
+    AccessRequest, Login, Permission, Proof, Right, Rules, SignedIn, UserId, is_sql_keyspace,
 };
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG};
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
@@ -44,16 +44,16 @@ impl Authorizer<'_> {
         };
         // The first SQL session creates the catalog's keyspace, also on a standby.
         if request.is_write() && !matches!(request, KeyspaceRequest::Make(new) if new.name == SQL_CATALOG) {
-            self.allow(context, &Need::SignedIn)?;
+            self.allow(context, &Permission::SignedIn)?;
             self.kv.rules().check_writable()?;
         }
         let need = match request {
-            _ if is_for_sql && self.kv.principal.is_sql() => return self.allow(context, &Need::SignedIn),
-            KeyspaceRequest::List => Need::SignedIn,
-            KeyspaceRequest::Make(_) => Need::Cluster,
+            _ if is_for_sql && self.kv.principal.is_sql() => return self.allow(context, &Permission::SignedIn),
+            KeyspaceRequest::List => Permission::SignedIn,
+            KeyspaceRequest::Make(_) => Permission::Cluster,
             // Only cluster operators may learn that a keyspace does not exist.
             KeyspaceRequest::Alter { name, .. } | KeyspaceRequest::Drop { name } => {
-                self.kv.keyspace(Some(name)).map_or(Need::Cluster, Need::Keyspace)
+                self.kv.keyspace(Some(name)).map_or(Permission::Cluster, Permission::Keyspace)
             }
         };
         self.allow(context, &need)?;
@@ -97,14 +97,14 @@ impl Authorizer<'_> {
         );
         let knows_password = matches!(context.user, Some(SignedIn { proof: Proof::Password(_), .. }));
         let is_authorized = self.kv.principal.is_sql() && (knows_password || !is_own_password);
-        rules.check(user, if is_authorized { &Need::SignedIn } else { &Need::Users })
+        rules.check(user, if is_authorized { &Permission::SignedIn } else { &Permission::Users })
     }
 
     /// Checks that the caller has a privilege.
     ///
     /// # Errors
     /// `unauthenticated` without a valid user, `denied` if the user lacks the privilege.
-    pub(crate) fn allow(self, context: &RequestContext, need: &Need<'_>) -> Result<(), Error> {
+    pub(crate) fn allow(self, context: &RequestContext, need: &Permission<'_>) -> Result<(), Error> {
         let rules = self.current_rules()?;
         rules.check(self.user(&rules, context), need)
     }
@@ -113,7 +113,7 @@ impl Authorizer<'_> {
     pub(crate) fn run_audited<T>(
         self,
         context: &RequestContext,
-        need: &Need<'_>,
+        need: &Permission<'_>,
         entry: AuditInfo,
         run: impl Future<Output = Result<T, Error>>,
     ) -> impl Future<Output = Result<T, Error>> {
@@ -123,7 +123,7 @@ impl Authorizer<'_> {
     /// Authorizes an operation on a key.
     pub(super) fn allow_op(self, rules: &Rules, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
         if self.kv.principal.is_sql() {
-            rules.check(user, &Need::SignedIn)
+            rules.check(user, &Permission::SignedIn)
         } else {
             rules.check_op(user, op)
         }?;
@@ -138,7 +138,7 @@ impl Authorizer<'_> {
         user: Option<UserId>,
         scan: &ScanRequest,
     ) -> Result<(), Error> {
-        rules.check(user, &Need::SignedIn)?;
+        rules.check(user, &Permission::SignedIn)?;
         if self.kv.principal.is_sql() {
             return Ok(());
         }
@@ -153,7 +153,7 @@ impl Authorizer<'_> {
         keyspace: KeyspaceId,
         prefix: &[u8],
     ) -> Result<(), Error> {
-        rules.check(user, &Need::Range(keyspace, prefix))?;
+        rules.check(user, &Permission::Range(keyspace, prefix))?;
         self.protect_rows(rules, user, keyspace)
     }
 
@@ -161,7 +161,7 @@ impl Authorizer<'_> {
     fn protect_rows(self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId) -> Result<(), Error> {
         let is_raw_sql = !self.kv.principal.is_sql() && rules.protect_sql(keyspace).is_err();
         if is_raw_sql
-            && rules.check(user, &Need::Administrator).is_err()
+            && rules.check(user, &Permission::Administrator).is_err()
             && self.context.sql.has_hidden_values(&self.kv.keyspace_name(keyspace), rules)
         {
             return Err(Error::denied(
@@ -178,7 +178,7 @@ impl Authorizer<'_> {
         user: Option<UserId>,
         request: &TxnRequest,
     ) -> Result<(), Error> {
-        rules.check(user, &Need::SignedIn)?;
+        rules.check(user, &Permission::SignedIn)?;
         // The commit checks again, for transactions that wrote before the cluster became read-only.
         if let TxnRequest::Op { op, .. } = request
             && writes_or_locks(op)
@@ -205,7 +205,7 @@ impl Authorizer<'_> {
         let check = |key: &TxnKey, rights: &[Right]| {
             let keyspace = self.kv.keyspace(key.keyspace.as_deref())?;
             let key = EncodedKey::new(keyspace, &Key::of(keyspace, key.key.clone())?);
-            rules.check(user, &Need::Key(rights, &key))?;
+            rules.check(user, &Permission::Key(rights, &key))?;
             self.protect_rows(rules, user, keyspace)
         };
         let write =
@@ -235,7 +235,7 @@ impl Authorizer<'_> {
             TxnOp::Checked(op) => self.allow_txn_op(rules, user, op),
             TxnOp::Close(name) => {
                 let keyspace = self.kv.keyspace(Some(name))?;
-                rules.check(user, &Need::Keyspace(keyspace))?;
+                rules.check(user, &Permission::Keyspace(keyspace))?;
                 rules.protect_sql(keyspace)
             }
             TxnOp::Statement => Ok(()),

@@ -170,7 +170,7 @@ async fn one_of_three(at: usize, peers: &[String], meter: Arc<FakeMeter>) -> Run
         config.raft.election_max_ms = 1500;
         config.peer.heartbeats_missed = 10;
     });
-    if let StorageSource::Given { identity, .. } = &mut options.storage {
+    if let StorageSource::Injected { identity, .. } = &mut options.storage {
         let instance = InstanceId(7 + at as u64);
         *identity = Arc::new(Mutex::new(Identity::fresh(instance)));
     }

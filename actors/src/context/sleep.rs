@@ -25,7 +25,7 @@ impl NodeContext {
             } else if let Some(input_queue) =
                 self.replicas.get(partition).and_then(|replica| replica.input_queue())
             {
-                self.replicas.turns.give(&input_queue, Input::Peer(node, GroupMessage::wake()));
+                self.replicas.turns.enqueue(&input_queue, Input::Peer(node, GroupMessage::wake()));
             }
         }
     }

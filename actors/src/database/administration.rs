@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use trandb_backend::{Administration, RequestContext};
-use trandb_cluster::access::Need;
+use trandb_cluster::access::Permission;
 use trandb_cluster::colocation::TableHome;
 use trandb_cluster::cursor::Cursor;
 use trandb_cluster::extension::Extension;
@@ -24,7 +24,7 @@ impl Administration for Database {
         Box::pin(async move {
             let entry = AuditInfo::new("verify", String::new(), false);
             let run = ClusterAdmin::of(&kv).verify(&context);
-            Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
+            Authorizer::of(&kv).run_audited(&context, &Permission::Cluster, entry, run).await
         })
     }
 
@@ -33,7 +33,7 @@ impl Administration for Database {
         Box::pin(async move {
             let entry = AuditInfo::new("checkpoint", String::new(), true);
             let run = ClusterAdmin::of(&kv).checkpoint(&context);
-            Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
+            Authorizer::of(&kv).run_audited(&context, &Permission::Cluster, entry, run).await
         })
     }
 
@@ -46,7 +46,7 @@ impl Administration for Database {
         Box::pin(async move {
             let entry = AuditInfo::new("invitations", describe_invitations(&request), request.is_write());
             let run = ClusterAdmin::of(&kv).invitations(request, &context);
-            Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
+            Authorizer::of(&kv).run_audited(&context, &Permission::Cluster, entry, run).await
         })
     }
 
@@ -85,7 +85,7 @@ impl Administration for Database {
         Box::pin(async move {
             let entry = AuditInfo::new("remove node", node.to_string(), true);
             let run = ClusterAdmin::of(&kv).remove_node(node, &context);
-            Authorizer::of(&kv).run_audited(&context, &Need::Cluster, entry, run).await
+            Authorizer::of(&kv).run_audited(&context, &Permission::Cluster, entry, run).await
         })
     }
 
@@ -97,7 +97,7 @@ impl Administration for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             let is_write = request == UpgradeRequest::Finalize;
-            let need = if is_write { Need::Cluster } else { Need::SignedIn };
+            let need = if is_write { Permission::Cluster } else { Permission::SignedIn };
             let entry = AuditInfo::new("upgrade", format!("{request:?}"), is_write);
             let run = ClusterAdmin::of(&kv).upgrade(request, &context);
             Authorizer::of(&kv).run_audited(&context, &need, entry, run).await
@@ -137,7 +137,7 @@ impl Administration for Database {
                     encode(&Box::pin(Admission::of(&database.kv).scan_allowed(scan, &context)).await?)
                 }
                 Extension::StaleSnapshot(staleness_ms) => {
-                    Authorizer::of(&database.kv).allow(&context, &Need::SignedIn)?;
+                    Authorizer::of(&database.kv).allow(&context, &Permission::SignedIn)?;
                     encode(&database.kv.request_stale_snapshot(Duration::from_millis(staleness_ms)))
                 }
                 Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),

@@ -9,14 +9,14 @@ use tokio::time::Instant;
 use trandb_backend::{Authorization, RequestContext};
 use trandb_cluster::Error;
 use trandb_cluster::access::{
-    AccessRequest, AccessResponse, AclChange, Login, Need, Rules, SignedIn, UserId,
+    AccessRequest, AccessResponse, AclChange, Login, Permission, Rules, SignedIn, UserId,
 };
 
 impl Authorization for Database {
     fn authorize_monitoring(&self, user: Option<SignedIn>) -> Result<(), Error> {
         let (rules, context) =
             (self.kv.rules(), RequestContext { user, ..RequestContext::until(Instant::now()) });
-        rules.check(Authorizer::of(&self.kv).user(&rules, &context), &Need::SignedIn)
+        rules.check(Authorizer::of(&self.kv).user(&rules, &context), &Permission::SignedIn)
     }
 
     fn access(
@@ -43,7 +43,7 @@ impl Authorization for Database {
         Box::pin(async move {
             let entry = AuditInfo::new("users", describe_login(&name, login), true);
             let run = UserAdmin::of(&kv).set_login(name, login, &context);
-            Authorizer::of(&kv).run_audited(&context, &Need::SignedIn, entry, run).await
+            Authorizer::of(&kv).run_audited(&context, &Permission::SignedIn, entry, run).await
         })
     }
 
@@ -57,7 +57,7 @@ impl Authorization for Database {
         Box::pin(async move {
             let entry = AuditInfo::new("users", format!("rename {name} to {to}"), true);
             let run = UserAdmin::of(&kv).rename_role(name, to, &context);
-            Authorizer::of(&kv).run_audited(&context, &Need::SignedIn, entry, run).await
+            Authorizer::of(&kv).run_audited(&context, &Permission::SignedIn, entry, run).await
         })
     }
 
@@ -87,7 +87,7 @@ impl Authorization for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             let entry = AuditInfo::new("users", describe_acls(&changes), true);
-            let need = if kv.principal.is_sql() { Need::SignedIn } else { Need::Users };
+            let need = if kv.principal.is_sql() { Permission::SignedIn } else { Permission::Users };
             let run = UserAdmin::of(&kv).change_acls(changes, &context);
             Authorizer::of(&kv).run_audited(&context, &need, entry, run).await
         })

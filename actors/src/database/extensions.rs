@@ -6,7 +6,7 @@ use crate::admin::{JobAdmin, PlacementAdmin};
 use crate::replication::{Replication, hold_name};
 use trandb_backend::{Administration, RequestContext};
 use trandb_cluster::Error;
-use trandb_cluster::access::Need;
+use trandb_cluster::access::Permission;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::jobs::{JobRequest, JobResponse};
@@ -39,7 +39,7 @@ impl Database {
         let action = if matches!(request, LayoutRequest::Set(..)) { "settings" } else { "placement" };
         let entry = AuditInfo::new(action, describe_layout(&request), request != LayoutRequest::Report);
         let run = PlacementAdmin::of(&self.kv).layout(request, context);
-        Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
+        Authorizer::of(&self.kv).run_audited(context, &Permission::Cluster, entry, run).await
     }
 
     pub(super) async fn databases_allowed(
@@ -52,7 +52,7 @@ impl Database {
             DatabaseRequest::Gather(name) => AuditInfo::new("placement", format!("gather {name:.64}"), true),
         };
         let run = PlacementAdmin::of(&self.kv).databases(request, context);
-        Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
+        Authorizer::of(&self.kv).run_audited(context, &Permission::Cluster, entry, run).await
     }
 
     pub(super) async fn policies_allowed(
@@ -67,7 +67,7 @@ impl Database {
         };
         let entry = AuditInfo::new("placement", on, request != PolicyRequest::List);
         let run = PlacementAdmin::of(&self.kv).policies(request, context);
-        Authorizer::of(&self.kv).run_audited(context, &Need::Cluster, entry, run).await
+        Authorizer::of(&self.kv).run_audited(context, &Permission::Cluster, entry, run).await
     }
 
     pub(super) async fn job_allowed(
@@ -99,7 +99,7 @@ impl Database {
         };
         let entry = AuditInfo::new("jobs", on, is_write);
         let run = JobAdmin::of(&self.kv).job(request, context);
-        Authorizer::of(&self.kv).run_audited(context, &Need::Administrator, entry, run).await
+        Authorizer::of(&self.kv).run_audited(context, &Permission::Administrator, entry, run).await
     }
 
     pub(super) async fn replication_allowed(
@@ -115,7 +115,7 @@ impl Database {
         let is_write = standby.is_some();
         let entry = AuditInfo::new("replicate", standby.unwrap_or_default(), is_write);
         let run = Replication::of(&self.kv).replication(request, context);
-        Authorizer::of(&self.kv).run_audited(context, &Need::Administrator, entry, run).await
+        Authorizer::of(&self.kv).run_audited(context, &Permission::Administrator, entry, run).await
     }
 
     /// The rights are those of the request that produced the response, and only its user gets the later parts.

@@ -6,7 +6,7 @@ use super::Database;
 use crate::access::{Admission, Authorizer};
 use crate::kv::Ingestion;
 use trandb_backend::{RequestContext, rules};
-use trandb_cluster::access::Need;
+use trandb_cluster::access::Permission;
 use trandb_cluster::command::Condition;
 use trandb_cluster::extension::Import;
 use trandb_cluster::ingest::BatchBuilder;
@@ -17,13 +17,13 @@ use trandb_cluster::{Error, Timestamp};
 impl Database {
     /// A fresh timestamp.
     pub(super) async fn import_clock(&self, context: &RequestContext) -> Result<Timestamp, Error> {
-        Authorizer::of(&self.kv).allow(context, &Need::SignedIn)?;
+        Authorizer::of(&self.kv).allow(context, &Permission::SignedIn)?;
         self.kv.timestamp(context).await
     }
 
     /// Returns the number of existing values that were kept.
     pub(super) async fn import(&self, import: Import, context: &RequestContext) -> Result<u32, Error> {
-        Authorizer::of(&self.kv).allow(context, &Need::SignedIn)?;
+        Authorizer::of(&self.kv).allow(context, &Permission::SignedIn)?;
         let Import { keyspace, puts, keeps_existing, before } = import;
         if puts.len() > TXN_OPS_MAX {
             return Err(Error::too_large(format!("the batch has more than {TXN_OPS_MAX} operations")));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
-use trandb_cluster::access::Need;
+use trandb_cluster::access::Permission;
 use trandb_cluster::wire::{decode, encode};
 use trandb_cluster::{Error, NodeId};
 use trandb_runtime::monitoring::{HotPartitions, MonitoringRequest};
@@ -68,13 +68,13 @@ impl Database {
         let decoded: NodeRequest = decode(&request)?;
         let names_keys = decoded == NodeRequest::Monitoring(MonitoringRequest::HotPartitions);
         let (action, need, is_audited) = match decoded {
-            NodeRequest::Reload => ("reload configuration", Need::Cluster, true),
-            NodeRequest::Logs(_) => ("read logs", Need::Cluster, false),
-            NodeRequest::Profile { .. } => ("profile", Need::Cluster, true),
+            NodeRequest::Reload => ("reload configuration", Permission::Cluster, true),
+            NodeRequest::Logs(_) => ("read logs", Permission::Cluster, false),
+            NodeRequest::Profile { .. } => ("profile", Permission::Cluster, true),
             NodeRequest::Monitoring(request) if request.needs_administrator() => {
-                ("read measurements", Need::Cluster, false)
+                ("read measurements", Permission::Cluster, false)
             }
-            NodeRequest::Monitoring(_) => ("read measurements", Need::SignedIn, false),
+            NodeRequest::Monitoring(_) => ("read measurements", Permission::SignedIn, false),
         };
         let entry = AuditInfo::new(action, node.to_string(), is_audited);
         let run = self.send_to_node(node, request, context);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::broadcast;
 use trandb_backend::{Notifications, RequestContext};
 use trandb_cluster::Error;
-use trandb_cluster::access::Need;
+use trandb_cluster::access::Permission;
 use trandb_cluster::wire::Announcement;
 
 impl Notifications for Database {
@@ -19,7 +19,7 @@ impl Notifications for Database {
     ) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            Authorizer::of(&kv).allow(&context, &Need::SignedIn)?;
+            Authorizer::of(&kv).allow(&context, &Permission::SignedIn)?;
             sql_peers::announce(&kv.context, &announcements, &context).await;
             Ok(())
         })

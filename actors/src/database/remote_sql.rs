@@ -7,7 +7,7 @@ use crate::txn::Forwarder;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_backend::{Activity, ForwardedStatement, Leader, RemoteSql, RequestContext, SessionRequest};
-use trandb_cluster::access::{Need, SignedIn};
+use trandb_cluster::access::{Permission, SignedIn};
 use trandb_cluster::placement::Spread;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId};
@@ -75,7 +75,7 @@ impl RemoteSql for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             Authorizer::of(&kv)
-                .allow(&context, if kv.principal.is_sql() { &Need::SignedIn } else { &Need::Cluster })?;
+                .allow(&context, if kv.principal.is_sql() { &Permission::SignedIn } else { &Permission::Cluster })?;
             sql_peers::request_sessions(&kv.context, node, request, &context).await
         })
     }

@@ -20,7 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 use trandb_backend::RequestContext;
-use trandb_cluster::access::Need;
+use trandb_cluster::access::Permission;
 use trandb_cluster::feed::{
     FeedChange, FeedPosition, START_OVER, SchemaEvent, WatchPage, WatchRequest, Watched, Window,
 };
@@ -165,7 +165,7 @@ impl ChangeFeeds<'_> {
     }
 
     fn allow_feed(self, request: &WatchRequest, context: &RequestContext) -> Result<(), Error> {
-        Authorizer::of(self.kv).allow(context, &Need::SignedIn)?;
+        Authorizer::of(self.kv).allow(context, &Permission::SignedIn)?;
         if !self.context.system().layout.settings.is_on(FEEDS) {
             return Err(Error::denied(format!("change feeds are turned off by the setting {}", FEEDS.name)));
         }

@@ -13,7 +13,7 @@ mod waiting_caller;
 pub(crate) use control::ControlMessage;
 pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, TxnAction, TxnMessage};
 pub(crate) use oracle::{GrantSink, LocalOracle, OracleMessage, Waiter};
-pub(crate) use partition::{Begun, CheckpointStep, Fetched, LocalPartition, PartitionMessage, Written};
+pub(crate) use partition::{StartedCheckpoint, CheckpointStep, Fetched, LocalPartition, PartitionMessage, Written};
 pub(crate) use root::RootMessage;
 pub(crate) use router::{Lead, RouterMessage};
 pub(crate) use system::{Proposer, SystemMessage};

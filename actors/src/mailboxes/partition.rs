@@ -129,7 +129,7 @@ pub(crate) enum LocalPartition {
 #[derive(Debug)]
 pub(crate) enum CheckpointStep {
     /// Begin, unless there is nothing to write.
-    Begin(ractor::RpcReplyPort<Option<Begun>>),
+    Begin(ractor::RpcReplyPort<Option<StartedCheckpoint>>),
     /// The next entries of a flush; none when all were handed out.
     Entries(u64, Box<Flush>, ractor::RpcReplyPort<(Box<Flush>, Option<BlockBuilder>)>),
     /// The run was committed, or was not.
@@ -138,7 +138,7 @@ pub(crate) enum CheckpointStep {
 
 /// A checkpoint that has begun, with the token for its further steps.
 #[derive(Debug)]
-pub(crate) struct Begun {
+pub(crate) struct StartedCheckpoint {
     pub(crate) run: u64,
     pub(crate) flush: Box<Flush>,
     /// The last entry that it includes.

@@ -15,7 +15,7 @@ pub(crate) enum RouterMessage {
     /// A replica on this node has a new view of its group.
     Seen(PartitionId, Lead),
     /// The gossip from other nodes' heartbeats.
-    Heard(Arc<BTreeMap<NodeId, Bytes>>),
+    PeerGossip(Arc<BTreeMap<NodeId, Bytes>>),
     /// Publishes the groups that this node leads in the next heartbeats.
     Publish,
     /// The timer set for that time, to publish a batch of changes, has expired.

@@ -148,7 +148,7 @@ impl Turns {
     }
 
     /// Queues an input for a partition's next turn.
-    pub(crate) fn give(&self, input_queue: &Arc<InputQueue>, input: Input<WaitingCaller>) {
+    pub(crate) fn enqueue(&self, input_queue: &Arc<InputQueue>, input: Input<WaitingCaller>) {
         if input_queue.take(input) {
             self.want(input_queue);
         }
@@ -304,7 +304,7 @@ mod tests {
         // The next round does not wait for the log.
         turns.want(&first);
         drop(first_turns.recv().await.expect("a turn"));
-        turns.give(&second, Input::Synced(7));
+        turns.enqueue(&second, Input::Synced(7));
         done(Ok(Vec::new()));
         drop(second_turns.recv().await.expect("a turn to hear of it"));
         assert!(matches!(second.begin()[..], [Input::Synced(7)]));

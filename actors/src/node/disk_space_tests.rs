@@ -20,7 +20,7 @@ use trandb_runtime::engine::{Engine, EngineError, MemoryEngine};
 /// Uses I/O threads, as in production: they wait for free space.
 fn options(disk: &SimDisk) -> NodeOptions {
     let mut options = testing::options(disk, |_| ());
-    if let StorageSource::Given { work, .. } = &mut options.storage {
+    if let StorageSource::Injected { work, .. } = &mut options.storage {
         *work = DiskWork::Threads;
     }
     options
@@ -87,10 +87,10 @@ async fn full_disk_rejects_only_writes_and_reports_why() {
 async fn failed_sync_restarts_the_node_from_disk() {
     let disk = SimDisk::new();
     let options = options(&disk);
-    let StorageSource::Given { disk: given_disk, engine, identity, .. } = &options.storage else {
+    let StorageSource::Injected { disk: given_disk, engine, identity, .. } = &options.storage else {
         unreachable!()
     };
-    let storage = || StorageSource::Given {
+    let storage = || StorageSource::Injected {
         disk: given_disk.clone(),
         engine: engine.clone(),
         identity: identity.clone(),
@@ -168,11 +168,11 @@ impl Engine for FullDiskEngine {
 async fn full_disk_during_partition_load_requests_a_restart() {
     let disk = SimDisk::new();
     let engine = Arc::new(FullDiskEngine { engine: MemoryEngine::new(), full: AtomicBool::new(false) });
-    let StorageSource::Given { disk: given_disk, identity, .. } = options(&disk).storage else {
+    let StorageSource::Injected { disk: given_disk, identity, .. } = options(&disk).storage else {
         unreachable!()
     };
     let begin = || {
-        let storage = StorageSource::Given {
+        let storage = StorageSource::Injected {
             disk: given_disk.clone(),
             engine: engine.clone(),
             identity: identity.clone(),

@@ -23,7 +23,7 @@ async fn wait_gone<T: ?Sized>(what: &str, of: &Weak<T>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopped_node_leaks_nothing() {
     let options = testing::options(&SimDisk::new(), |_| ());
-    let StorageSource::Given { engine, .. } = &options.storage else { unreachable!() };
+    let StorageSource::Injected { engine, .. } = &options.storage else { unreachable!() };
     let engine = Arc::downgrade(engine);
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;

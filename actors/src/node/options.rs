@@ -44,7 +44,7 @@ pub enum StorageSource {
     /// In the configured directory, or in this process's memory for an ephemeral node.
     Configured,
     /// On a given disk and engine.
-    Given {
+    Injected {
         /// The disk. The log is in its directory `wal`.
         disk: Arc<dyn Disk>,
         /// Checkpoints.

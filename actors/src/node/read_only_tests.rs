@@ -15,12 +15,12 @@ async fn read_only_disk_rejects_only_writes_and_reports_why() {
     for (calls, is_lost) in [(0, false), (1, true)] {
         let disk = SimDisk::new();
         let options = testing::options(&disk, |_| ());
-        let StorageSource::Given { disk: given_disk, engine, identity, .. } = options.storage else {
+        let StorageSource::Injected { disk: given_disk, engine, identity, .. } = options.storage else {
             unreachable!()
         };
         let begin = || {
             let (disk, engine, identity) = (given_disk.clone(), engine.clone(), identity.clone());
-            let storage = StorageSource::Given { disk, engine, identity, work: DiskWork::Threads };
+            let storage = StorageSource::Injected { disk, engine, identity, work: DiskWork::Threads };
             testing::start(NodeOptions { storage, ..testing::options(&SimDisk::new(), |_| ()) })
         };
         let node = begin().await.unwrap_or_else(|error| panic!("{error}"));

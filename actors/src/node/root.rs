@@ -370,7 +370,7 @@ async fn watch_gossip(context: Arc<NodeContext>) {
         let news = Arc::new(peer_gossip.borrow_and_update().clone());
         // The router reads the gossip of all peers each time, so a large cluster collects changes for longer.
         let pause = Duration::from_millis(news.len() as u64 / 8 * 16);
-        context.actors.notify_router(RouterMessage::Heard(news));
+        context.actors.notify_router(RouterMessage::PeerGossip(news));
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }

@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use trandb_backend::{Probed, Startup};
+use trandb_backend::{ProbeTarget, Startup};
 use trandb_cluster::health::names;
 use trandb_cluster::{NodeId, PartitionId};
 
@@ -51,7 +51,7 @@ impl NodeStatus {
     }
 }
 
-impl Probed for NodeStatus {
+impl ProbeTarget for NodeStatus {
     fn ready(&self) -> Result<(), String> {
         let Phase { startup, context, is_serving } = self.phase().clone();
         if !is_serving {

@@ -102,7 +102,7 @@ impl Storage {
                     Media { disk: Arc::new(RealDisk), wal, engine, cold, cipher, work: DiskWork::Threads },
                 )
             }
-            StorageSource::Given { disk, engine, identity, work } => {
+            StorageSource::Injected { disk, engine, identity, work } => {
                 (IdentityStore::Memory(identity), plain(disk, engine, work))
             }
         };

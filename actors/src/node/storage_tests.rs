@@ -23,7 +23,7 @@ fn purged_log(group: PartitionId) -> SimDisk {
 
 async fn open(disk: &SimDisk, engine: &MemoryEngine) -> Result<Storage, StartError> {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
-    let storage_source = StorageSource::Given {
+    let storage_source = StorageSource::Injected {
         disk: Arc::new(disk.clone()),
         engine: Arc::new(engine.clone()),
         identity,
@@ -112,7 +112,7 @@ async fn expected_system_state_needs_no_checkpoint() {
 async fn longest_lease_is_recorded_until_it_expires() {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
     let start = async || {
-        let storage_source = StorageSource::Given {
+        let storage_source = StorageSource::Injected {
             disk: Arc::new(SimDisk::new()),
             engine: Arc::new(MemoryEngine::new()),
             identity: identity.clone(),

@@ -287,7 +287,7 @@ impl Partition {
     fn raise_own(&self, fault: Fault) {
         let text = format!("{}: the replica on {} has diverged: {fault}", self.id, self.context.node);
         self.context.stats.alarms.raise(self.id, About::Own, text);
-        self.context.stats.gauges.wrong(self.id, true);
+        self.context.stats.gauges.set_divergent(self.id, true);
     }
 
     /// Records that the state was replaced by a correct and durable one.
@@ -299,7 +299,7 @@ impl Partition {
         });
         self.audit.rebuild.done = Some((Instant::now(), applied));
         self.context.stats.alarms.end(self.id, About::Own);
-        self.context.stats.gauges.wrong(self.id, false);
+        self.context.stats.gauges.set_divergent(self.id, false);
         self.context.stats.gauges.rebuilt(self.id);
         tracing::info!(partition = %self.id, %from, applied, "replica rebuilt");
     }
@@ -328,5 +328,5 @@ pub(crate) async fn reports_divergence(context: &NodeContext, id: PartitionId, n
 /// Clears the alarms of a previous actor after the state has been reloaded.
 pub(super) fn loaded(stats: &NodeStats, id: PartitionId) {
     stats.alarms.end_all(id, |_| true);
-    stats.gauges.wrong(id, false);
+    stats.gauges.set_divergent(id, false);
 }

@@ -106,7 +106,7 @@ impl Partition {
                             .actor()
                             .cast(PartitionMessage::Local(LocalPartition::PassedTombstones(page.tombstones)));
                     }
-                    turns.give(&input_queue, Input::Loaded(number, result));
+                    turns.enqueue(&input_queue, Input::Loaded(number, result));
                 }
             });
         }
@@ -136,7 +136,7 @@ impl Partition {
                 Err(error) => Err(Error::unavailable(error.to_string())),
             };
             context.jobs.bulk_reads.pause_after_page(began).await;
-            context.replicas.turns.give(&input_queue, Input::Loaded(number, result));
+            context.replicas.turns.enqueue(&input_queue, Input::Loaded(number, result));
         });
     }
 

@@ -6,7 +6,7 @@ use super::ReplicaState;
 use super::manifest;
 use super::slot::{make_valid, next_generation, slot};
 use crate::context::{Checkpointed, LocalReplicas, NodeContext, NodeDisk};
-use crate::mailboxes::{Begun, CheckpointStep, LocalPartition, PartitionMessage};
+use crate::mailboxes::{StartedCheckpoint, CheckpointStep, LocalPartition, PartitionMessage};
 use bytes::Bytes;
 use ractor::ActorRef;
 use std::io;
@@ -78,7 +78,7 @@ impl Schedule {
     }
 
     /// Abandons any running checkpoint, because the state was replaced by a durable one.
-    pub(super) fn overtaken(&mut self) {
+    pub(super) fn abandon(&mut self) {
         *self = Self { run: self.run + 1, ..Self::new(Instant::now()) };
     }
 
@@ -192,7 +192,7 @@ impl Partition {
         self.context.stats.gauges.checkpoint_stepped(began.elapsed());
     }
 
-    fn begin_checkpoint(&mut self) -> Option<Begun> {
+    fn begin_checkpoint(&mut self) -> Option<StartedCheckpoint> {
         // A snapshot was installed while this one waited for its turn.
         if !self.checkpoint.running {
             return None;
@@ -206,7 +206,7 @@ impl Partition {
         self.checkpoint.writing = at.id.index;
         self.checkpoint.run += 1;
         self.state(PartitionState::allow_expiry_index);
-        Some(Begun { run: self.checkpoint.run, flush: Box::new(self.state(PartitionState::begin_flush)), at })
+        Some(StartedCheckpoint { run: self.checkpoint.run, flush: Box::new(self.state(PartitionState::begin_flush)), at })
     }
 
     fn end_checkpoint(&mut self, committed: bool) {
@@ -350,7 +350,7 @@ async fn flush_and_commit(
     id: PartitionId,
     actor: &ActorRef<PartitionMessage>,
     replica: &ReplicaState,
-    Begun { run, mut flush, at }: Begun,
+    StartedCheckpoint { run, mut flush, at }: StartedCheckpoint,
 ) -> io::Result<()> {
     flush = context
         .disk

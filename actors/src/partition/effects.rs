@@ -28,7 +28,7 @@ impl TimestampRequest {
     fn complete(&mut self, first: Result<Timestamp, Error>) {
         // A partition that died meanwhile has dropped the batch with its callers.
         if let Some((turns, input_queue, batch)) = self.0.take() {
-            turns.give(&input_queue, Input::Stamped(batch, first));
+            turns.enqueue(&input_queue, Input::Stamped(batch, first));
         }
     }
 }
@@ -186,7 +186,7 @@ impl Partition {
                     for (to, promise) in promises {
                         context.post(to, id, &promise);
                     }
-                    context.replicas.turns.give(&input_queue, Input::Synced(number));
+                    context.replicas.turns.enqueue(&input_queue, Input::Synced(number));
                 }
                 // The failure stops the node, and callers must not wait until then.
                 Err(_) => input_queue.end(),
@@ -242,7 +242,7 @@ impl Partition {
         let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
             if let Some((locks, spans)) = context.resolver.gather_locks(context.clone(), id, term).await {
-                context.replicas.turns.give(&input_queue, Input::LocksGathered { term, locks, spans });
+                context.replicas.turns.enqueue(&input_queue, Input::LocksGathered { term, locks, spans });
             }
         });
     }
@@ -251,7 +251,7 @@ impl Partition {
         let (context, input_queue, id) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
             let checked = context.resolver.check_locks(context.clone(), id, check).await;
-            context.replicas.turns.give(&input_queue, Input::LocksChecked(checked));
+            context.replicas.turns.enqueue(&input_queue, Input::LocksChecked(checked));
         });
     }
 
@@ -266,7 +266,7 @@ impl Partition {
             }
             // If the partition has died, it has dropped its waiting callers, which retry.
             let Push { by, number } = push;
-            context.replicas.turns.give(&input_queue, Input::Pushed { txn: by.txn, number, answer });
+            context.replicas.turns.enqueue(&input_queue, Input::Pushed { txn: by.txn, number, answer });
         });
     }
 
@@ -275,7 +275,7 @@ impl Partition {
         let (context, input_queue, anchor) = (self.context.clone(), self.input_queue.clone(), self.id);
         tokio::spawn(async move {
             context.resolver.finish(context.clone(), txn, anchor, participants, at).await;
-            context.replicas.turns.give(&input_queue, Input::Finished(txn));
+            context.replicas.turns.enqueue(&input_queue, Input::Finished(txn));
         });
     }
 

@@ -146,7 +146,7 @@ impl Partition {
         let runs =
             runs.map(|(header, manifest, runs)| Checkpointed { header, at: at.clone(), manifest, runs });
         self.replica.set_checkpointed_runs(runs.map(Arc::new));
-        self.checkpoint.overtaken();
+        self.checkpoint.abandon();
         self.transfers.forget();
         let was_suspect = !self.is_sound();
         let (restarts_log, applied, members) = self.core(|core| {

@@ -122,7 +122,7 @@ pub(crate) fn deliver(
         }
         for_actor => return input_queue.actor().cast(for_actor).is_ok(),
     };
-    context.replicas.turns.give(&input_queue, input);
+    context.replicas.turns.enqueue(&input_queue, input);
     true
 }
 

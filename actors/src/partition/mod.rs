@@ -291,7 +291,7 @@ impl Partition {
 
     /// Queues an input for the next turn.
     fn take(&mut self, input: Input<WaitingCaller>) {
-        self.context.replicas.turns.give(&self.input_queue, input);
+        self.context.replicas.turns.enqueue(&self.input_queue, input);
     }
 
     /// Schedules this partition for the node's next round.

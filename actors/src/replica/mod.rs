@@ -174,7 +174,7 @@ pub(crate) fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: Nod
             let _ = actor.cast(SystemMessage::Peer(from, message));
         }
     } else if let Some(input_queue) = context.replicas.get(group).and_then(|replica| replica.input_queue()) {
-        context.replicas.turns.give(&input_queue, Input::Peer(from, message));
+        context.replicas.turns.enqueue(&input_queue, Input::Peer(from, message));
     }
 }
 
@@ -189,7 +189,7 @@ impl Replicas {
         }
         // A replica that has died is being restarted, and will detect a missing leader itself.
         for input_queue in self.running.values().filter_map(|(replica, _)| replica.input_queue()) {
-            self.context.replicas.turns.give(&input_queue, partition());
+            self.context.replicas.turns.enqueue(&input_queue, partition());
         }
     }
 

@@ -220,7 +220,7 @@ fn skip_validation(plan: &mut Plan) {
 }
 
 /// The failure for a coordinator that has died and sends no further messages.
-fn dead() -> Failed {
+fn coordinator_died() -> Failed {
     Failed::unknown(Error::unknown("its coordinator died"))
 }
 
@@ -278,7 +278,7 @@ impl Run {
             if let Some(result) = response {
                 let is_certain = !matches!(result, Err(Failure::Unknown(_)));
                 if has_phases && is_certain && self.dies_after_decision(&calls).await {
-                    return Err(dead());
+                    return Err(coordinator_died());
                 }
                 calls.into_iter().for_each(|call| self.send(call));
                 let result = result.map_err(|failure| match unread {
@@ -298,7 +298,7 @@ impl Run {
             let was_preparing = self.phase.is_some_and(|(phase, _)| phase == Phase::Preparing);
             let has_prepared = was_preparing && self.commit.phase() != Phase::Preparing;
             if dies_preparing || has_prepared && dies(node, "prepared") {
-                return Err(dead());
+                return Err(coordinator_died());
             }
         }
     }

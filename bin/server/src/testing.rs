@@ -31,7 +31,7 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
     let identity = Identity::fresh(InstanceId(5));
     NodeOptions {
         meter: Arc::new(NoMeter),
-        storage: StorageSource::Given {
+        storage: StorageSource::Injected {
             disk: Arc::new(disk.clone()),
             engine: Arc::new(MemoryEngine::new()),
             identity: Arc::new(Mutex::new(identity)),

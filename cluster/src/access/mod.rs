@@ -6,6 +6,6 @@ mod meter;
 mod rules;
 
 pub use meter::Meter;
-pub use rules::{KeyspaceRules, Need, Rules, is_sql_keyspace};
+pub use rules::{KeyspaceRules, Permission, Rules, is_sql_keyspace};
 pub use trandb_protocol::access::*;
 pub use trandb_protocol::limits::Rate;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// The permission that a request requires. Every new kind of request must declare one.
 #[derive(Debug, Clone, Copy)]
-pub enum Need<'a> {
+pub enum Permission<'a> {
     /// Any authenticated user.
     SignedIn,
     /// Rights on a key.
@@ -280,17 +280,17 @@ impl Rules {
     ///
     /// # Errors
     /// `unauthenticated` if there is no user or it was dropped; `denied` if it lacks the permission.
-    pub fn check(&self, user: Option<UserId>, need: &Need<'_>) -> Result<(), Error> {
+    pub fn check(&self, user: Option<UserId>, need: &Permission<'_>) -> Result<(), Error> {
         self.check_rights(user, need)?;
         match need {
-            Need::Key(rights, key) if rights.iter().any(|right| *right != Right::Read) => {
+            Permission::Key(rights, key) if rights.iter().any(|right| *right != Right::Read) => {
                 self.protect_sql(key.keyspace())
             }
             _ => Ok(()),
         }
     }
 
-    fn check_rights(&self, user: Option<UserId>, need: &Need<'_>) -> Result<(), Error> {
+    fn check_rights(&self, user: Option<UserId>, need: &Permission<'_>) -> Result<(), Error> {
         if self.are_open() {
             return Ok(());
         }
@@ -307,20 +307,20 @@ impl Rules {
             }
         };
         let result = match need {
-            Need::SignedIn => Ok(()),
-            Need::Key(rights, key) => {
+            Permission::SignedIn => Ok(()),
+            Permission::Key(rights, key) => {
                 rights.iter().try_for_each(|&right| has(right, Some(key.keyspace()), &key.user_key()))
             }
-            Need::Range(keyspace, prefix) => has(Right::Scan, Some(*keyspace), prefix),
-            Need::Keyspace(keyspace) => has(Right::Admin, Some(*keyspace), b""),
-            Need::Cluster => has(Right::Admin, None, b""),
-            Need::Users => has(Right::Users, None, b""),
-            Need::Administrator => Right::ALL.into_iter().try_for_each(|right| has(right, None, b"")),
+            Permission::Range(keyspace, prefix) => has(Right::Scan, Some(*keyspace), prefix),
+            Permission::Keyspace(keyspace) => has(Right::Admin, Some(*keyspace), b""),
+            Permission::Cluster => has(Right::Admin, None, b""),
+            Permission::Users => has(Right::Users, None, b""),
+            Permission::Administrator => Right::ALL.into_iter().try_for_each(|right| has(right, None, b"")),
         };
         result.map_err(|right| {
             let on = match need {
-                Need::Key(..) | Need::Range(..) => "on these keys",
-                Need::Keyspace(_) => "on the keyspace",
+                Permission::Key(..) | Permission::Range(..) => "on these keys",
+                Permission::Keyspace(_) => "on the keyspace",
                 _ => "on the cluster",
             };
             Error::denied(format!("permission denied: the {right} right is required {on}"))
@@ -336,7 +336,7 @@ impl Rules {
             KeyOp::Get { .. } | KeyOp::Exists { .. } => &[Right::Read][..],
             KeyOp::Write(write) => rights_for(write),
         };
-        self.check(user, &Need::Key(rights, op.key()))
+        self.check(user, &Permission::Key(rights, op.key()))
     }
 }
 
@@ -399,18 +399,18 @@ mod tests {
         let beside = EncodedKey::from_parts(OTHER, b"shop");
         // By reader, writer, operator, admin, seller, and a user without rights.
         for (need, expected) in [
-            (Need::SignedIn, [true; 6]),
-            (Need::Key(&[Right::Read], &in_shop), [true, true, false, true, true, false]),
-            (Need::Key(&[Right::Read], &beside), [true, true, false, true, false, false]),
-            (Need::Key(&[Right::Write], &in_shop), [false, true, false, true, false, false]),
-            (Need::Key(&[Right::Delete], &in_shop), [false, true, false, true, false, false]),
-            (Need::Key(&[Right::Read, Right::Write], &in_shop), [false, true, false, true, false, false]),
-            (Need::Range(OTHER, b"shop/a"), [true, true, false, true, true, false]),
-            (Need::Range(OTHER, b"shop"), [true, true, false, true, false, false]),
-            (Need::Range(KeyspaceId::DEFAULT, b"shop/a"), [true, true, false, true, false, false]),
-            (Need::Keyspace(OTHER), [false, false, true, true, false, false]),
-            (Need::Cluster, [false, false, true, true, false, false]),
-            (Need::Users, [false, false, false, true, false, false]),
+            (Permission::SignedIn, [true; 6]),
+            (Permission::Key(&[Right::Read], &in_shop), [true, true, false, true, true, false]),
+            (Permission::Key(&[Right::Read], &beside), [true, true, false, true, false, false]),
+            (Permission::Key(&[Right::Write], &in_shop), [false, true, false, true, false, false]),
+            (Permission::Key(&[Right::Delete], &in_shop), [false, true, false, true, false, false]),
+            (Permission::Key(&[Right::Read, Right::Write], &in_shop), [false, true, false, true, false, false]),
+            (Permission::Range(OTHER, b"shop/a"), [true, true, false, true, true, false]),
+            (Permission::Range(OTHER, b"shop"), [true, true, false, true, false, false]),
+            (Permission::Range(KeyspaceId::DEFAULT, b"shop/a"), [true, true, false, true, false, false]),
+            (Permission::Keyspace(OTHER), [false, false, true, true, false, false]),
+            (Permission::Cluster, [false, false, true, true, false, false]),
+            (Permission::Users, [false, false, false, true, false, false]),
         ] {
             for (id, expected) in (1..).zip(expected) {
                 let result = rules.check(Some(UserId(id)), &need);
@@ -429,7 +429,7 @@ mod tests {
         let (earlier, created) = (rules(), KeyspaceId(9));
         let keyspaces = [("gone".to_owned(), created)].into();
         let later = Rules::new(&earlier.access, &keyspaces, &BTreeMap::new(), &earlier);
-        let may_alter = |rules: &Rules| rules.check(Some(UserId(5)), &Need::Keyspace(created)).is_ok();
+        let may_alter = |rules: &Rules| rules.check(Some(UserId(5)), &Permission::Keyspace(created)).is_ok();
         assert_eq!([&earlier, &later].map(may_alter), [false, true]);
     }
 
@@ -454,7 +454,7 @@ mod tests {
         let rules = rules_of(&access, &keyspaces);
         let may = |right, id| {
             rules
-                .check(Some(UserId(1)), &Need::Key(&[right], &EncodedKey::from_parts(KeyspaceId(id), b"x")))
+                .check(Some(UserId(1)), &Permission::Key(&[right], &EncodedKey::from_parts(KeyspaceId(id), b"x")))
                 .is_ok()
         };
         assert!(!may(Right::Read, 5), "the catalog holds statistics with values");
@@ -463,7 +463,7 @@ mod tests {
         let open = rules_of(&Access::default(), &keyspaces);
         let writable = [1, 2, 3, 4, 5, 6, 7].map(|id| {
             let key = EncodedKey::from_parts(KeyspaceId(id), b"x");
-            open.check(None, &Need::Key(&[Right::Write], &key)).is_ok()
+            open.check(None, &Permission::Key(&[Right::Write], &key)).is_ok()
         });
         assert_eq!(writable, [false, false, false, true, false, true, true], "also without users");
     }

@@ -91,7 +91,7 @@ impl PartitionState {
                     outcome =
                         WriteOutcome::Changed { version: timestamp, previous: current, result: made.result };
                 }
-                Err(misfit) => return WriteOutcome::Misfit(misfit),
+                Err(error) => return WriteOutcome::Misfit(error),
             }
         }
         if value.is_some() || current.is_some() {

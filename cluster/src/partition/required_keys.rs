@@ -31,7 +31,7 @@ const EXPIRY_SEARCH_BYTES: usize = 1 << 20;
 
 /// The part of a key that apply reads.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Need {
+pub(super) enum RequiredData {
     /// Whether it has changed since then.
     Changes(Timestamp),
     /// The same, and its newest version.
@@ -59,24 +59,24 @@ impl Reserved {
     }
 }
 
-pub(super) type Visitor<'a> = &'a mut dyn FnMut(&EncodedKey, Need);
+pub(super) type Visitor<'a> = &'a mut dyn FnMut(&EncodedKey, RequiredData);
 
 fn visit_writes(writes: &[Write], visit: Visitor<'_>) {
     for write in writes {
-        visit(&write.key, if write.change.is_some() { Need::Value } else { Need::Version(Timestamp::MAX) });
+        visit(&write.key, if write.change.is_some() { RequiredData::Value } else { RequiredData::Version(Timestamp::MAX) });
     }
 }
 
 /// The keys that validating `effects` reads.
 fn visit_checked(effects: &Effects, visit: Visitor<'_>) {
     for write in &effects.writes {
-        visit(&write.key, Need::Version(write.since));
+        visit(&write.key, RequiredData::Version(write.since));
     }
     for read in &effects.reads {
         match read.reference {
-            Some(Reference::Forbidden) => visit(&mark_of(&read.key), Need::Changes(read.since)),
-            _ if read.only_exists => visit(&read.key, Need::Version(Timestamp::MAX)),
-            _ => visit(&read.key, Need::Changes(read.since)),
+            Some(Reference::Forbidden) => visit(&mark_of(&read.key), RequiredData::Changes(read.since)),
+            _ if read.only_exists => visit(&read.key, RequiredData::Version(Timestamp::MAX)),
+            _ => visit(&read.key, RequiredData::Changes(read.since)),
         }
     }
 }
@@ -84,10 +84,10 @@ fn visit_checked(effects: &Effects, visit: Visitor<'_>) {
 /// The keys that installing `effects` at `at` reads.
 fn visit_installed(effects: &Effects, at: Timestamp, visit: Visitor<'_>) {
     for write in &effects.writes {
-        visit(&write.key, Need::Version(at));
+        visit(&write.key, RequiredData::Version(at));
     }
     for read in effects.reads.iter().filter(|read| read.reference == Some(Reference::Added)) {
-        visit(&mark_of(&read.key), Need::Changes(at));
+        visit(&mark_of(&read.key), RequiredData::Changes(at));
     }
 }
 
@@ -146,7 +146,7 @@ impl PartitionState {
         let mut missing = Vec::new();
         needs(&mut |key, need| {
             if !self.satisfies(key, need) {
-                let is_stub_enough = !matches!(need, Need::Value);
+                let is_stub_enough = !matches!(need, RequiredData::Value);
                 missing.push(KeyLoad { key: key.clone(), at: Timestamp::MAX, is_stub_enough });
             }
         });
@@ -155,30 +155,30 @@ impl PartitionState {
         missing
     }
 
-    fn satisfies(&self, key: &EncodedKey, need: Need) -> bool {
+    fn satisfies(&self, key: &EncodedKey, need: RequiredData) -> bool {
         let need = match need {
             // A value can expire without a new version.
-            Need::Changes(since) if self.ends.index.covers(key.keyspace()..=key.keyspace()) => {
-                Need::Version(since)
+            RequiredData::Changes(since) if self.ends.index.covers(key.keyspace()..=key.keyspace()) => {
+                RequiredData::Version(since)
             }
             need => need,
         };
         let is_known = match need {
-            Need::Changes(since) => self.keys.floor_max() <= since,
-            Need::Version(since) => self.keys.answers_all(since),
-            Need::Value => false,
+            RequiredData::Changes(since) => self.keys.floor_max() <= since,
+            RequiredData::Version(since) => self.keys.answers_all(since),
+            RequiredData::Value => false,
         };
         if is_known || self.is_dropped(key) {
             return true;
         }
         match (self.keys.find(key.as_bytes()), need) {
-            (Ok(place), Need::Value) => {
+            (Ok(place), RequiredData::Value) => {
                 !self.ends.counted(key.as_bytes(), self.keys.at(place).newest()).is_stub()
             }
             (Ok(_), _) => true,
-            (Err(place), Need::Changes(since)) => self.keys.coverage(place).floor <= since,
-            (Err(place), Need::Version(since)) => self.keys.coverage(place).answers(since),
-            (Err(place), Need::Value) => self.keys.coverage(place).is_complete,
+            (Err(place), RequiredData::Changes(since)) => self.keys.coverage(place).floor <= since,
+            (Err(place), RequiredData::Version(since)) => self.keys.coverage(place).answers(since),
+            (Err(place), RequiredData::Value) => self.keys.coverage(place).is_complete,
         }
     }
 
@@ -193,13 +193,13 @@ impl PartitionState {
         for step in &entry.steps {
             effects_of(step).into_iter().for_each(|effects| visit_checked(effects, visit));
             if let TxnStep::Reshape(_, ReshapeStep::Ingest(versions)) = step {
-                versions.iter().for_each(|version| visit(&version.key, Need::Version(version.timestamp)));
+                versions.iter().for_each(|version| visit(&version.key, RequiredData::Version(version.timestamp)));
             }
             if let TxnStep::Ingest(ingest) = step
                 && let IngestNeed::Keys = self.ingest_need(&ingest.batch)
             {
                 let keys = ingest.batch.puts().map(|put| EncodedKey::copied(put.key));
-                keys.for_each(|key| visit(&key, Need::Version(Timestamp::MAX)));
+                keys.for_each(|key| visit(&key, RequiredData::Version(Timestamp::MAX)));
             }
             let at = match step {
                 TxnStep::Commit { .. } => entry.timestamp,

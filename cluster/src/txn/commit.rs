@@ -224,7 +224,7 @@ impl Commit {
             last,
             has_prepared: !parts.is_empty(),
             parts,
-            ..Self::bare(txn, anchor, others, phase)
+            ..Self::empty(txn, anchor, others, phase)
         })
     }
 
@@ -250,10 +250,10 @@ impl Commit {
 
     /// Resumes a transaction that its anchor has committed and whose coordinator is gone. It only notifies `others`.
     pub fn decided(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, at: Timestamp) -> Self {
-        Self { committed: Some(at), ..Self::bare(txn, anchor, others, Phase::Notifying) }
+        Self { committed: Some(at), ..Self::empty(txn, anchor, others, Phase::Notifying) }
     }
 
-    fn bare(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, phase: Phase) -> Self {
+    fn empty(txn: TxnId, anchor: PartitionId, others: Vec<PartitionId>, phase: Phase) -> Self {
         Self {
             txn,
             anchor,

@@ -133,7 +133,7 @@ impl Runner {
                         let after = previous.map_or(String::new(), |old| format!(" after @{old}"));
                         format!("{result} @{version}{after}\n")
                     }
-                    WriteOutcome::Misfit(misfit) => format!("{}\n", trandb_cluster::Error::from(misfit)),
+                    WriteOutcome::Misfit(error) => format!("{}\n", trandb_cluster::Error::from(error)),
                     WriteOutcome::ConditionFailed { current: None } => "failed, absent\n".to_owned(),
                     WriteOutcome::ConditionFailed { current: Some(current) } => {
                         format!("failed, is @{current}\n")

@@ -155,7 +155,7 @@ pub(super) fn written(result: KeyResult) -> Result<Timestamp, Failure> {
         KeyResult::Write(WriteOutcome::Done { version, .. } | WriteOutcome::Changed { version, .. }) => {
             Ok(version)
         }
-        KeyResult::Write(WriteOutcome::Misfit(misfit)) => Err(Error::from(misfit).into()),
+        KeyResult::Write(WriteOutcome::Misfit(error)) => Err(Error::from(error).into()),
         KeyResult::Write(WriteOutcome::ConditionFailed { current }) => {
             Err(Failure::from(rules::condition_failed(current)).with_current(current))
         }

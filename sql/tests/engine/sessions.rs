@@ -94,7 +94,7 @@ fn dependencies_are_derived_for_records_of_cluster_version_1() {
 }
 
 #[test]
-fn a_temporary_view_says_that_its_table_is_gone() {
+fn a_temporary_view_reports_its_dropped_table() {
     let shared = Arc::new(shared(1 << 20));
     let mut owner = Session::new(shared.clone(), "trandb", 1);
     let mut other = Session::new(shared, "trandb", 2);
@@ -107,7 +107,7 @@ fn a_temporary_view_says_that_its_table_is_gone() {
 }
 
 #[test]
-fn explain_tells_what_was_expected_and_what_happened() {
+fn explain_shows_estimated_and_actual_figures() {
     let mut session = Session::new(Arc::new(shared(64 << 20)), "trandb", 1);
     for text in [
         "CREATE TABLE t (id int PRIMARY KEY, a int)",
@@ -388,7 +388,7 @@ fn fragments_find_what_the_session_would() {
 }
 
 #[test]
-fn all_nodes_begin_anew_with_a_sequence() {
+fn a_restarted_sequence_restarts_on_all_nodes() {
     let memory = Memory::default();
     let session = |_| {
         let shared = Shared::new(Arc::new(memory.clone()), Arc::default(), 1 << 20);

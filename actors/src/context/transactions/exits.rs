@@ -44,7 +44,7 @@ pub(crate) async fn watch_exits(context: Arc<NodeContext>) {
     while exits.changed().await.is_ok() {
         for input_queue in context.replicas.local.load().values().filter_map(|replica| replica.input_queue())
         {
-            context.replicas.turns.give(&input_queue, Input::PeerExited);
+            context.replicas.turns.enqueue(&input_queue, Input::PeerExited);
         }
     }
 }

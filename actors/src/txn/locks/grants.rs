@@ -63,7 +63,7 @@ impl Locks<'_> {
         if *tries_latest {
             if filter.is_some() {
                 let values = read(None).await?;
-                if !self.passing(locks, &values, filter.as_ref()).await.contains(&true) {
+                if !self.passes_filter(locks, &values, filter.as_ref()).await.contains(&true) {
                     let seen = Some(SeenRows { at: None, values });
                     return Ok(LockReply { seen, ..LockReply::nothing(locks.len()) });
                 }
@@ -81,7 +81,7 @@ impl Locks<'_> {
             None => self.kv.timestamp(context).await?,
         };
         let values = read(Some(at)).await?;
-        let passing = self.passing(locks, &values, filter.as_ref()).await;
+        let passing = self.passes_filter(locks, &values, filter.as_ref()).await;
 
         // Other requests wait in the order of their partitions too, so two statements on the same rows do not deadlock.
         let mut order: Vec<usize> = (0..locks.len()).filter(|&position| passing[position]).collect();
@@ -95,7 +95,7 @@ impl Locks<'_> {
     }
 
     /// Which keys have a row that passes the filter. If the filter fails, none do: the session evaluates it again and reports the error.
-    async fn passing(
+    async fn passes_filter(
         self,
         locks: &[KeyLock],
         values: &[Option<Versioned>],
@@ -153,7 +153,7 @@ impl Locks<'_> {
                 let began = Instant::now();
                 let grant = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
                 reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
-                taken = grant.map(|grant| grant.map(|grant| unread(partition, grant)).into_iter().collect());
+                taken = grant.map(|grant| grant.map(|grant| outcome_without_value(partition, grant)).into_iter().collect());
             }
             match taken {
                 Err(error) if is_moved(&error) => drop(self.kv.map_without(partition, context).await?),
@@ -229,7 +229,7 @@ impl Locks<'_> {
         };
         match response {
             LockResponse::Granted { count, term, serial } if count <= wanted => {
-                Ok(vec![unread(partition, Grant { term, serial }); count])
+                Ok(vec![outcome_without_value(partition, Grant { term, serial }); count])
             }
             LockResponse::Committing(holders) => {
                 *committing = holders;
@@ -348,6 +348,6 @@ impl Locks<'_> {
     }
 }
 
-fn unread(partition: PartitionId, grant: Grant) -> KeyOutcome {
+fn outcome_without_value(partition: PartitionId, grant: Grant) -> KeyOutcome {
     KeyOutcome { grant: Some((partition, grant)), found: None }
 }

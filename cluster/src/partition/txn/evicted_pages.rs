@@ -2,7 +2,7 @@
 
 use super::super::PartitionState;
 use super::super::chain::Chain;
-use super::super::required_keys::{Need, Visitor};
+use super::super::required_keys::{RequiredData, Visitor};
 use super::outcome::{ABORTS, COMMITS, PAGE, PAGES_PER_ROUND, all_of};
 use super::records::name;
 use crate::key::{EncodedKey, is_internal};
@@ -40,7 +40,7 @@ impl PartitionState {
         if !self.outcomes.has_evicted {
             return;
         }
-        let mut need = |page: &Chain| visit(&page.to_key(), Need::Value);
+        let mut need = |page: &Chain| visit(&page.to_key(), RequiredData::Value);
         for txn in steps.iter().map(TxnStep::txn).filter(|txn| Some(*txn) <= self.outcomes.packed_upto) {
             for kind in [COMMITS, ABORTS] {
                 let before = self.keys.range(all_of(kind).start..=name(kind, txn));

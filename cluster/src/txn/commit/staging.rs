@@ -37,7 +37,7 @@ impl Commit {
     /// A commit that stages parts in the `opened` partitions, which include the anchor, and then carries out a plan.
     pub fn staged(txn: TxnId, plan: Plan, anchor: PartitionId, opened: &BTreeSet<PartitionId>) -> Self {
         let planned = Self::new(txn, plan.with_anchor(anchor), false);
-        let mut commit = planned.unwrap_or_else(|| Self::bare(txn, anchor, Vec::new(), Phase::Preparing));
+        let mut commit = planned.unwrap_or_else(|| Self::empty(txn, anchor, Vec::new(), Phase::Preparing));
         let others: BTreeSet<PartitionId> = opened.iter().chain(&commit.others).copied().collect();
         commit.others = others.into_iter().filter(|&partition| partition != anchor).collect();
         commit.staging = Some(Staging { staged: BTreeMap::new(), rest: std::mem::take(&mut commit.parts) });

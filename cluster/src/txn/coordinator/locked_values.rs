@@ -22,14 +22,14 @@ struct Locked {
 
 /// See the [module](self).
 #[derive(Debug, Clone, Default)]
-pub(super) struct Known {
+pub(super) struct LockedValues {
     locked: Vec<Locked>,
     /// Values at the statement's snapshot.
     pub(super) seen: Vec<(EncodedKey, Option<Versioned>)>,
     has_reused: bool,
 }
 
-impl Known {
+impl LockedValues {
     /// The key was written, or its lock has changed.
     pub(super) fn forget(&mut self, key: &EncodedKey) {
         self.locked.retain(|locked| locked.key != *key);

@@ -36,7 +36,7 @@ use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX, WRITE_BYTES_MAX};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
-use locked_values::Known;
+use locked_values::LockedValues;
 use observed::Observed;
 use savepoints::Savepoint;
 use serde::{Deserialize, Serialize};
@@ -101,7 +101,7 @@ pub struct Coordinator {
     check_time: Timestamp,
     is_snapshot_due: bool,
     is_check_time_due: bool,
-    known: Known,
+    known: LockedValues,
     /// Its last lock request timed out, so it may still have a place in a queue.
     pub is_waiting: bool,
     checks: KeyMap<Check>,
@@ -152,7 +152,7 @@ impl Coordinator {
             check_time: Timestamp::ZERO,
             is_snapshot_due: false,
             is_check_time_due: false,
-            known: Known::default(),
+            known: LockedValues::default(),
             is_waiting: false,
             checks: KeyMap::default(),
             ranges: Vec::new(),
