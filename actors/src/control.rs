@@ -4,7 +4,7 @@ use crate::admin::remove;
 use crate::closed_timestamps::receive_closed;
 use crate::context::{Fatal, NodeContext, propose_local};
 use crate::database::serve_node_request;
-use crate::mailboxes::{ControlResponse, ControlCall, ControlMessage, LocalPartition, PartitionMessage};
+use crate::mailboxes::{ControlCall, ControlMessage, ControlResponse, LocalPartition, PartitionMessage};
 use crate::replica::{deliver, hand_over, reconfigure};
 use crate::sql_peers::{notify_clients, serve_fragment, serve_sessions};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -62,9 +62,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlR
                 .await
                 .map(ControlResponse::Checkpointed)
         }
-        ControlCall::BaseProgress(target) => {
-            crate::partition::base_progress(&context.replicas, target).await.map(ControlResponse::BaseProgress)
-        }
+        ControlCall::BaseProgress(target) => crate::partition::base_progress(&context.replicas, target)
+            .await
+            .map(ControlResponse::BaseProgress),
         ControlCall::CopyPage(page) => {
             Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlResponse::Copied)
         }
@@ -72,7 +72,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlR
             notify_clients(context, &announcements);
             Ok(ControlResponse::Done)
         }
-        ControlCall::Sessions(request) => Ok(ControlResponse::Sessions(serve_sessions(context, request).await)),
+        ControlCall::Sessions(request) => {
+            Ok(ControlResponse::Sessions(serve_sessions(context, request).await))
+        }
         ControlCall::Node(request) => Ok(ControlResponse::Node(serve_node_request(context, &request).await)),
         ControlCall::Closed(from, published) => {
             receive_closed(context, from, published).await;

@@ -62,6 +62,9 @@ mod tests {
         let all = leads([Some(1), Some(1), Some(2)]);
         assert_eq!(leaders.describe_changes(&all).as_deref(), Some("n1 leads p0 to p1; n2 leads p2"));
         assert_eq!(leaders.describe_changes(&all), None);
-        assert_eq!(leaders.describe_changes(&leads([Some(1), None, Some(3)])).as_deref(), Some("n3 leads p2"));
+        assert_eq!(
+            leaders.describe_changes(&leads([Some(1), None, Some(3)])).as_deref(),
+            Some("n3 leads p2")
+        );
     }
 }

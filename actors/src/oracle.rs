@@ -250,8 +250,9 @@ impl OracleState {
             self.calls += 1;
             let (context, me) = (self.context.clone(), self.me.clone());
             tokio::spawn(async move {
-                let result =
-                    request_grant(&context, leader, waiters).await.map(|()| context.time.now().saturating_sub(now));
+                let result = request_grant(&context, leader, waiters)
+                    .await
+                    .map(|()| context.time.now().saturating_sub(now));
                 let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(result)));
             });
         }
@@ -287,7 +288,11 @@ impl OracleState {
 }
 
 /// Serves waiters with one call to the system leader. Returns them if it fails.
-async fn request_grant(context: &NodeContext, leader: NodeId, waiters: Vec<Waiter>) -> Result<(), Vec<Waiter>> {
+async fn request_grant(
+    context: &NodeContext,
+    leader: NodeId,
+    waiters: Vec<Waiter>,
+) -> Result<(), Vec<Waiter>> {
     let count = waiters.iter().map(|waiter| waiter.count).sum();
     let revocations = context.active_revocations().map(|known| known.index);
     let call = GrantCall { count, fence: context.fence_index(), revocations };

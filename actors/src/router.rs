@@ -226,7 +226,8 @@ impl RouterState {
                 let learners = gossip.learners.remove(&group).unwrap_or_default();
                 news.push((group, Lead { term, leader: Some(node), applied, voters, learners }));
             }
-            has_other_loads |= self.peer_gossip.get(&node).is_none_or(|(_, known)| known.loads != gossip.loads);
+            has_other_loads |=
+                self.peer_gossip.get(&node).is_none_or(|(_, known)| known.loads != gossip.loads);
             self.peer_gossip.insert(node, (bytes.clone(), gossip));
         }
         (news, has_other_loads)

@@ -19,7 +19,9 @@ async fn a_follower_does_not_override_its_leader_within_a_term() {
 
     let leads = [same_term, later_term].map(|group| (group, 2, 10, voters.clone())).into();
     let gossip = wire::encode(&Gossip { leads, ..Gossip::default() });
-    context.actors.notify_router(RouterMessage::PeerGossip(Arc::new(BTreeMap::from([(leader, gossip.into())]))));
+    context
+        .actors
+        .notify_router(RouterMessage::PeerGossip(Arc::new(BTreeMap::from([(leader, gossip.into())]))));
     for (group, term) in [(same_term, 2), (later_term, 3), (last, 1)] {
         let without_members = Lead { term, leader: Some(leader), ..Lead::default() };
         context.actors.notify_router(RouterMessage::Seen(group, without_members));

@@ -1,7 +1,7 @@
 //! Calls between the SQL services of different nodes: notifications (`NOTIFY`), plan fragments, and requests about sessions.
 
 use crate::context::{NodeContext, Principal};
-use crate::mailboxes::{ControlResponse, ControlCall, FragmentCall};
+use crate::mailboxes::{ControlCall, ControlResponse, FragmentCall};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use std::sync::Arc;

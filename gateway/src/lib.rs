@@ -16,6 +16,7 @@ pub mod listen;
 mod listener;
 mod metrics;
 mod native;
+mod open_transactions;
 mod options;
 mod postgres;
 mod probes;
@@ -24,7 +25,6 @@ mod share;
 #[cfg(test)]
 mod testing;
 mod trace;
-mod open_transactions;
 
 pub use grpc::serve_grpc;
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use trandb_tls::{RequiredCertificate, Io, NodeTls, Policy, TlsStream};
+use trandb_tls::{Io, NodeTls, Policy, RequiredCertificate, TlsStream};
 
 pub use trandb_tls::TlsError;
 
@@ -49,7 +49,11 @@ impl Nets {
             ClientCertificates::Optional => RequiredCertificate::Optional,
         };
         let wrap = |required, alpn| Arc::new(TlsNet { net: net.clone(), tls: tls.clone(), required, alpn });
-        Ok(Self { clients: wrap(required, None), http2: wrap(required, Some("h2")), peers: wrap(RequiredCertificate::Nodes, None) })
+        Ok(Self {
+            clients: wrap(required, None),
+            http2: wrap(required, Some("h2")),
+            peers: wrap(RequiredCertificate::Nodes, None),
+        })
     }
 }
 

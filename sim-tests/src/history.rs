@@ -65,7 +65,9 @@ impl History {
     pub fn read(&mut self, key: &str, began: Duration, answer: &Result<Option<Versioned>, Error>) {
         let what = match answer {
             Ok(None) => OperationResult::Read { version: Timestamp(0), value: None },
-            Ok(Some(found)) => OperationResult::Read { version: found.version, value: Some(abbreviate(&found.value)) },
+            Ok(Some(found)) => {
+                OperationResult::Read { version: found.version, value: Some(abbreviate(&found.value)) }
+            }
             Err(_) => {
                 self.failed_reads += 1;
                 return;
@@ -97,7 +99,9 @@ impl History {
     /// The acknowledged writes: key, version, start time and end time.
     pub fn written(&self) -> impl Iterator<Item = (&str, Timestamp, Duration, Duration)> {
         self.operations.iter().filter_map(|operation| match operation.what {
-            OperationResult::Wrote { version, .. } => Some((&*operation.key, version, operation.began, operation.ended)),
+            OperationResult::Wrote { version, .. } => {
+                Some((&*operation.key, version, operation.began, operation.ended))
+            }
             _ => None,
         })
     }
@@ -179,7 +183,10 @@ fn check(operations: Vec<&Operation>) -> Vec<String> {
                 None => unknown.contains(&value),
             };
             if !right {
-                violations.push(format!("{}: a read returned a value that was never written: {operation:?}", operation.key));
+                violations.push(format!(
+                    "{}: a read returned a value that was never written: {operation:?}",
+                    operation.key
+                ));
             }
         }
     }

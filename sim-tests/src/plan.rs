@@ -1,7 +1,7 @@
 //! The parameters of a run, which the seed determines before the simulation starts.
 
 use crate::background_faults::FaultRates;
-use crate::fault::{Fault, Lane, Injection, delays_disk};
+use crate::fault::{Fault, Injection, Lane, delays_disk};
 use crate::settings::Settings;
 use crate::steps::Step;
 use crate::workload::{Kind, WORKLOADS};

@@ -62,7 +62,8 @@ impl Trace {
             (mem::take(&mut state.text), state.file.is_some())
         };
         text.clear();
-        let mut line = Line { text, content: shows.then(String::new), is_redundant: false, fate: Delivery::None };
+        let mut line =
+            Line { text, content: shows.then(String::new), is_redundant: false, fate: Delivery::None };
         event.record(&mut line);
         let Line { text, content, is_redundant, fate } = line;
         let mut state = self.state();

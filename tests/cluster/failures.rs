@@ -1,6 +1,6 @@
 //! One of three nodes is killed, frozen or shut down while clients keep running.
 
-use crate::harness::{Cluster, Node, TEST_TIMEOUT, StopOnDrop, eventually, trandb};
+use crate::harness::{Cluster, Node, StopOnDrop, TEST_TIMEOUT, eventually, trandb};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -93,7 +93,8 @@ impl Collector {
         let tls = trandb_tls::NodeTls::from_directory(certificates).expect("certificates");
         self.runtime.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let Ok((mut stream, _)) = tls.accept(stream, trandb_tls::RequiredCertificate::Optional).await else {
+                let Ok((mut stream, _)) = tls.accept(stream, trandb_tls::RequiredCertificate::Optional).await
+                else {
                     continue;
                 };
                 let mut plain = tokio::net::TcpStream::connect(inner).await.expect("it listens");

@@ -122,7 +122,9 @@ impl Comparison {
     /// Connects to PostgreSQL and to TranDB.
     fn connect(&self, databases: [&str; 2]) -> [Connection; 2] {
         let node = TcpStream::connect(&self.cluster.nodes[0].ports.postgres).expect("the node listens");
-        node.set_nodelay(true).and_then(|()| node.set_read_timeout(Some(TEST_TIMEOUT))).expect("sets options");
+        node.set_nodelay(true)
+            .and_then(|()| node.set_read_timeout(Some(TEST_TIMEOUT)))
+            .expect("sets options");
         [
             Connection::open(Box::new(self.postgres.socket()), "trandb", databases[0]),
             Connection::open(Box::new(node), "trandb", databases[1]),

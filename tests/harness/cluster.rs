@@ -1,6 +1,6 @@
 //! A test cluster of one or more nodes.
 
-use super::{DEFAULT_TIMEOUTS, HOOKS, Node, TEST_TIMEOUT, Ports, eventually, wait_ready};
+use super::{DEFAULT_TIMEOUTS, HOOKS, Node, Ports, TEST_TIMEOUT, eventually, wait_ready};
 use tempfile::TempDir;
 use trandb_client::blocking::Client;
 

@@ -30,7 +30,12 @@ const ROOT: &str = "";
 fn storage(disk: Arc<dyn Disk>, engine: Arc<dyn Engine>) -> StorageSource {
     // The identity is stored by the data directory, which only the `strace` recordings cover.
     let identity = Identity::fresh(InstanceId(5));
-    StorageSource::Injected { disk, engine, identity: Arc::new(Mutex::new(identity)), work: DiskWork::Threads }
+    StorageSource::Injected {
+        disk,
+        engine,
+        identity: Arc::new(Mutex::new(identity)),
+        work: DiskWork::Threads,
+    }
 }
 
 fn config() -> Config {

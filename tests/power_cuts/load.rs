@@ -103,7 +103,8 @@ pub(crate) async fn run(
 
 /// Splits the first partition and merges it again, so that the later reshapes share runs that are already shared.
 async fn reshape(client: &Client) {
-    let (mut started, until) = (0, tokio::time::Instant::now() + crate::harness::TEST_TIMEOUT * RESHAPES as u32);
+    let (mut started, until) =
+        (0, tokio::time::Instant::now() + crate::harness::TEST_TIMEOUT * RESHAPES as u32);
     while started < RESHAPES {
         assert!(tokio::time::Instant::now() < until, "only {started} splits and merges have started");
         tokio::time::sleep(Duration::from_millis(200)).await;

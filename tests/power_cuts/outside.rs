@@ -2,7 +2,7 @@
 
 use super::cuts::{self, Cut, Run, Until};
 use super::{load, settings, trace_file};
-use crate::harness::{HOOKS, Node, TEST_TIMEOUT, Ports};
+use crate::harness::{HOOKS, Node, Ports, TEST_TIMEOUT};
 use rand::rngs::StdRng;
 use std::path::Path;
 use std::sync::Arc;
@@ -80,7 +80,10 @@ async fn is_checkpointed(node: &Node) {
         // Each checkpoint has its own deadline: a stalled node fails the test, a slow one does not.
         let (count, until) = (written(), Instant::now() + TEST_TIMEOUT);
         while written() <= count {
-            assert!(Instant::now() < until, "no checkpoint within {TEST_TIMEOUT:?} after {count} checkpoints");
+            assert!(
+                Instant::now() < until,
+                "no checkpoint within {TEST_TIMEOUT:?} after {count} checkpoints"
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

@@ -9,7 +9,7 @@ use trandb_client::{PartitionId, Timestamp};
 use trandb_cluster::EncodedKey;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_disk_trace::image::store_run;
-use trandb_disk_trace::recording::{Clock, FileId, Recording, Step, DiskOperation};
+use trandb_disk_trace::recording::{Clock, DiskOperation, FileId, Recording, Step};
 use trandb_runtime::disk::{Disk, DiskFile, DiskLock, SimDisk};
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine, RunReader, RunStorage, RunWriter};
 
@@ -73,7 +73,8 @@ impl Disk for RecordingDisk {
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let id = self.recorder.lock().name(path);
-        let file = self.recorder.event(DiskOperation::Create(id, path.to_owned()), || self.disk.create(path))?;
+        let file =
+            self.recorder.event(DiskOperation::Create(id, path.to_owned()), || self.disk.create(path))?;
         Ok(Arc::new(RecordingFile { file, id, recorder: self.recorder.clone() }))
     }
 

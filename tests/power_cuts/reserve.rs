@@ -3,7 +3,7 @@
 use super::broken::assert_present;
 use super::full::{Mount, VALUE_BYTES, impatient_client, noise};
 use super::settings;
-use crate::harness::{Node, TEST_TIMEOUT, Ports, eventually};
+use crate::harness::{Node, Ports, TEST_TIMEOUT, eventually};
 use std::time::Instant;
 use trandb_client::Batch;
 use trandb_runtime::config::EngineKind;

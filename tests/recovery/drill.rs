@@ -3,7 +3,7 @@
 use super::site::{DISK_MIB, PASSWORD, Site};
 use super::workload::{Contents, Model, Slot, Source, Writer, create_schema, empty_model};
 use crate::backups::file;
-use crate::harness::{TEST_TIMEOUT, StopOnDrop, eventually};
+use crate::harness::{StopOnDrop, TEST_TIMEOUT, eventually};
 use crate::power_cuts::Mount;
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt, SeedableRng};

@@ -1,7 +1,7 @@
 //! A node with little memory and a pinned keyspace. It rejects puts but not reads and deletes, stays within its limit, and accepts puts
 //! again once memory is free.
 
-use crate::harness::{HttpAnswer, Node, TEST_TIMEOUT, Ports, eventually};
+use crate::harness::{HttpAnswer, Node, Ports, TEST_TIMEOUT, eventually};
 use std::time::Instant;
 use tempfile::TempDir;
 

@@ -48,7 +48,9 @@ impl Authorizer<'_> {
             self.kv.rules().check_writable()?;
         }
         let need = match request {
-            _ if is_for_sql && self.kv.principal.is_sql() => return self.allow(context, &Permission::SignedIn),
+            _ if is_for_sql && self.kv.principal.is_sql() => {
+                return self.allow(context, &Permission::SignedIn);
+            }
             KeyspaceRequest::List => Permission::SignedIn,
             KeyspaceRequest::Make(_) => Permission::Cluster,
             // Only cluster operators may learn that a keyspace does not exist.

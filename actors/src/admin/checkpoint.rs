@@ -2,7 +2,7 @@
 
 use super::ClusterAdmin;
 use crate::kv::no_map;
-use crate::mailboxes::{ControlResponse, ControlCall};
+use crate::mailboxes::{ControlCall, ControlResponse};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use tokio::time::Instant;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use trandb_backend::RequestContext;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse, InvitationView, MadeInvitation};
 use trandb_cluster::limits::INVITATIONS_MAX;
-use trandb_cluster::system::{Invitee, Invitation, SystemApplied, SystemCommand, SystemState};
+use trandb_cluster::system::{Invitation, Invitee, SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::{Error, InstanceId, NodeId};
 use trandb_runtime::config::Config;
 use trandb_runtime::peer::Token;

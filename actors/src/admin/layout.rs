@@ -1,7 +1,7 @@
 //! The requests of operators about placement and settings. They are checked here against the nodes that are up.
 
 use super::PlacementAdmin;
-use crate::mailboxes::{ControlResponse, ControlCall};
+use crate::mailboxes::{ControlCall, ControlResponse};
 use crate::survey::Survey;
 use crate::system::SystemClient;
 use bytes::Bytes;

@@ -4,7 +4,7 @@ use super::{ClusterAdmin, KeyspaceAdmin};
 use crate::context::{NodeContext, propose};
 use crate::group_health::GroupHealth;
 use crate::kv::KvClient;
-use crate::mailboxes::{ControlResponse, ControlCall};
+use crate::mailboxes::{ControlCall, ControlResponse};
 use crate::system::unexpected_response;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use super::NodeContext;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::cluster_time::{ClusterTime, ClockReading};
+use trandb_cluster::cluster_time::{ClockReading, ClusterTime};
 
 /// The interval between corrections of the estimate.
 const INTERVAL: Duration = Duration::from_millis(100);

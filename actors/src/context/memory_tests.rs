@@ -278,7 +278,8 @@ fn without_a_limit_nothing_is_refused() {
 #[test]
 fn reading_interval_shrinks_with_free_memory() {
     const GIB: u64 = 1 << 30;
-    let with_room = |free_bytes| pause(64 * GIB, Usage { allocated: Some(64 * GIB - free_bytes), resident: 0 });
+    let with_room =
+        |free_bytes| pause(64 * GIB, Usage { allocated: Some(64 * GIB - free_bytes), resident: 0 });
     assert_eq!([0, GIB / 4, 4 * GIB].map(with_room), [INTERVAL_MIN, INTERVAL_MIN, Duration::from_secs(1)]);
     assert!(with_room(8 * GIB - GIB / 8) < INTERVAL_MAX);
     assert_eq!([8 * GIB, 64 * GIB].map(with_room), [INTERVAL_MAX; 2]);

@@ -62,7 +62,7 @@ pub(crate) use large_responses::LargeResponses;
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use load::{Load, publish_loads};
 pub(crate) use memory::{Memory, Rejection, block_cache_bytes, watch_memory};
-pub(crate) use meters::{Meters, LimitSubject};
+pub(crate) use meters::{LimitSubject, Meters};
 pub(crate) use observed::Observed;
 pub(crate) use principal::Principal;
 pub(crate) use replica_health::ReplicaHealth;

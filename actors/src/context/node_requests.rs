@@ -1,7 +1,7 @@
 //! Sends a `NodeRequest` to another member.
 
 use super::NodeContext;
-use crate::mailboxes::{ControlResponse, ControlCall, ControlMessage};
+use crate::mailboxes::{ControlCall, ControlMessage, ControlResponse};
 use bytes::Bytes;
 use std::time::Duration;
 use trandb_cluster::{Error, NodeId};

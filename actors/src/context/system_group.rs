@@ -1,7 +1,7 @@
 //! Access to the system group from the rest of the node: the status of the local replica, and command proposals.
 
 use super::{LocalReplicas, NodeContext};
-use crate::mailboxes::{ControlResponse, ControlCall, SystemMessage};
+use crate::mailboxes::{ControlCall, ControlResponse, SystemMessage};
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::sync::{Mutex, PoisonError};

@@ -5,7 +5,7 @@
 
 use crate::context::NodeContext;
 use crate::kv::KvClient;
-use crate::mailboxes::{ControlResponse, ControlCall};
+use crate::mailboxes::{ControlCall, ControlResponse};
 use futures_util::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;

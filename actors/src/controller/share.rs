@@ -2,7 +2,7 @@
 
 use super::copy::{Copier, request};
 use crate::context::NodeContext;
-use crate::mailboxes::{ControlResponse, ControlCall};
+use crate::mailboxes::{ControlCall, ControlResponse};
 use crate::system::SystemClient;
 use futures_util::future::{join_all, try_join_all};
 use std::time::Duration;

@@ -74,8 +74,10 @@ impl RemoteSql for Database {
     ) -> BoxFuture<'static, Result<Vec<Activity>, Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            Authorizer::of(&kv)
-                .allow(&context, if kv.principal.is_sql() { &Permission::SignedIn } else { &Permission::Cluster })?;
+            Authorizer::of(&kv).allow(
+                &context,
+                if kv.principal.is_sql() { &Permission::SignedIn } else { &Permission::Cluster },
+            )?;
             sql_peers::request_sessions(&kv.context, node, request, &context).await
         })
     }

@@ -1,6 +1,6 @@
 //! The feed of a replication slot: the rows of many tables in one commit order, including those of dropped keyspaces.
 
-use super::{ChangeFeeds, CONCURRENT_PARTITIONS};
+use super::{CONCURRENT_PARTITIONS, ChangeFeeds};
 use crate::kv::{PAGE_BYTES, history_is_gone, value_of};
 use crate::system::SystemClient;
 use bytes::Bytes;

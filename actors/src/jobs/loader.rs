@@ -6,7 +6,7 @@
 //! The attempts of a restore share their keyspaces. Its deadlines therefore count from a timestamp after which the system group has confirmed
 //! the attempt, so that the writes of a superseded one end within a lease of the takeover.
 
-use super::run::{RETRY_TIMEOUT, PAUSE, Run, is_transient, request};
+use super::run::{PAUSE, RETRY_TIMEOUT, Run, is_transient, request};
 use crate::admin::KeyspaceAdmin;
 use crate::kv::{Ingestion, may_repeat_ingest};
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 //! Every node has one [`JobsActor`]. It runs the jobs that the system group assigns to its node, each on a task. The one on the system
 //! leader also claims the jobs of nodes that are down, and lets history holds expire.
 
-mod backup_ages;
 mod backup;
+mod backup_ages;
 mod backup_writer;
 mod holds;
 mod loader;

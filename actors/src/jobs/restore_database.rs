@@ -1,6 +1,6 @@
 //! Restores one SQL database under a new name. Its keyspaces are published first; no session can use them before the catalog commits.
 
-use super::run::{RETRY_TIMEOUT, PAUSE, Run, is_transient, persist, request};
+use super::run::{PAUSE, RETRY_TIMEOUT, Run, is_transient, persist, request};
 use super::source::Source;
 use super::transaction::{Transaction, put};
 use crate::admin::{KeyspaceAdmin, UserAdmin};

@@ -60,9 +60,13 @@ impl KvClient {
                     Ok(LeaderResponse::CutOff(error)) if leader == self.context.node => return Err(error),
                     Ok(LeaderResponse::CutOff(error)) => error,
                     // The caller must first free the results that it has read from other partitions.
-                    Ok(LeaderResponse::Failed(error)) if error.out_of_memory && !call.writes => return Err(error),
+                    Ok(LeaderResponse::Failed(error)) if error.out_of_memory && !call.writes => {
+                        return Err(error);
+                    }
                     Ok(LeaderResponse::Failed(error)) if error.is_retryable() => error,
-                    Ok(LeaderResponse::Failed(error) | LeaderResponse::Elsewhere(error)) => return Err(error),
+                    Ok(LeaderResponse::Failed(error) | LeaderResponse::Elsewhere(error)) => {
+                        return Err(error);
+                    }
                     Err(error) => {
                         self.context.wake_replicas(partition, &mut woke_at);
                         self.classify_rpc_error(error, leader, call)?

@@ -2,7 +2,7 @@
 
 use super::KvClient;
 use super::leaders::Call;
-use crate::mailboxes::{LockResponse, LockOperation, LockCall, PartitionMessage, TxnCall};
+use crate::mailboxes::{LockCall, LockOperation, LockResponse, PartitionMessage, TxnCall};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! The mailbox for control requests from other nodes.
 
-use trandb_cluster::calls::{ControlResponse, ControlCall};
+use trandb_cluster::calls::{ControlCall, ControlResponse};
 use trandb_runtime::rpc::Reply;
 
 /// A message to a node's control actor.

@@ -4,8 +4,8 @@ use ractor::RpcReplyPort;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::UserId;
 use trandb_cluster::calls::{
-    ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, HoldersAnswer, HoldersCall,
-    LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall, ForwardedTxnRequest,
+    ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, ForwardedTxnRequest, HoldersAnswer,
+    HoldersCall, LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall,
 };
 use trandb_cluster::txn::{Claim, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;

@@ -13,14 +13,17 @@ mod waiting_caller;
 pub(crate) use control::ControlMessage;
 pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, TxnAction, TxnMessage};
 pub(crate) use oracle::{GrantSink, LocalOracle, OracleMessage, Waiter};
-pub(crate) use partition::{StartedCheckpoint, CheckpointStep, Fetched, LocalPartition, PartitionMessage, Written};
+pub(crate) use partition::{
+    CheckpointStep, Fetched, LocalPartition, PartitionMessage, StartedCheckpoint, Written,
+};
 pub(crate) use root::RootMessage;
 pub(crate) use router::{Lead, RouterMessage};
 pub(crate) use system::{Proposer, SystemMessage};
 pub(crate) use trandb_cluster::calls::{
-    ControlResponse, ControlCall, DeadlockCall, DigestCall, DigestReply, Execute, FragmentCall, GrantCall,
-    LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferResponse, TransferCall, ForwardedTxnRequest, TxnCall,
+    ControlCall, ControlResponse, DeadlockCall, DigestCall, DigestReply, Execute, ForwardedTxnRequest,
+    FragmentCall, GrantCall, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferCall,
+    TransferResponse, TxnCall,
 };
-pub(crate) use trandb_replica::{LeaderResponse, LockResponse, LockOperation};
+pub(crate) use trandb_replica::{LeaderResponse, LockOperation, LockResponse};
 pub(crate) use turns::{InputQueue, Turns};
 pub(crate) use waiting_caller::{Port, WaitingCaller, ends_at};

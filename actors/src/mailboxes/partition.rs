@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::audit::Report;
 use trandb_cluster::calls::{
-    BaseProgress, DigestCall, DigestReply, Execute, LockCall, PeerCall, ScanCall, SuspectCall,
-    TransferResponse, TransferCall, TxnCall,
+    BaseProgress, DigestCall, DigestReply, Execute, LockCall, PeerCall, ScanCall, SuspectCall, TransferCall,
+    TransferResponse, TxnCall,
 };
 use trandb_cluster::history::{HistoryPage, HistoryScan};
 use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState};

@@ -9,11 +9,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::Startup;
 use trandb_cluster::formation::{Bootstrap, Decision, SeedState, decide, decide_again, normalize};
-use trandb_cluster::system::{NodeAddresses, NodeInfo, JoinCredentials};
+use trandb_cluster::system::{JoinCredentials, NodeAddresses, NodeInfo};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::fault::{Planted, is_planted};
-use trandb_runtime::peer::{BootstrapResponse, BootstrapRequest, HandshakeError, PeerError, PeerHub, Refusal, Token};
+use trandb_runtime::peer::{
+    BootstrapRequest, BootstrapResponse, HandshakeError, PeerError, PeerHub, Refusal, Token,
+};
 
 const LOG_TARGET: &str = "trandb_actors::node::forming";
 
@@ -78,7 +80,8 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
     let seeds = normalize(seeds);
     let mut logged_at: Option<Instant> = None;
     loop {
-        let replies = join_all(seeds.iter().map(|seed| hub.bootstrap_call(seed, BootstrapRequest::Discover))).await;
+        let replies =
+            join_all(seeds.iter().map(|seed| hub.bootstrap_call(seed, BootstrapRequest::Discover))).await;
         let answers: Vec<SeedState> = replies.iter().map(seed_state).collect();
         let decision = match belongs_to {
             Some(cluster) => decide_again(*cluster, &seeds, &answers),
@@ -221,14 +224,18 @@ fn explain(error: &PeerError) -> String {
 /// added beside the founder or lost member that it is meant to be, which would remain a voter. So it contacts the members'
 /// addresses to see whether one of them leads back to it. It reports its advertised address once it is a member.
 async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Result<Option<String>, Delay> {
-    let reply = hub.bootstrap_call(seed, BootstrapRequest::Discover).await.map_err(|error| Delay::Soon(error.to_string()))?;
+    let reply = hub
+        .bootstrap_call(seed, BootstrapRequest::Discover)
+        .await
+        .map_err(|error| Delay::Soon(error.to_string()))?;
     let BootstrapResponse::Discovered { members, .. } = reply else { return Ok(None) };
     let listed: Vec<String> = members.into_values().map(|addresses| addresses.peer).collect();
     if listed.contains(&newcomer.addresses.peer) {
         return Ok(None);
     }
 
-    let replies = join_all(listed.iter().map(|address| hub.bootstrap_call(address, BootstrapRequest::Discover))).await;
+    let replies =
+        join_all(listed.iter().map(|address| hub.bootstrap_call(address, BootstrapRequest::Discover))).await;
     let is_this_node = |reply: &Result<BootstrapResponse, PeerError>| matches!(reply, Ok(BootstrapResponse::Discovered { instance, .. }) if *instance == newcomer.instance);
     Ok(listed.into_iter().zip(&replies).find(|(_, reply)| is_this_node(reply)).map(|(address, _)| address))
 }
@@ -251,21 +258,22 @@ async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed
             token: newcomer.token.clone(),
             was: newcomer.was,
         };
-        let why = match hub.bootstrap_call(&at, request).await.map_err(|error| Delay::Soon(error.to_string()))? {
-            BootstrapResponse::Joined { node, cluster, members } => {
-                return Ok(Formed::Member { me: node, cluster, members });
-            }
-            BootstrapResponse::NotLeader { leader_addr: Some(leader) } => {
-                at = leader;
-                continue;
-            }
-            BootstrapResponse::Uninvited(why) => return Err(Delay::Uninvited(why)),
-            BootstrapResponse::NotLeader { leader_addr: None } => format!("{at} knows no leader"),
-            BootstrapResponse::NotFormed => format!("{at} has no cluster yet"),
-            BootstrapResponse::Refused(why) => format!("{at} refuses: {why}"),
-            BootstrapResponse::Removed => format!("{at} says that this node was removed"),
-            BootstrapResponse::Discovered { .. } => format!("unexpected response from {at}"),
-        };
+        let why =
+            match hub.bootstrap_call(&at, request).await.map_err(|error| Delay::Soon(error.to_string()))? {
+                BootstrapResponse::Joined { node, cluster, members } => {
+                    return Ok(Formed::Member { me: node, cluster, members });
+                }
+                BootstrapResponse::NotLeader { leader_addr: Some(leader) } => {
+                    at = leader;
+                    continue;
+                }
+                BootstrapResponse::Uninvited(why) => return Err(Delay::Uninvited(why)),
+                BootstrapResponse::NotLeader { leader_addr: None } => format!("{at} knows no leader"),
+                BootstrapResponse::NotFormed => format!("{at} has no cluster yet"),
+                BootstrapResponse::Refused(why) => format!("{at} refuses: {why}"),
+                BootstrapResponse::Removed => format!("{at} says that this node was removed"),
+                BootstrapResponse::Discovered { .. } => format!("unexpected response from {at}"),
+            };
         return Err(Delay::Soon(why));
     }
     Err(Delay::Soon(format!("redirected {HOPS_MAX} times, last to {at}")))
@@ -285,7 +293,12 @@ impl JoinHandler {
     }
 
     /// Answers a discovery or join request.
-    pub(super) async fn answer(&self, identity: Identity, seeds: Vec<String>, request: BootstrapRequest) -> BootstrapResponse {
+    pub(super) async fn answer(
+        &self,
+        identity: Identity,
+        seeds: Vec<String>,
+        request: BootstrapRequest,
+    ) -> BootstrapResponse {
         let running = self.running.get().and_then(Weak::upgrade);
         match (request, running) {
             (BootstrapRequest::Discover, running) => {
@@ -328,11 +341,13 @@ mod tests {
     async fn starting_member_does_not_appear_new() {
         let identity =
             |node, cluster, rejoins| Identity { node, cluster, rejoins, ..Identity::fresh(InstanceId(7)) };
-        let seen =
-            async |identity| match JoinHandler::default().answer(identity, Vec::new(), BootstrapRequest::Discover).await {
-                BootstrapResponse::Discovered { cluster, rejoins, .. } => (cluster, rejoins),
-                other => panic!("{other:?}"),
-            };
+        let seen = async |identity| match JoinHandler::default()
+            .answer(identity, Vec::new(), BootstrapRequest::Discover)
+            .await
+        {
+            BootstrapResponse::Discovered { cluster, rejoins, .. } => (cluster, rejoins),
+            other => panic!("{other:?}"),
+        };
         let (node, cluster) = (Some(NodeId(1)), Some(ClusterId(5)));
         assert_eq!(seen(identity(None, None, None)).await, (None, None));
         assert_eq!(seen(identity(node, None, None)).await, (None, None), "it founds one with others");

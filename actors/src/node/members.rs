@@ -11,12 +11,12 @@ use trandb_cluster::formation::normalize;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::regions::RegionCommand;
 use trandb_cluster::system::{
-    Admission, NodeAddresses, NodeInfo, JoinCredentials, SystemApplied, SystemCommand, SystemState,
+    Admission, JoinCredentials, NodeAddresses, NodeInfo, SystemApplied, SystemCommand, SystemState,
 };
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId, NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted};
-use trandb_runtime::peer::{BootstrapResponse, BootstrapRequest, Token};
+use trandb_runtime::peer::{BootstrapRequest, BootstrapResponse, Token};
 
 /// How long the system group may take to apply a command.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -77,7 +77,9 @@ pub(super) async fn admit(
             tracing::info!(%node, peer, "node admitted to the cluster");
             BootstrapResponse::Joined { node, cluster, members: super::formation::peers(&context.system()) }
         }
-        Ok(Ok(other)) => BootstrapResponse::Refused(format!("unexpected response from the system group: {other:?}")),
+        Ok(Ok(other)) => {
+            BootstrapResponse::Refused(format!("unexpected response from the system group: {other:?}"))
+        }
         Ok(Err(why)) => BootstrapResponse::Refused(why),
         Err(_) => BootstrapResponse::Refused(format!("the system group did not respond within {DEADLINE:?}")),
     }
@@ -275,8 +277,10 @@ pub(super) async fn announce(context: Arc<NodeContext>, addresses: NodeAddresses
         }
         let still: Vec<&String> = targets.iter().filter(|address| before.contains(*address)).collect();
         if !is_planted(Planted::MovedUnsaid) {
-            futures_util::future::join_all(still.iter().map(|address| announce_to(&context, address, &addresses)))
-                .await;
+            futures_util::future::join_all(
+                still.iter().map(|address| announce_to(&context, address, &addresses)),
+            )
+            .await;
         }
         before = targets;
     }

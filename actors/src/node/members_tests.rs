@@ -18,8 +18,12 @@ async fn unchanged_join_request_writes_no_log_entry() {
 
     let had = entries();
     for _ in 0..TIMES {
-        let answer = admit(context, instance, context.node, addresses.clone(), JoinCredentials::default()).await;
-        assert!(matches!(answer, BootstrapResponse::Joined { node, .. } if node == context.node), "{answer:?}");
+        let answer =
+            admit(context, instance, context.node, addresses.clone(), JoinCredentials::default()).await;
+        assert!(
+            matches!(answer, BootstrapResponse::Joined { node, .. } if node == context.node),
+            "{answer:?}"
+        );
     }
     assert!(entries() < had + TIMES, "{had} entries have become {}", entries());
 
@@ -31,8 +35,14 @@ async fn unchanged_join_request_writes_no_log_entry() {
     system.wait_for(|system| system.nodes[&context.node].addresses == addresses).await.expect("goes on");
     assert!(context.system().epoch > before.epoch);
 
-    let other =
-        admit(context, InstanceId(instance.0 + 1), context.node, addresses.clone(), JoinCredentials::default()).await;
+    let other = admit(
+        context,
+        InstanceId(instance.0 + 1),
+        context.node,
+        addresses.clone(),
+        JoinCredentials::default(),
+    )
+    .await;
     assert!(matches!(other, BootstrapResponse::Refused(_)), "{other:?}");
     node.shutdown().await;
 }

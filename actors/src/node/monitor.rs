@@ -83,7 +83,9 @@ mod tests {
     async fn a_node_whose_log_hangs_is_not_ready_until_it_commits_again() {
         let hangs = Arc::new(AtomicBool::new(false));
         let mut options = testing::options(&SimDisk::new(), |_| ());
-        let StorageSource::Injected { work, .. } = &mut options.storage else { panic!("the disk is simulated") };
+        let StorageSource::Injected { work, .. } = &mut options.storage else {
+            panic!("the disk is simulated")
+        };
         let hangs_once = hangs.clone();
         *work = DiskWork::Slow(Arc::new(move || match hangs_once.swap(false, Ordering::Relaxed) {
             true => Duration::from_millis(2 * STALL_MS),

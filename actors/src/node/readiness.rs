@@ -49,8 +49,9 @@ pub(super) async fn watch(context: Arc<NodeContext>) {
 
         let groups = std::iter::once(PartitionId::SYSTEM).chain(placement.here.keys().copied());
         let is_current = |id: PartitionId| id.is_system() || current.contains(&id);
-        let abstains =
-            |id| context.replicas.with_group(id, |group| group.may_grant_votes(context.time.now())) == Some(false);
+        let abstains = |id| {
+            context.replicas.with_group(id, |group| group.may_grant_votes(context.time.now())) == Some(false)
+        };
         let behind: Vec<_> = groups
             .filter(|&id| !is_current(id) || abstains(id) || placement.awaits_vote(&context, id))
             .collect();

@@ -223,7 +223,8 @@ impl Partition {
         self.context.stats.alarms.end_all(self.id, |about| match about {
             About::Own => false,
             About::Replica(node) => {
-                !voters.contains(&node) || !reports_divergence(node) && reports.iter().any(|report| report.node == node)
+                !voters.contains(&node)
+                    || !reports_divergence(node) && reports.iter().any(|report| report.node == node)
             }
             About::All => true,
         });
@@ -318,7 +319,12 @@ async fn notify(
 }
 
 /// Whether a node's replica of a partition reports itself as unsound.
-pub(crate) async fn reports_divergence(context: &NodeContext, id: PartitionId, node: NodeId, within: Duration) -> bool {
+pub(crate) async fn reports_divergence(
+    context: &NodeContext,
+    id: PartitionId,
+    node: NodeId,
+    within: Duration,
+) -> bool {
     let digest_call = DigestCall { at: None };
     let make = |reply| PartitionMessage::Digest(digest_call, reply);
     let answer: Result<DigestReply, _> = context.hub.call(node, &id.to_string(), within, 64, make).await;

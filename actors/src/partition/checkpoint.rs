@@ -6,7 +6,7 @@ use super::ReplicaState;
 use super::manifest;
 use super::slot::{make_valid, next_generation, slot};
 use crate::context::{Checkpointed, LocalReplicas, NodeContext, NodeDisk};
-use crate::mailboxes::{StartedCheckpoint, CheckpointStep, LocalPartition, PartitionMessage};
+use crate::mailboxes::{CheckpointStep, LocalPartition, PartitionMessage, StartedCheckpoint};
 use bytes::Bytes;
 use ractor::ActorRef;
 use std::io;
@@ -206,7 +206,11 @@ impl Partition {
         self.checkpoint.writing = at.id.index;
         self.checkpoint.run += 1;
         self.state(PartitionState::allow_expiry_index);
-        Some(StartedCheckpoint { run: self.checkpoint.run, flush: Box::new(self.state(PartitionState::begin_flush)), at })
+        Some(StartedCheckpoint {
+            run: self.checkpoint.run,
+            flush: Box::new(self.state(PartitionState::begin_flush)),
+            at,
+        })
     }
 
     fn end_checkpoint(&mut self, committed: bool) {

@@ -12,7 +12,7 @@ use super::checkpoint::write_whole;
 use super::{Partition, ReplicaState, manifest};
 use crate::context::{Checkpointed, NodeContext};
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage, Written};
-use crate::mailboxes::{Opened, TransferResponse, TransferCall};
+use crate::mailboxes::{Opened, TransferCall, TransferResponse};
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -249,7 +249,9 @@ impl Receiver<'_> {
     async fn fetch(&mut self) -> Result<Fetched, String> {
         let (loan, fetched) = match self.call_sender(TransferCall::Open { by: self.context.node }).await? {
             TransferResponse::Opened(opened) => (opened.loan, self.fetch_versions(*opened).await),
-            TransferResponse::Runs(opened, manifest) => (opened.loan, self.fetch_runs(*opened, manifest).await),
+            TransferResponse::Runs(opened, manifest) => {
+                (opened.loan, self.fetch_runs(*opened, manifest).await)
+            }
             _ => return Err("unexpected response".into()),
         };
         // A transfer that is not closed times out.

@@ -1,7 +1,7 @@
 //! Tests of requests that were routed with a different partition map than the node's.
 
 use super::deliver;
-use crate::mailboxes::{LeaderResponse, Execute, PartitionMessage};
+use crate::mailboxes::{Execute, LeaderResponse, PartitionMessage};
 use crate::testing::{self, write};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -34,7 +34,10 @@ async fn misrouted_key_is_refused_for_older_and_newer_maps() {
     };
     for epoch in [Epoch(0), table.epoch(), Epoch(table.epoch().0 + 1)] {
         let answer = ask(home, epoch).await;
-        assert!(matches!(&answer, LeaderResponse::Done(results) if results[0].is_ok()), "{epoch}: {answer:?}");
+        assert!(
+            matches!(&answer, LeaderResponse::Done(results) if results[0].is_ok()),
+            "{epoch}: {answer:?}"
+        );
     }
     let elsewhere = table.partitions().find(|&id| id != home).unwrap();
     for epoch in [Epoch(0), Epoch(table.epoch().0 + 1)] {

@@ -5,7 +5,7 @@
 
 use super::Partition;
 use crate::context::Checkpointed;
-use crate::mailboxes::{LocalPartition, Opened, PartitionMessage, TransferResponse, TransferCall};
+use crate::mailboxes::{LocalPartition, Opened, PartitionMessage, TransferCall, TransferResponse};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -180,7 +180,11 @@ impl Partition {
         Ok(open)
     }
 
-    fn next_versions(&mut self, loan: u64, after: Option<&SnapshotCursor>) -> Result<TransferResponse, String> {
+    fn next_versions(
+        &mut self,
+        loan: u64,
+        after: Option<&SnapshotCursor>,
+    ) -> Result<TransferResponse, String> {
         let &Transfer { index, sending, runs: None, .. } = self.use_transfer(loan)? else {
             return Err("the snapshot consists of runs".into());
         };

@@ -2,7 +2,7 @@
 
 use crate::admin::ClusterAdmin;
 use crate::mailboxes::PartitionMessage;
-use crate::mailboxes::{DigestCall, DigestReply, Opened, TransferResponse, TransferCall};
+use crate::mailboxes::{DigestCall, DigestReply, Opened, TransferCall, TransferResponse};
 use crate::node::RunningNode;
 use crate::status::StatusReader;
 use crate::testing;

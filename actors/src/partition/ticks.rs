@@ -113,7 +113,8 @@ impl Partition {
             return Duration::ZERO;
         }
         let now = self.context.turn_now(self.id);
-        let (housekeeping_delay, applied) = self.core(|core| (core.housekeeping_delay(&now), core.applied().id.index));
+        let (housekeeping_delay, applied) =
+            self.core(|core| (core.housekeeping_delay(&now), core.applied().id.index));
         // The gauges and the router are behind.
         if applied != self.seen.applied {
             return Duration::ZERO;

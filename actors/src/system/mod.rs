@@ -4,7 +4,7 @@ mod timelines;
 
 use crate::context::propose_anywhere;
 use crate::kv::handles;
-use crate::mailboxes::{ControlResponse, ControlCall};
+use crate::mailboxes::{ControlCall, ControlResponse};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use super::actor::begin;
 use super::{TxnIds, Txns};
 use crate::context::TxnStatus;
-use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, TxnAction, ForwardedTxnRequest, TxnMessage};
+use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, ForwardedTxnRequest, TxnAction, TxnMessage};
 use ractor::rpc::CallResult;
 use std::sync::Arc;
 use std::time::Duration;

@@ -302,7 +302,8 @@ mod tests {
         let (sender, mut signals) = mpsc::channel(1);
         sender.send("SIGTERM").await.expect("the channel has capacity");
         let code =
-            run_service(pending::<Result<Fake, _>>, no_repair, &mut signals, |_| panic!("it did not start")).await;
+            run_service(pending::<Result<Fake, _>>, no_repair, &mut signals, |_| panic!("it did not start"))
+                .await;
         assert_eq!(code, 0);
     }
 }

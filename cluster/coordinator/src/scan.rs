@@ -64,7 +64,9 @@ pub(super) async fn page(
     };
     match mode {
         ReadMode::Checked => core.check_range(start, end, at)?,
-        ReadMode::Current | ReadMode::Snapshot | ReadMode::Latest => core.record_range_read(start, end, at)?,
+        ReadMode::Current | ReadMode::Snapshot | ReadMode::Latest => {
+            core.record_range_read(start, end, at)?
+        }
     }
     Ok(Page { cursor, entries, at })
 }

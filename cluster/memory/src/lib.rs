@@ -8,4 +8,4 @@ mod accounts;
 mod limit;
 
 pub use accounts::{Account, Accounts, Charge, Exhausted, Kind, Owner};
-pub use limit::{Budget, CacheAdvice, RESERVE_BYTES, BudgetStatus, Usage, write_rate};
+pub use limit::{Budget, BudgetStatus, CacheAdvice, RESERVE_BYTES, Usage, write_rate};

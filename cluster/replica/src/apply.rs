@@ -3,7 +3,7 @@
 use super::backlog::Decoded;
 use super::loads::Purpose;
 use super::writes::{Batch, BlockedWrites, CallerStep, Writes};
-use super::{LeaderResponse, Caller, EXPIRY_PAUSE, Effects, Now, Refusal, Replica, Reply};
+use super::{Caller, EXPIRY_PAUSE, Effects, LeaderResponse, Now, Refusal, Replica, Reply};
 use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::error::Error;
 use trandb_cluster::fault::{Planted, is_planted};

@@ -1,7 +1,7 @@
 //! The outcome of writes whose entries a later leader has replaced.
 
 use super::writes::{Batch, CallerWrites, InFlight};
-use super::{LeaderResponse, Effects, Now, Replica, Reply};
+use super::{Effects, LeaderResponse, Now, Replica, Reply};
 use std::time::Duration;
 use trandb_cluster::ids::{NodeId, PartitionId};
 use trandb_cluster::partition::PartitionState;
@@ -43,8 +43,10 @@ fn write_fails_definitely_only_if_its_entry_was_overwritten() {
     let entry = Committed { id: LogId { term: 2, index: 9 }, body: Body::Blank };
     replica.add_to_backlog(entry).expect("decodes");
     assert!(replica.apply_backlog(&Now::default(), &mut effects));
-    let [(70, Reply::Keys(LeaderResponse::Failed(unknown))), (90, Reply::Keys(LeaderResponse::NotLeader { .. }))] =
-        &effects.answers[..]
+    let [
+        (70, Reply::Keys(LeaderResponse::Failed(unknown))),
+        (90, Reply::Keys(LeaderResponse::NotLeader { .. })),
+    ] = &effects.answers[..]
     else {
         panic!("{:?}", effects.answers)
     };

@@ -9,8 +9,8 @@
 //! So no request waits for a failed coordinator longer than its lease, after which a push aborts the transaction. Once per tick the leader
 //! also resolves abandoned transactions that no request has run into, and commits whose participants were not all notified.
 
-use super::responses::Refusal;
 use super::reads::Read;
+use super::responses::Refusal;
 use super::writes::{BlockedWrites, CallerStep};
 use super::{Caller, Effects, Now, Push, Replica};
 use std::collections::{BTreeMap, BTreeSet};

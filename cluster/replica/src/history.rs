@@ -1,8 +1,8 @@
 //! History scans at a leader. They wait like scans (`reads`), and also read keyspaces that are closed but not yet purged.
 
-use super::responses::{LeaderResponse, Reply};
 use super::loads::Purpose;
 use super::reads::Read;
+use super::responses::{LeaderResponse, Reply};
 use super::writes::keyspace_dropped;
 use super::{Caller, Effects, Now, Replica};
 use trandb_cluster::Error;

@@ -9,8 +9,8 @@
 //!
 //! The gathering ends only after the locks of the nodes that do not answer are [revoked](trandb_cluster::txn::Revocations).
 
-use super::responses::{LeaderResponse, LockResponse, LockOperation, Refusal, Reply};
 use super::lock_checks::LockChecks;
+use super::responses::{LeaderResponse, LockOperation, LockResponse, Refusal, Reply};
 use super::wait_reports::WaitReports;
 use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
@@ -107,7 +107,14 @@ impl<C: Caller> Replica<C> {
         self.knows_locks() && !self.group.sleeps()
     }
 
-    pub(crate) fn lock(&mut self, txn: TxnId, operation: LockOperation, caller: C, now: &Now, effects: &mut Effects<C>) {
+    pub(crate) fn lock(
+        &mut self,
+        txn: TxnId,
+        operation: LockOperation,
+        caller: C,
+        now: &Now,
+        effects: &mut Effects<C>,
+    ) {
         self.forget_old_locks(effects);
         if let Err(leader) = self.leads() {
             return effects.answer(caller, Reply::Lock(LeaderResponse::NotLeader { leader }));
@@ -154,7 +161,14 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    fn answer_lock(&mut self, txn: TxnId, operation: LockOperation, caller: C, now: &Now, effects: &mut Effects<C>) {
+    fn answer_lock(
+        &mut self,
+        txn: TxnId,
+        operation: LockOperation,
+        caller: C,
+        now: &Now,
+        effects: &mut Effects<C>,
+    ) {
         let now_ms = now.time.as_millis() as u64;
         let mut answer = LeaderResponse::Done(LockResponse::Done);
         let mut events = Vec::new();
@@ -213,7 +227,9 @@ impl<C: Caller> Replica<C> {
             && self.locks.core.blockers(busy, txn, mode).any(|holder| self.state.holds(holder))
         {
             let prepared = self.state.held().map(|held| held.txn);
-            return LockResponse::Committing(prepared.filter(|&holder| self.locks.core.has(holder)).collect());
+            return LockResponse::Committing(
+                prepared.filter(|&holder| self.locks.core.has(holder)).collect(),
+            );
         }
         self.locks.grant(count)
     }
@@ -322,7 +338,10 @@ impl<C: Caller> Replica<C> {
                 }
                 LockEvent::TimedOut { key, txn, holder } => {
                     if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
-                        effects.answer(caller, Reply::Lock(LeaderResponse::Done(LockResponse::TimedOut { holder })));
+                        effects.answer(
+                            caller,
+                            Reply::Lock(LeaderResponse::Done(LockResponse::TimedOut { holder })),
+                        );
                     }
                 }
                 LockEvent::Behind { txn, behind, tickets } => {

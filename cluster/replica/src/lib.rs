@@ -21,7 +21,6 @@
 //! | idle partitions | `floor` (advancing the GC floor), `sleep` (what keeps a group awake, and its work while asleep) |
 //! | leadership transfer | `hand_over` |
 
-mod responses;
 mod apply;
 #[cfg(test)]
 mod apply_tests;
@@ -42,6 +41,7 @@ mod orphans;
 mod propose;
 mod reads;
 mod requests;
+mod responses;
 mod sleep;
 mod staged;
 mod stamping;
@@ -50,12 +50,11 @@ mod unstamped;
 mod wait_reports;
 mod writes;
 
-pub use responses::{LeaderResponse, LockResponse, LockOperation, Reply};
 pub use garbage::Garbage;
+pub use responses::{LeaderResponse, LockOperation, LockResponse, Reply};
 pub use turn::{BatchingPolicy, Caller, Effects, Input, LockCheck, Now, Push, Stamps};
 pub use writes::keyspace_dropped;
 
-use responses::Refusal;
 use backlog::Backlog;
 use blocked::Blocked;
 use closing::Closing;
@@ -64,6 +63,7 @@ use key_locks::KeyLocks;
 use loads::Loads;
 use orphans::Orphans;
 use reads::{Read, Reads};
+use responses::Refusal;
 use std::time::Duration;
 use trandb_cluster::ids::{NodeId, PartitionId};
 use trandb_cluster::partition::PartitionState;

@@ -3,8 +3,8 @@
 //! - A get takes what is in memory when it is answered, and the other keys from the runs as they were at that moment.
 //! - A write is proposed only once its keys are in memory, so that applying it seldom waits. Writes of the same key keep their order.
 
-use super::responses::{LeaderResponse, Refusal, Reply};
 use super::reads::exists_result;
+use super::responses::{LeaderResponse, Refusal, Reply};
 use super::writes::{CallerStep, CallerWrites, keyspace_dropped};
 use super::{Caller, Effects, Now, Replica};
 use std::collections::{BTreeMap, VecDeque};

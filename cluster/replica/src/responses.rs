@@ -1,6 +1,6 @@
 //! The responses of a replica.
 
-pub use trandb_cluster::calls::{LeaderResponse, LockResponse, LockOperation};
+pub use trandb_cluster::calls::{LeaderResponse, LockOperation, LockResponse};
 use trandb_cluster::error::Error;
 use trandb_cluster::history::HistoryPage;
 use trandb_cluster::ids::NodeId;

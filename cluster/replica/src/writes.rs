@@ -7,8 +7,8 @@
 //!
 //! While a batch waits for its timestamps, the next one accumulates. So batches grow with load, and an idle partition adds no delay.
 
-use super::responses::{Refusal, Reply};
 use super::lazy_resolve::LazyResolve;
+use super::responses::{Refusal, Reply};
 use super::stamping::Stamping;
 use super::unstamped::may_skip_oracle;
 use super::{Caller, Effects, Now, Stamps};

@@ -404,7 +404,10 @@ mod tests {
             (Permission::Key(&[Right::Read], &beside), [true, true, false, true, false, false]),
             (Permission::Key(&[Right::Write], &in_shop), [false, true, false, true, false, false]),
             (Permission::Key(&[Right::Delete], &in_shop), [false, true, false, true, false, false]),
-            (Permission::Key(&[Right::Read, Right::Write], &in_shop), [false, true, false, true, false, false]),
+            (
+                Permission::Key(&[Right::Read, Right::Write], &in_shop),
+                [false, true, false, true, false, false],
+            ),
             (Permission::Range(OTHER, b"shop/a"), [true, true, false, true, true, false]),
             (Permission::Range(OTHER, b"shop"), [true, true, false, true, false, false]),
             (Permission::Range(KeyspaceId::DEFAULT, b"shop/a"), [true, true, false, true, false, false]),
@@ -454,7 +457,10 @@ mod tests {
         let rules = rules_of(&access, &keyspaces);
         let may = |right, id| {
             rules
-                .check(Some(UserId(1)), &Permission::Key(&[right], &EncodedKey::from_parts(KeyspaceId(id), b"x")))
+                .check(
+                    Some(UserId(1)),
+                    &Permission::Key(&[right], &EncodedKey::from_parts(KeyspaceId(id), b"x")),
+                )
                 .is_ok()
         };
         assert!(!may(Right::Read, 5), "the catalog holds statistics with values");

@@ -2,7 +2,6 @@
 //!
 //! They are defined here, apart from their mailboxes, so that their codecs are compiled once: see [`crate::wire::Message`].
 
-mod responses;
 mod control;
 mod coordinators;
 mod forward;
@@ -10,15 +9,18 @@ mod gossip;
 mod leaders;
 mod oracle;
 mod partition;
+mod responses;
 
-pub use responses::{LeaderResponse, LockResponse, LockOperation};
-pub use control::{BaseProgress, ClosedPartitions, ControlResponse, ControlCall, CopyPage, FragmentCall};
-pub use coordinators::{ClaimsAnswer, ClaimsCall, DeadlockCall, HoldersAnswer, HoldersCall, ForwardedTxnRequest};
+pub use control::{BaseProgress, ClosedPartitions, ControlCall, ControlResponse, CopyPage, FragmentCall};
+pub use coordinators::{
+    ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardedTxnRequest, HoldersAnswer, HoldersCall,
+};
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;
 pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
 pub use oracle::{GrantAnswer, GrantCall, GrantWithRevocations};
 pub use partition::{
-    DigestCall, DigestReply, Execute, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferResponse,
-    TransferCall, TxnCall,
+    DigestCall, DigestReply, Execute, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferCall,
+    TransferResponse, TxnCall,
 };
+pub use responses::{LeaderResponse, LockOperation, LockResponse};

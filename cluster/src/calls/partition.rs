@@ -1,6 +1,6 @@
 //! Calls to the replica of a partition.
 
-use super::{LeaderResponse, LockResponse, LockOperation};
+use super::{LeaderResponse, LockOperation, LockResponse};
 use crate::audit::Fault;
 use crate::digest::Digest;
 use crate::history::{HistoryPage, HistoryScan};

@@ -63,7 +63,10 @@ pub(super) type Visitor<'a> = &'a mut dyn FnMut(&EncodedKey, RequiredData);
 
 fn visit_writes(writes: &[Write], visit: Visitor<'_>) {
     for write in writes {
-        visit(&write.key, if write.change.is_some() { RequiredData::Value } else { RequiredData::Version(Timestamp::MAX) });
+        visit(
+            &write.key,
+            if write.change.is_some() { RequiredData::Value } else { RequiredData::Version(Timestamp::MAX) },
+        );
     }
 }
 
@@ -193,7 +196,9 @@ impl PartitionState {
         for step in &entry.steps {
             effects_of(step).into_iter().for_each(|effects| visit_checked(effects, visit));
             if let TxnStep::Reshape(_, ReshapeStep::Ingest(versions)) = step {
-                versions.iter().for_each(|version| visit(&version.key, RequiredData::Version(version.timestamp)));
+                versions
+                    .iter()
+                    .for_each(|version| visit(&version.key, RequiredData::Version(version.timestamp)));
             }
             if let TxnStep::Ingest(ingest) = step
                 && let IngestNeed::Keys = self.ingest_need(&ingest.batch)

@@ -367,7 +367,8 @@ impl Group {
     /// Sets whether this replica avoids leadership because its node is unhealthy.
     pub fn set_steps_aside(&mut self, steps_aside: bool, now: Duration) {
         let since = self.steps_aside.filter(|_| !self.leads() && !self.sleeps()).unwrap_or(now);
-        self.steps_aside = steps_aside.then(|| since.max(self.leader_contact.map_or(since, |contact| contact.at)));
+        self.steps_aside =
+            steps_aside.then(|| since.max(self.leader_contact.map_or(since, |contact| contact.at)));
     }
 
     /// Discards the log entries up to `index`, which the state machine has made durable.

@@ -1,8 +1,8 @@
 //! Applies the system group's log entries. Every replica computes the same result, including refusals.
 
 use super::{
-    Admission, DEFAULT_KEYSPACE, Invitee, Invitation, NodeAddresses, NodeInfo, PartitionInfo, JoinCredentials,
-    SystemApplied, SystemCommand, SystemState, TokenDigest,
+    Admission, DEFAULT_KEYSPACE, Invitation, Invitee, JoinCredentials, NodeAddresses, NodeInfo,
+    PartitionInfo, SystemApplied, SystemCommand, SystemState, TokenDigest,
 };
 use crate::access::AccessCommand;
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};

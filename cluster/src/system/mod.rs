@@ -19,7 +19,7 @@ mod timelines;
 pub use crate::access::TokenDigest;
 use crate::forgotten::Forgotten;
 pub use crate::keyspace::DEFAULT_KEYSPACE;
-pub use admission::{Admission, Invitee, Invitation, JoinCredentials};
+pub use admission::{Admission, Invitation, Invitee, JoinCredentials};
 pub use dropped_names::DroppedNames;
 
 use crate::access::{Access, AccessCommand};

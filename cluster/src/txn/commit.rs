@@ -333,7 +333,12 @@ impl Commit {
 
     /// Handles the response to a call, or its timeout, after which it is unknown whether the step was
     /// applied. Duplicate responses are ignored.
-    pub fn handle_response(&mut self, now: Duration, id: u32, answer: Result<TxnApplied, Error>) -> Vec<Effect> {
+    pub fn handle_response(
+        &mut self,
+        now: Duration,
+        id: u32,
+        answer: Result<TxnApplied, Error>,
+    ) -> Vec<Effect> {
         let mut effects = Vec::new();
         let Some(mut pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer

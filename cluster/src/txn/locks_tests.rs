@@ -95,7 +95,10 @@ fn the_number_of_waiters_is_bounded() {
     let error = locks.acquire(&key(), txn(1 << 20), Exclusive, 0, 1).expect_err("one too many");
     assert_eq!(error.message, "8192 transactions wait for locks in this partition, the limit");
     locks.release(txn(7));
-    assert_eq!(acquire(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]);
+    assert_eq!(
+        acquire(&mut locks, 1 << 20, Exclusive),
+        [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]
+    );
 }
 
 #[test]

@@ -3,10 +3,10 @@
 pub mod commit;
 mod coordinator;
 mod held_locks;
+mod id_block;
 mod lock_request;
 mod lock_spans;
 mod locks;
-mod id_block;
 mod revocations;
 mod step;
 mod waits;
@@ -17,12 +17,12 @@ pub use coordinator::{
     SpillRead,
 };
 pub use held_locks::{Claim, ClaimCursor, ClaimPage, Grant, HeldLock, HeldLocks, by_precedence};
+pub use id_block::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};
 pub use lock_request::{
     KeyLock, KeyLockRequest, KeyOutcome, LockReply, LockedValue, RowCondition, SeenRows, WhenBusy,
 };
 pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
-pub use id_block::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use step::{
     Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,

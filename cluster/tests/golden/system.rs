@@ -9,7 +9,7 @@ use trandb_cluster::compression::Compression;
 use trandb_cluster::keyspace::{KeyKind, KeyspaceSettings, NewKeyspace, Placement};
 use trandb_cluster::partition_map::Territory;
 use trandb_cluster::system::{
-    Invitee, Invitation, NodeAddresses, NodeInfo, JoinCredentials, SystemCommand, SystemState, TokenDigest,
+    Invitation, Invitee, JoinCredentials, NodeAddresses, NodeInfo, SystemCommand, SystemState, TokenDigest,
 };
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId, Timestamp};

@@ -110,7 +110,11 @@ async fn done(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<
     }
 }
 
-async fn send_request(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<AccessResponse, Failure> {
+async fn send_request(
+    http: &Http,
+    info: RequestInfo,
+    request: AccessRequest,
+) -> Result<AccessResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.access(request, context));
     Ok(answer.await??)
 }

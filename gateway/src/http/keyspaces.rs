@@ -172,7 +172,11 @@ async fn respond(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Re
     }
 }
 
-async fn send_request(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<KeyspaceResponse, Failure> {
+async fn send_request(
+    http: &Http,
+    info: RequestInfo,
+    request: KeyspaceRequest,
+) -> Result<KeyspaceResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.keyspaces(request, context));
     Ok(answer.await??)
 }

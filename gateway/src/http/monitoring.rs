@@ -1,6 +1,6 @@
 //! `/admin/history`, `/admin/hot-partitions` and `/admin/forecast`: the measurements that the console shows.
 
-use super::nodes::{REPORT_WAIT, query_node, query_nodes, chosen_nodes};
+use super::nodes::{REPORT_WAIT, chosen_nodes, query_node, query_nodes};
 use super::problem::Failure;
 use super::query::Query;
 use super::{Http, RequestInfo, json};

@@ -65,7 +65,8 @@ pub(super) async fn query_nodes<T: Message>(
     request: &NodeRequest,
     within: Duration,
 ) -> Result<Responses<T>, Failure> {
-    let asked: Vec<_> = nodes.iter().map(|node| query_node::<T>(http, info, *node, request, within)).collect();
+    let asked: Vec<_> =
+        nodes.iter().map(|node| query_node::<T>(http, info, *node, request, within)).collect();
     let mut responses = Responses { received: Vec::new(), failed: Vec::new() };
     for (node, result) in nodes.into_iter().zip(join_all(asked).await) {
         match result {

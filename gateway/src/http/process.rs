@@ -1,6 +1,6 @@
 //! `/admin/config/reload`, `/admin/logs` and `/admin/profile`: the processes of the nodes.
 
-use super::nodes::{REPORT_WAIT, query_node, query_nodes, chosen_nodes, named_node};
+use super::nodes::{REPORT_WAIT, chosen_nodes, named_node, query_node, query_nodes};
 use super::problem::Failure;
 use super::query::Query;
 use super::{Http, RequestInfo, json};

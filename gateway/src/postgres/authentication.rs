@@ -88,8 +88,10 @@ impl<'a> SignIn<'a> {
     }
 
     async fn by_clear_text(&mut self, wire: &mut Wire) -> Result<Option<SignedIn>, End> {
-        let answer =
-            prompt_client(wire, &Authentication::CleartextPassword).await?.into_password().map_err(violation)?;
+        let answer = prompt_client(wire, &Authentication::CleartextPassword)
+            .await?
+            .into_password()
+            .map_err(violation)?;
         let credentials =
             Credentials::Password { user: self.user.to_owned(), password: Hidden(answer.password) };
         let result = self.engine.backend().sign_in(Some(credentials), Some(self.from)).await;

@@ -7,7 +7,7 @@
 use super::envelope::ALTERED;
 use super::listing::{DataId, Listed, data_name, parse_data_name};
 use super::repository::{Checked, MISSING};
-use super::{Damage, CONCURRENT_MANIFESTS, Repository};
+use super::{CONCURRENT_MANIFESTS, Damage, Repository};
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};

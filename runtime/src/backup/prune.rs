@@ -6,7 +6,7 @@
 
 use super::chains::Neighbors;
 use super::listing::{DataId, Listed, data_name, manifest_name, parse_data_name};
-use super::{Damage, CONCURRENT_MANIFESTS, OnRead, Repository, is_destination_full};
+use super::{CONCURRENT_MANIFESTS, Damage, OnRead, Repository, is_destination_full};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};

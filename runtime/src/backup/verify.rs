@@ -2,7 +2,7 @@
 
 use super::listing::{Listed, manifest_name};
 use super::repository::MISSING;
-use super::{Damage, CONCURRENT_MANIFESTS, Repository};
+use super::{CONCURRENT_MANIFESTS, Damage, Repository};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeMap;

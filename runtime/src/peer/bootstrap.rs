@@ -81,4 +81,5 @@ pub enum BootstrapResponse {
 }
 
 /// Handles an [`BootstrapRequest`] from another node. Each call holds a handshake slot and runs for at most [`super::HANDSHAKE_MAX`].
-pub type BootstrapHandler = Arc<dyn Fn(BootstrapRequest) -> BoxFuture<'static, BootstrapResponse> + Send + Sync>;
+pub type BootstrapHandler =
+    Arc<dyn Fn(BootstrapRequest) -> BoxFuture<'static, BootstrapResponse> + Send + Sync>;

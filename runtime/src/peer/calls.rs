@@ -6,7 +6,7 @@ use super::link::{APPEAR_MAX, Link, Path, Peer};
 use super::reassembly::MESSAGE_BYTES_MAX;
 use super::registered::Request;
 use crate::fault::{Planted, is_planted};
-use crate::rpc::{PeerResponse, PeerReply, Reply, RpcError, WireMessage};
+use crate::rpc::{PeerReply, PeerResponse, Reply, RpcError, WireMessage};
 use crate::telemetry::RoundTrips;
 use bytes::Bytes;
 use ractor::concurrency::oneshot;

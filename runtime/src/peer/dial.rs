@@ -1,6 +1,6 @@
 //! Outgoing connections.
 
-use super::bootstrap::{BOOTSTRAP_BYTES_MAX, BootstrapResponse, BootstrapRequest};
+use super::bootstrap::{BOOTSTRAP_BYTES_MAX, BootstrapRequest, BootstrapResponse};
 use super::frame;
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::Hub;
@@ -81,7 +81,11 @@ pub(super) async fn handshake_as_dialer(
 }
 
 /// Sends a request to the node at `addr`.
-pub(super) async fn bootstrap_call(hub: &Hub, addr: &str, request: &BootstrapRequest) -> Result<BootstrapResponse, PeerError> {
+pub(super) async fn bootstrap_call(
+    hub: &Hub,
+    addr: &str,
+    request: &BootstrapRequest,
+) -> Result<BootstrapResponse, PeerError> {
     let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
     let asked = timeout(HANDSHAKE_MAX, async {
         frame::write(&mut stream, &frame::encode(request)).await?;

@@ -1,11 +1,11 @@
 //! The state that the tasks of a hub share.
 
 use super::bootstrap::BootstrapHandler;
-use super::log_deduplicator::LogDeduplicator;
 use super::envelope::{Envelope, Kind};
 use super::handshake::Identity;
 use super::link::{Link, Peer, Sender};
 use super::lock::lock;
+use super::log_deduplicator::LogDeduplicator;
 use super::options::{PeerState, Reverted};
 use super::registered::Registered;
 use crate::clock::Clock;

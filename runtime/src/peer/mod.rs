@@ -50,20 +50,20 @@
 //! because its caller cannot know that.
 
 mod bootstrap;
-mod heartbeats;
 mod bulk;
 mod calls;
 mod carrier;
-mod log_deduplicator;
 mod connect;
 mod dial;
 mod envelope;
 mod exit;
 mod frame;
 mod handshake;
+mod heartbeats;
 mod hub;
 mod link;
 mod lock;
+mod log_deduplicator;
 mod metrics;
 mod options;
 mod parts;
@@ -78,10 +78,10 @@ mod tests;
 mod timing;
 mod token;
 
-pub use bootstrap::{BootstrapResponse, BootstrapRequest, BootstrapHandler};
-pub use heartbeats::GOSSIP_BYTES_MAX;
+pub use bootstrap::{BootstrapHandler, BootstrapRequest, BootstrapResponse};
 pub use calls::CALLS;
 pub use handshake::{FRAME_BYTES_MAX, HANDSHAKE_MAX, HandshakeError, Refusal, VERSION};
+pub use heartbeats::GOSSIP_BYTES_MAX;
 pub use options::{PeerError, PeerOptions, PeerState, Reverted};
 pub use reassembly::MESSAGE_BYTES_MAX;
 pub use token::Token;
@@ -270,7 +270,11 @@ impl PeerHub {
     /// Sends a request to the node at `addr` over a dedicated connection. Takes at most 12 s.
     ///
     /// Errors: the node is unreachable, has a different secret or cluster, or times out.
-    pub fn bootstrap_call<'a>(&'a self, addr: &'a str, request: BootstrapRequest) -> BoxFuture<'a, Result<BootstrapResponse, PeerError>> {
+    pub fn bootstrap_call<'a>(
+        &'a self,
+        addr: &'a str,
+        request: BootstrapRequest,
+    ) -> BoxFuture<'a, Result<BootstrapResponse, PeerError>> {
         Box::pin(async move { dial::bootstrap_call(&self.hub, addr, &request).await })
     }
 

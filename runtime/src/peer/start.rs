@@ -1,12 +1,12 @@
 //! Starts the hub's tasks, and follows the set of peers.
 
-use super::log_deduplicator::LogDeduplicator;
 use super::handshake::VERSION_MIN;
 use super::hub::{Hub, Relays};
 use super::link::Peer;
 use super::lock::lock;
+use super::log_deduplicator::LogDeduplicator;
 use super::options::{PeerError, PeerOptions, PeerState};
-use super::{heartbeats, connect};
+use super::{connect, heartbeats};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU16, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};

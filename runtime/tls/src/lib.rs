@@ -26,7 +26,7 @@ pub use certificate::Certificate;
 pub use client::ClientTls;
 #[cfg(feature = "make")]
 pub use generate::{Issued, Wanted, issued, make, make_client};
-pub use node::{RequiredCertificate, Expiry, NodeTls};
+pub use node::{Expiry, NodeTls, RequiredCertificate};
 pub use policy::Policy;
 pub use stream::{Io, TlsStream};
 pub use verification::Verification;

@@ -194,7 +194,11 @@ impl NodeTls {
         alpn: Option<&str>,
     ) -> io::Result<(Box<dyn Io>, Option<String>, Option<i64>)> {
         let (configs, _) = self.configs();
-        let mut config = if required == RequiredCertificate::Optional { configs.optional_auth } else { configs.required_auth };
+        let mut config = if required == RequiredCertificate::Optional {
+            configs.optional_auth
+        } else {
+            configs.required_auth
+        };
         if let Some(protocol) = alpn {
             Arc::make_mut(&mut config).alpn_protocols = vec![protocol.into()];
         }

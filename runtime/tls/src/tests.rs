@@ -43,7 +43,12 @@ async fn talk(
     [said(client), said(served)]
 }
 
-async fn client(node: &NodeTls, required: RequiredCertificate, certificates: &Path, host: &str) -> [String; 2] {
+async fn client(
+    node: &NodeTls,
+    required: RequiredCertificate,
+    certificates: &Path,
+    host: &str,
+) -> [String; 2] {
     let (near, far) = duplex(4096);
     let tls = ClientTls::from_directory(certificates).expect("certificates");
     talk(node, required, tls.open(near, host), far).await
@@ -65,13 +70,22 @@ async fn clients_and_nodes_verify_authority_and_host() {
     for host in ["db.example.org", "localhost", "127.0.0.1", "[::1]"] {
         fine(client(&node, RequiredCertificate::Clients, ours.path(), host).await);
     }
-    refused(&client(&node, RequiredCertificate::Clients, ours.path(), "other.example.org").await, "not valid for name");
-    refused(&client(&node, RequiredCertificate::Clients, others.path(), "localhost").await, "is not signed by");
+    refused(
+        &client(&node, RequiredCertificate::Clients, ours.path(), "other.example.org").await,
+        "not valid for name",
+    );
+    refused(
+        &client(&node, RequiredCertificate::Clients, others.path(), "localhost").await,
+        "is not signed by",
+    );
 
     let anonymous = tempfile::tempdir().expect("a folder");
     std::fs::copy(ours.path().join("ca.pem"), anonymous.path().join("ca.pem")).expect("is copied");
     fine(client(&node, RequiredCertificate::Optional, anonymous.path(), "localhost").await);
-    refused(&client(&node, RequiredCertificate::Clients, anonymous.path(), "localhost").await, "certificate is required");
+    refused(
+        &client(&node, RequiredCertificate::Clients, anonymous.path(), "localhost").await,
+        "certificate is required",
+    );
 }
 
 #[tokio::test]
@@ -80,7 +94,10 @@ async fn client_certificate_cannot_open_peer_link() {
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     let (near, far) = duplex(4096);
     fine(talk(&node, RequiredCertificate::Nodes, node.dial(near), far).await);
-    refused(&client(&node, RequiredCertificate::Nodes, ours.path(), NODE_NAME).await, "not a node certificate");
+    refused(
+        &client(&node, RequiredCertificate::Nodes, ours.path(), NODE_NAME).await,
+        "not a node certificate",
+    );
     // A node does not start with a client certificate either.
     for kind in ["pem", "key"] {
         let file = |name: &str| ours.path().join(format!("{name}.{kind}"));
@@ -129,7 +146,8 @@ async fn client_certificate_identifies_user() {
     let mut users = Vec::new();
     for (opened, far) in streams {
         let mut stream = opened.expect("is a host");
-        let (_, accepted) = tokio::join!(stream.write_all(b"ping"), node.accept(far, RequiredCertificate::Clients));
+        let (_, accepted) =
+            tokio::join!(stream.write_all(b"ping"), node.accept(far, RequiredCertificate::Clients));
         users.push(accepted.expect("is accepted").1);
     }
     assert_eq!(users, [Some("ada".to_owned()), None]);

@@ -17,9 +17,9 @@ mod graph;
 mod history;
 mod level;
 mod lists;
+mod read_anomalies;
 mod recorder;
 mod registers;
-mod read_anomalies;
 mod transactions;
 mod versions;
 

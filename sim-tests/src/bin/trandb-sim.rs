@@ -18,7 +18,7 @@ use trandb_sim::scenario::{SCENARIOS, STORM, Scenario, file, find, scale};
 use trandb_sim::sweep::{COVERED, Sweep, USAGE, VIOLATED};
 use trandb_sim::trace::Trace;
 use trandb_sim::workload::{WORKLOADS, places};
-use trandb_sim::{draw, planted_search, park, watchdog};
+use trandb_sim::{draw, park, planted_search, watchdog};
 
 /// Faster than the system allocator for many small, short-lived allocations. The server's jemalloc does not run under a simulated clock.
 #[global_allocator]

@@ -1,7 +1,7 @@
 //! An actor of one of a node's partitions panics on a message, and its supervisor restarts it from the state on disk. After repeated panics
 //! the node fails, and is restarted.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 use trandb_runtime::fault::{InjectedFault, choose};

@@ -1,6 +1,6 @@
 //! All nodes lose their power at once and get it back at once.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

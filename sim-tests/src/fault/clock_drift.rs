@@ -1,6 +1,6 @@
 //! All clocks of a machine run fast, including those of its timers. Leases tolerate a drift of 10 % between any two machines.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

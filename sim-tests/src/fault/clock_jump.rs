@@ -1,6 +1,6 @@
 //! A wall clock jumps, ahead or back, and later returns.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

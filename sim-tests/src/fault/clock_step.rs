@@ -1,6 +1,6 @@
 //! A wall clock is set wrong by minutes or hours, in either direction, and is later corrected.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

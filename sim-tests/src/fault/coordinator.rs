@@ -1,6 +1,6 @@
 //! A node's coordinators die at one step of their commits, leaving only the prepares, decisions and notifications already sent.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 use trandb_runtime::fault::{DEATHS, InjectedFault, choose, remove_fault};

@@ -1,6 +1,6 @@
 //! A node loses power, and with it its unsynced writes.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! Some nodes lose their power at once, a majority perhaps, and come back one by one.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! The link between two nodes is cut, in one direction or both. Each of them still reaches all other nodes.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

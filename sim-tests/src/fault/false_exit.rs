@@ -1,6 +1,6 @@
 //! The other nodes believe that a node's process has exited, while it keeps running its transactions.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 use trandb_runtime::fault::{FALSE_EXIT, InjectedFault, choose, remove_fault};

@@ -1,6 +1,6 @@
 //! A node is repeatedly cut off and reconnected, faster than links can be established.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -1,6 +1,6 @@
 //! A disk fills up or becomes read-only, and for a while it stays so after a restart.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use trandb_runtime::disk::Full;
 

@@ -1,6 +1,6 @@
 //! A node's memory is exhausted for a while, so that it accepts no new values.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! Messages to and from a node are held back and then delivered all at once, as after a pause.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

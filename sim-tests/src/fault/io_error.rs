@@ -1,6 +1,6 @@
 //! A disk write fails, or a read during startup. The node must not treat a failed write as complete, nor unreadable data as absent.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use trandb_runtime::disk::Call;
 

@@ -1,6 +1,6 @@
 //! A node is cut off from all others, in both directions.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! A node's process is killed. Its machine stays up and refuses connections, so the other nodes know that it has exited.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -2,8 +2,6 @@
 //! and the two lanes run concurrently, so that one node can lose power while another is cut off.
 
 mod actor_panic;
-mod restart_in_lease;
-mod isolate_leader;
 mod blackout;
 mod clock_drift;
 mod clock_jump;
@@ -19,12 +17,14 @@ mod full_memory;
 mod hold;
 mod io_error;
 mod isolate;
+mod isolate_leader;
 mod kill;
 mod mute;
 mod one_way;
 mod pause;
 mod power_off;
 mod relocate;
+mod restart_in_lease;
 mod sick_disk;
 mod slow;
 mod slow_actor;

@@ -1,6 +1,6 @@
 //! A node receives and executes its clients' requests, but its responses are lost.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! A node's messages to the other nodes are lost, while it still receives theirs.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -4,7 +4,7 @@
 //! clocks have caught up. Its actions in between are invisible. The pause lasts at least one lease, so no lease that it granted earlier
 //! ends sooner for it than for the holder.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

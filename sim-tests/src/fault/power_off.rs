@@ -1,6 +1,6 @@
 //! The power fails in the middle of a node's disk operations: writes are torn, and directory changes are incomplete.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 
 /// The fault.

@@ -1,6 +1,6 @@
 //! A node loses its power, and comes back at another peer address.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,7 +1,7 @@
 //! Some followers lose contact with their leader and campaign. The others crash and restart just as the leader is cut off, and so forget
 //! that they granted it a lease, which it still uses.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -20,7 +20,11 @@ const ROUNDS: u64 = 3;
 
 async fn inflict(cluster: Cluster, injection: Injection) {
     for round in 0..ROUNDS {
-        inject_once(&cluster, Injection { random: injection.random.rotate_left(round as u32 * 13), ..injection }).await;
+        inject_once(
+            &cluster,
+            Injection { random: injection.random.rotate_left(round as u32 * 13), ..injection },
+        )
+        .await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! A disk stalls or becomes slow, while its node keeps running and sending heartbeats.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;

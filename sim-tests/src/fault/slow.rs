@@ -1,6 +1,6 @@
 //! Messages to and from a node are slow, and are reordered relative to those of other connections.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -1,7 +1,7 @@
 //! One kind of actor on a node handles each message slowly, so that its mailbox fills, while the other actors are unaffected. The fault is
 //! intermittent, so that later requests overtake delayed ones.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -1,6 +1,6 @@
 //! The network splits the nodes into two sets that cannot reach each other.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! A sync of the log fails: the node must stop and not trust what it wrote.
 
-use super::{Fault, Lane, Injection, Work};
+use super::{Fault, Injection, Lane, Work};
 use crate::cluster::Cluster;
 
 /// The fault.

@@ -71,8 +71,11 @@ pub(super) fn with_reshapes(mut plan: Plan) -> Plan {
 
 fn calm_plan(seed: u64) -> Plan {
     let injection = Injection { node: seed as usize % 3, lasts: Duration::from_secs(4), random: seed };
-    let slow =
-        fault::find("slow").into_iter().map(|fault| Planned { fault, injection, after: Duration::from_secs(1) });
+    let slow = fault::find("slow").into_iter().map(|fault| Planned {
+        fault,
+        injection,
+        after: Duration::from_secs(1),
+    });
     let places = WORKLOADS
         .iter()
         .enumerate()

@@ -32,8 +32,11 @@ const SETTLE_MAX: Duration = Duration::from_secs(60);
 
 fn plan(seed: u64) -> Plan {
     let planned = |name, nth: u64, after_ms, lasts_ms| {
-        let injection =
-            Injection { node: (seed + nth) as usize % 3, lasts: Duration::from_millis(lasts_ms), random: seed };
+        let injection = Injection {
+            node: (seed + nth) as usize % 3,
+            lasts: Duration::from_millis(lasts_ms),
+            random: seed,
+        };
         fault::find(name).map(|fault| Planned { fault, injection, after: Duration::from_millis(after_ms) })
     };
     let faults = [planned("slow", 0, 4000, 5000), planned("crash", seed / 3, 4000 + seed % 16 * 250, 500)];

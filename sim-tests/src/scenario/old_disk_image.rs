@@ -38,7 +38,11 @@ const CALM: Duration = Duration::from_millis(700);
 const NOTICED_MAX: Duration = Duration::from_secs(3);
 
 fn plan(seed: u64) -> Plan {
-    Plan { workloads: places(&["register", "bank"]), client_timeout: REQUEST_TIMEOUT, ..Plan::calm(seed, NODES) }
+    Plan {
+        workloads: places(&["register", "bank"]),
+        client_timeout: REQUEST_TIMEOUT,
+        ..Plan::calm(seed, NODES)
+    }
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {

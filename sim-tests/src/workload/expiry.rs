@@ -41,7 +41,8 @@ impl Value {
         let Self { key, from, until } = self;
         let reports_divergence = if saw { first >= *until } else { last < *until };
         let what = if saw { "was there" } else { "was not there" };
-        reports_divergence.then(|| format!("{key}, from {from} until {until}, {what} for {how} at {first} to {last}"))
+        reports_divergence
+            .then(|| format!("{key}, from {from} until {until}, {what} for {how} at {first} to {last}"))
     }
 
     /// Reads the value with a randomly chosen kind of read.
@@ -127,7 +128,11 @@ mod tests {
         let value = Value { key: "k".to_owned(), from: Timestamp(10), until: Timestamp(20) };
         let reports_divergence =
             |saw, first, last| value.check("a test", saw, Timestamp(first), Timestamp(last)).is_some();
-        assert!(!reports_divergence(true, 19, 25) && !reports_divergence(false, 19, 20) && !reports_divergence(false, 25, 30));
+        assert!(
+            !reports_divergence(true, 19, 25)
+                && !reports_divergence(false, 19, 20)
+                && !reports_divergence(false, 25, 30)
+        );
         assert!(reports_divergence(true, 20, 25) && reports_divergence(false, 10, 19));
     }
 }

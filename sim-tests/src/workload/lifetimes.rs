@@ -107,7 +107,11 @@ mod tests {
         let reports_divergence = |is_present, at, error| {
             value.check(is_present, &(seconds(at)..seconds(at)), seconds(error)).is_some()
         };
-        assert!(reports_divergence(false, 10, 0) && !reports_divergence(false, 10, 3) && !reports_divergence(false, 13, 0));
+        assert!(
+            reports_divergence(false, 10, 0)
+                && !reports_divergence(false, 10, 3)
+                && !reports_divergence(false, 13, 0)
+        );
         assert!(reports_divergence(true, 60, 0) && !reports_divergence(true, 14, 0));
     }
 }

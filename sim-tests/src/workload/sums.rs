@@ -52,7 +52,13 @@ impl Workload for Sums {
                     let Ok(sum) = result else { continue };
                     sum
                 };
-                self.answers.borrow_mut().push(CounterResult { counter, began, ended: now(), number, is_read });
+                self.answers.borrow_mut().push(CounterResult {
+                    counter,
+                    began,
+                    ended: now(),
+                    number,
+                    is_read,
+                });
             }
             Ok(())
         })

@@ -185,8 +185,10 @@ impl Schema<'_> {
         let (keyspace, mut rest, mut is_dense) = (&parents.index.keyspace, &wanted[..], true);
         while is_dense && rest.len() >= KEYS_PER_REQUEST {
             let (keyspace, start, end) = (keyspace.clone(), rest[0].clone(), end.clone());
-            let page =
-                self.store.scan(Range { keyspace, start, end, limit: PAGE_ROWS, read_mode: parents.read_mode }).await?;
+            let page = self
+                .store
+                .scan(Range { keyspace, start, end, limit: PAGE_ROWS, read_mode: parents.read_mode })
+                .await?;
             spend(page.entries.len() * STEP)?;
             let covered = page.next.map_or(rest.len(), |next| rest.partition_point(|key| *key < next));
             let mut entries = page.entries.iter().map(|(key, _)| key).peekable();

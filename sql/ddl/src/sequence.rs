@@ -186,7 +186,9 @@ impl Schema<'_> {
             .iter()
             .find_map(|option| if let SequenceOption::Name(name) = option { Some(name) } else { None });
         let name = match named.map(|name| name.name().to_owned()) {
-            Some(name) if self.catalog.is_taken(table.schema, &name) => return Err(self.already_exists(&name)),
+            Some(name) if self.catalog.is_taken(table.schema, &name) => {
+                return Err(self.already_exists(&name));
+            }
             Some(name) => name,
             None => self.free_name(table.schema, &[&table.name, &column.name], "seq", &[]),
         };

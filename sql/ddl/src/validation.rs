@@ -89,7 +89,8 @@ impl Schema<'_> {
         next: &mut Option<Bytes>,
         read_mode: ReadMode,
     ) -> Result<Option<Vec<StoredRow>>> {
-        let Some(entries) = self.next_entries(table, next, read_mode, |id| !table.has_dropped(id)).await? else {
+        let Some(entries) = self.next_entries(table, next, read_mode, |id| !table.has_dropped(id)).await?
+        else {
             return Ok(None);
         };
         entries.into_iter().map(|(key, value)| read_row(table, key, value)).collect::<Result<_>>().map(Some)
@@ -184,7 +185,9 @@ impl Schema<'_> {
             required.into_iter().map(|place| (place, position(place))).collect();
 
         let (mut next, mut row) = (Some(Bytes::new()), Row::new());
-        while let Some(entries) = self.next_entries(table, &mut next, read_mode, |id| reader.reads(id)).await? {
+        while let Some(entries) =
+            self.next_entries(table, &mut next, read_mode, |id| reader.reads(id)).await?
+        {
             for (key, value) in entries {
                 reader.read_into((&key, &value), &value, &mut row)?;
                 if let Some((place, _)) = required.iter().find(|(_, position)| row[*position].is_null()) {

@@ -28,7 +28,6 @@
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
 mod access;
-mod statement_result;
 mod catalog_cache;
 mod errors;
 pub mod forwarding;
@@ -47,11 +46,11 @@ mod session;
 mod settings;
 mod shared;
 mod statement;
+mod statement_result;
 mod temporary;
 mod time_series;
 mod transaction;
 
-pub use statement_result::{StatementResult, Receiver, shown};
 pub use introspection::functions::Endpoints;
 pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
 pub use planning::prepared::Prepared;
@@ -63,5 +62,6 @@ pub use session::{Parsed, Session, Status};
 pub use settings::Settings;
 pub use shared::{NodeState, Shared};
 pub use statement::copy::{CopyIn, Format};
+pub use statement_result::{Receiver, StatementResult, shown};
 
 use open_transaction::Open;

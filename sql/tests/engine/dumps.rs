@@ -2,7 +2,7 @@
 
 use crate::harness::{run, shared};
 use std::sync::Arc;
-use trandb_sql::session::{StatementResult, Session};
+use trandb_sql::session::{Session, StatementResult};
 
 #[test]
 fn names_and_dependencies_are_those_of_postgresql() {

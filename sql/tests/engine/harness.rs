@@ -3,7 +3,7 @@
 use super::memory::Memory;
 use futures_util::FutureExt;
 use std::sync::Arc;
-use trandb_sql::session::{StatementResult, Session, Shared, shown as shown_value};
+use trandb_sql::session::{Session, Shared, StatementResult, shown as shown_value};
 
 /// No statement here blocks on another session.
 pub(crate) fn shared(statement_bytes_max: usize) -> Shared {

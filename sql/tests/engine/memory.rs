@@ -18,7 +18,7 @@ use trandb_sql::kv::{
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
-    FragmentResults, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+    Count, Found, Fragment, FragmentResults, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{
     Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, Range, ReadMode,

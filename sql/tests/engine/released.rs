@@ -6,7 +6,7 @@
 use crate::harness::{now, run, shared, shown};
 use std::path::Path;
 use std::sync::Arc;
-use trandb_sql::session::{StatementResult, Session};
+use trandb_sql::session::{Session, StatementResult};
 use trandb_sql::value::Value;
 
 fn check(name: &str) {
@@ -58,7 +58,10 @@ fn parameters_get_the_types_of_the_reading_that_succeeds() {
     let prepared =
         now(session.prepare("SELECT 1 day WHERE 'ab' ~ $1 || 'b'", Vec::new())).expect("is prepared");
     let answer = now(session.execute(&prepared, &[Value::text("^a")], true, None));
-    assert!(matches!(&answer, Ok(StatementResult::Rows { rows, .. }) if rows == &[[Value::Int(1)]]), "{answer:?}");
+    assert!(
+        matches!(&answer, Ok(StatementResult::Rows { rows, .. }) if rows == &[[Value::Int(1)]]),
+        "{answer:?}"
+    );
 }
 
 #[test]

@@ -63,7 +63,8 @@ fn catalog_entries(memory: &Memory) -> BTreeMap<Bytes, Bytes> {
     let mut store = now(memory.to_shared().begin(Begin::default())).expect("begins");
     let (mut entries, mut next) = (BTreeMap::new(), Some(Bytes::new()));
     while let Some(start) = next {
-        let range = Range { keyspace: CATALOG.into(), start, end: None, limit: 100, read_mode: ReadMode::Snapshot };
+        let range =
+            Range { keyspace: CATALOG.into(), start, end: None, limit: 100, read_mode: ReadMode::Snapshot };
         let page = now(store.scan(range)).expect("is read");
         entries.extend(page.entries);
         next = page.next;

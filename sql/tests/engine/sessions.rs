@@ -4,7 +4,7 @@ use crate::harness::{now, run, shared, shown};
 use crate::memory::Memory;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use trandb_sql::session::{StatementResult, Session, Shared};
+use trandb_sql::session::{Session, Shared, StatementResult};
 use trandb_sql::value::Value;
 
 #[test]
@@ -232,7 +232,8 @@ fn binary_copies_are_read_again_however_they_are_cut() {
     done(&mut session, "CREATE TABLE t (a bigint, b text, c numeric)");
     done(&mut session, "INSERT INTO t VALUES (1, 'ä', 1.50), (-2, NULL, NULL)");
     done(&mut session, "CREATE TABLE u (a bigint, b text, c numeric)");
-    let StatementResult::CopyOut { messages, .. } = done(&mut session, "COPY t TO STDOUT (FORMAT binary)") else {
+    let StatementResult::CopyOut { messages, .. } = done(&mut session, "COPY t TO STDOUT (FORMAT binary)")
+    else {
         panic!("rows were due")
     };
     assert_eq!(messages.len(), 3, "each row is a message of its own");

@@ -1,6 +1,6 @@
 //! The possible states of a disk after a power cut.
 
-use crate::recording::{Clock, Event, FileId, Recording, Step, DiskOperation, rename};
+use crate::recording::{Clock, DiskOperation, Event, FileId, Recording, Step, rename};
 use bytes::Bytes;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -77,11 +77,13 @@ impl Synced {
     fn has(&self, event: &Event) -> bool {
         let parent = |path: &Path| path.parent().and_then(|dir| self.dirs.get(dir)).copied();
         let until = match &event.what {
-            DiskOperation::MakeDir(path) | DiskOperation::Create(_, path) | DiskOperation::Remove(path) => parent(path),
-            DiskOperation::Rename(from, to) => parent(from).max(parent(to)),
-            DiskOperation::Write { file, .. } | DiskOperation::Length { file, .. } | DiskOperation::Allocate { file, .. } => {
-                self.files.get(file).copied()
+            DiskOperation::MakeDir(path) | DiskOperation::Create(_, path) | DiskOperation::Remove(path) => {
+                parent(path)
             }
+            DiskOperation::Rename(from, to) => parent(from).max(parent(to)),
+            DiskOperation::Write { file, .. }
+            | DiskOperation::Length { file, .. }
+            | DiskOperation::Allocate { file, .. } => self.files.get(file).copied(),
             DiskOperation::Engine(partition, _) => {
                 return self.engine.get(partition).is_some_and(|&until| event.begun < until);
             }
@@ -375,7 +377,8 @@ mod tests {
 
     #[test]
     fn a_sync_covers_only_writes_completed_before_it_began() {
-        let mut recording = record(vec![DiskOperation::Create(1, "f".into()), DiskOperation::SyncDir("".into())]);
+        let mut recording =
+            record(vec![DiskOperation::Create(1, "f".into()), DiskOperation::SyncDir("".into())]);
         let first = recording.begin(write(1, 0, b"x"));
         let sync = recording.begin(DiskOperation::Sync(1));
         recording.end(first);

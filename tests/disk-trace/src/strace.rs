@@ -4,7 +4,7 @@
 //! `unfinished` and `resumed`. A call may take effect from its first line on, and is complete at its last. Any call that could change a
 //! file in an unsupported way fails the run.
 
-use crate::recording::{Clock, FileId, Recording, DiskOperation};
+use crate::recording::{Clock, DiskOperation, FileId, Recording};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};

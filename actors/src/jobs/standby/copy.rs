@@ -86,7 +86,8 @@ impl Standby<'_> {
 
     /// Stages a snapshot of the primary, and the position after it.
     async fn load(&self, catalog_offset: i64) -> Result<(Loader<'_>, Box<Baseline>, Following), Error> {
-        let begun = persist(|_| Box::pin(self.call_primary(ReplicationRequest::Begin(self.cluster), None))).await?;
+        let begun =
+            persist(|_| Box::pin(self.call_primary(ReplicationRequest::Begin(self.cluster), None))).await?;
         let ReplicationResponse::Baseline(baseline) = begun else { return Err(unexpected()) };
         if self.run.job()?.standby.resync.is_some_and(|accepted| accepted != baseline.cluster) {
             return Err(Error::with_remedy(

@@ -87,8 +87,9 @@ impl Standby<'_> {
         if journal_next != held.1 || held.0.elapsed() >= HOLD_INTERVAL {
             *held = (Instant::now(), journal_next);
             // A failure leaves the hold at its older position.
-            let _ =
-                self.call_primary(ReplicationRequest::Hold(self.cluster, Some((applied, journal_next))), None).await;
+            let _ = self
+                .call_primary(ReplicationRequest::Hold(self.cluster, Some((applied, journal_next))), None)
+                .await;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Ends replication, after which the cluster accepts writes. A promotion that fails leaves it a standby.
 
 use super::{REACH_MAX, RETRY, Standby};
-use crate::jobs::run::{RETRY_TIMEOUT, PAUSE, is_transient};
+use crate::jobs::run::{PAUSE, RETRY_TIMEOUT, is_transient};
 use crate::jobs::transaction::Transaction;
 use crate::replication::StandbyPosition;
 use std::time::Duration;
@@ -137,7 +137,8 @@ impl Standby<'_> {
             Ok(()) => {
                 // Otherwise the hold expires.
                 let _ =
-                    timeout(REACH_MAX, self.call_primary(ReplicationRequest::Hold(self.cluster, None), None)).await;
+                    timeout(REACH_MAX, self.call_primary(ReplicationRequest::Hold(self.cluster, None), None))
+                        .await;
                 format!(
                     "{result}, which includes all that it had acknowledged by then; it was not made read-only, and its later writes \
                     are not replicated"
@@ -149,8 +150,7 @@ impl Standby<'_> {
 
     /// Whether any node of the primary answers. The client also knows the nodes that the configured addresses omit.
     async fn answers(&self, primary: &Primary) -> bool {
-        let (is_probed, reached) =
-            tokio::join!(biased; self.run.context.is_reachable_at(&primary.addresses, REACH_MAX), self.reach());
+        let (is_probed, reached) = tokio::join!(biased; self.run.context.is_reachable_at(&primary.addresses, REACH_MAX), self.reach());
         let is_refusal = |error: &Error| matches!(error.code, ErrorCode::Unauthenticated | ErrorCode::Denied);
         is_probed || reached.as_ref().err().is_none_or(is_refusal)
     }

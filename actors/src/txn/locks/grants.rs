@@ -6,7 +6,7 @@
 use super::Locks;
 use crate::context::find_deadlocks;
 use crate::kv::{no_map, restore_value};
-use crate::mailboxes::{DeadlockCall, LockResponse, LockOperation};
+use crate::mailboxes::{DeadlockCall, LockOperation, LockResponse};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -153,7 +153,9 @@ impl Locks<'_> {
                 let began = Instant::now();
                 let grant = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
                 reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
-                taken = grant.map(|grant| grant.map(|grant| outcome_without_value(partition, grant)).into_iter().collect());
+                taken = grant.map(|grant| {
+                    grant.map(|grant| outcome_without_value(partition, grant)).into_iter().collect()
+                });
             }
             match taken {
                 Err(error) if is_moved(&error) => drop(self.kv.map_without(partition, context).await?),
@@ -224,7 +226,8 @@ impl Locks<'_> {
         {
             Some(response) => response,
             None => {
-                Box::pin(self.kv.lock_call(partition, txn, &LockOperation::Free { keys, mode }, context)).await?
+                Box::pin(self.kv.lock_call(partition, txn, &LockOperation::Free { keys, mode }, context))
+                    .await?
             }
         };
         match response {
@@ -254,8 +257,12 @@ impl Locks<'_> {
         let kept = PLACE_KEPT + self.context.hub.round_trip();
         let within = until.map_or(within, |until| within.min(until.saturating_duration_since(began) + kept));
         let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
-        let message =
-            LockOperation::Lock { key: key.clone(), mode: *mode, within_ms: within.as_millis() as u64, keep_ms };
+        let message = LockOperation::Lock {
+            key: key.clone(),
+            mode: *mode,
+            within_ms: within.as_millis() as u64,
+            keep_ms,
+        };
         let leader_wait = Duration::from_millis(self.context.live.get().limits.leader_wait_ms);
         let waiting = async {
             loop {

@@ -65,11 +65,18 @@ fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockOperation)> {
     let held = &mut context.transactions.locking().held;
     held.follow(table.map());
     let due = held.leases().filter(|(.., spans)| has_leases || spans.is_some());
-    due.map(|(txn, partition, spans)| (txn, partition, spans.cloned().map_or(LockOperation::Keep, LockOperation::Spans)))
-        .collect()
+    due.map(|(txn, partition, spans)| {
+        (txn, partition, spans.cloned().map_or(LockOperation::Keep, LockOperation::Spans))
+    })
+    .collect()
 }
 
-fn send(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, message: LockOperation) -> JoinHandle<()> {
+fn send(
+    context: &Arc<NodeContext>,
+    partition: PartitionId,
+    txn: TxnId,
+    message: LockOperation,
+) -> JoinHandle<()> {
     let kv = KvClient::new(context.clone());
     tokio::spawn(async move {
         let request = RequestContext::until(Instant::now() + MESSAGE_MAX);
@@ -188,7 +195,11 @@ impl Locks<'_> {
 
     /// Must precede a request for a lock, so that the leader's check finds the transaction.
     fn note_request(self, txn: TxnId, partition: PartitionId) {
-        self.context.transactions.locking().held.record_request(txn, partition, || self.context.lock_time(txn));
+        self.context
+            .transactions
+            .locking()
+            .held
+            .record_request(txn, partition, || self.context.lock_time(txn));
     }
 
     async fn lock_at_leaders(
@@ -372,7 +383,8 @@ impl Locks<'_> {
             for keys in keys.chunks(LOWERED_MAX) {
                 self.context.transactions.locking().held.lower(txn, keys);
                 // It is awaited, so that the next request for one of these locks cannot overtake it.
-                let _ = self.kv.lock_call(partition, txn, &LockOperation::Lower(keys.to_vec()), request).await;
+                let _ =
+                    self.kv.lock_call(partition, txn, &LockOperation::Lower(keys.to_vec()), request).await;
             }
         }
     }

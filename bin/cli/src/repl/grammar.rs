@@ -1,8 +1,8 @@
 //! The REPL's commands and their parser.
 
 use super::super::args::{Format, Online};
-use super::super::suggestions;
 use super::super::playground::NodeCommand;
+use super::super::suggestions;
 use super::words::{self, Word};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 

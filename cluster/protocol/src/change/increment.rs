@@ -1,6 +1,6 @@
 //! The increment operation.
 
-use super::{Kind, Made, ChangeError};
+use super::{ChangeError, Kind, Made};
 use serde::{Deserialize, Serialize};
 
 /// Adds to a value that is a decimal integer. A missing value counts as zero.

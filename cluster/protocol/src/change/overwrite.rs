@@ -1,6 +1,6 @@
 //! The overwrite operation.
 
-use super::{Kind, Made, ChangeError};
+use super::{ChangeError, Kind, Made};
 use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -17,7 +17,7 @@ use trandb_cluster::raft::{
 use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
-use trandb_replica::{LeaderResponse, Effects, Input, LockOperation, Now, Replica, Reply, Stamps};
+use trandb_replica::{Effects, Input, LeaderResponse, LockOperation, Now, Replica, Reply, Stamps};
 
 const LEASE: Duration = Duration::from_millis(600);
 
@@ -148,7 +148,9 @@ fn show_result(result: &Result<KeyResult, trandb_cluster::Error>) -> String {
 
 fn show_reply(reply: &Reply) -> String {
     match reply {
-        Reply::Keys(LeaderResponse::Done(results)) => results.iter().map(show_result).collect::<Vec<_>>().join(", "),
+        Reply::Keys(LeaderResponse::Done(results)) => {
+            results.iter().map(show_result).collect::<Vec<_>>().join(", ")
+        }
         Reply::Keys(LeaderResponse::NotLeader { leader: Some(leader) }) => format!("ask {leader}"),
         Reply::Keys(LeaderResponse::NotLeader { leader: None }) => "no leader".to_owned(),
         Reply::Keys(LeaderResponse::CutOff(why) | LeaderResponse::Failed(why)) => why.to_string(),
@@ -374,9 +376,11 @@ impl goldenscript::Runner for Runner {
                 let (keys, mode, time) = (vec![key(&next(&mut args)?)], LockMode::Exclusive, self.time);
                 match self.at(id).replica.lock_inline(txn, &keys, mode, time, LEASE) {
                     Some(answer) => format!("{id} answers at once: {answer:?}\n"),
-                    None => {
-                        self.call(id, |caller| Input::Lock { txn, operation: LockOperation::Free { keys, mode }, caller })
-                    }
+                    None => self.call(id, |caller| Input::Lock {
+                        txn,
+                        operation: LockOperation::Free { keys, mode },
+                        caller,
+                    }),
                 }
             }
             // prepare NODE TXN KEY: a write, which another partition decides.

@@ -143,8 +143,9 @@ impl Stages {
         if self.all.is_empty() || is_planted(Planted::StagedPartsUnguarded) {
             return None;
         }
-        let covers =
-            |staged: &Staged| staged.spans.get(&(key.keyspace(), usage)).is_some_and(|span| span.contains(key));
+        let covers = |staged: &Staged| {
+            staged.spans.get(&(key.keyspace(), usage)).is_some_and(|span| span.contains(key))
+        };
         self.all.iter().find(|(txn, staged)| Some(**txn) != own && covers(staged)).map(|(&txn, _)| txn)
     }
 

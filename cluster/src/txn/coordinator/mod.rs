@@ -405,7 +405,12 @@ impl Coordinator {
     ///
     /// # Errors
     /// See [`Self::record_read`].
-    pub fn record_range_read(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
+    pub fn record_range_read(
+        &mut self,
+        start: EncodedKey,
+        end: EncodedKey,
+        at: Timestamp,
+    ) -> Result<(), Error> {
         if end <= start {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, ValueBody, cursor, version_body, with_direction};
 use super::super::{Http, RequestInfo, json};
-use super::{send_request, mismatch, parse};
+use super::{mismatch, parse, send_request};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;

@@ -6,7 +6,7 @@ use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, parse_scan};
 use super::super::{Http, RequestInfo, conditions, json};
-use super::{send_request, mismatch, split};
+use super::{mismatch, send_request, split};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -59,7 +59,9 @@ pub(crate) async fn delete(State(http): State<Arc<Http>>, request: Request) -> R
 
 pub(crate) async fn lock(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let (txn, key, _) = target(&request, &["keyspace"], AFTER_LOCKED)?;
-    done(send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Lock(key) }).await?)?;
+    done(
+        send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Lock(key) }).await?,
+    )?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -67,7 +69,9 @@ pub(crate) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
     let scan = parse_scan(&request, &SCAN_PARAMETERS)?;
     let (txn, _) = split(&request)?;
     let keys_only = scan.keys_only;
-    match send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Scan(scan) }).await? {
+    match send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Scan(scan) })
+        .await?
+    {
         TxnResponse::Page(page) => Ok(json(StatusCode::OK, &PageBody::new(&page, keys_only))),
         other => Err(mismatch(&other)),
     }

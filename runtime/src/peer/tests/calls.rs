@@ -48,7 +48,8 @@ async fn interoperates_with_earlier_release() {
         assert!(!new.hub.all_support(version));
         new.hub.require(version);
         new.sees(old, |state| !state.is_up()).await;
-        let refused = new.hub.bootstrap_call(&old.addr, BootstrapRequest::Discover).await.expect_err("is refused");
+        let refused =
+            new.hub.bootstrap_call(&old.addr, BootstrapRequest::Discover).await.expect_err("is refused");
         assert!(refused.to_string().contains("the cluster's upgrade is finalized"), "{refused}");
         assert!(old.hub.bootstrap_call(&new.addr, BootstrapRequest::Discover).await.is_err());
         a.stop().await;
@@ -63,7 +64,8 @@ async fn releases_before_the_previous_one_are_refused() {
         start(a, Setup::default()).await,
         start(b, Setup { version: VERSION - 2, ..Setup::default() }).await,
     );
-    let refused = new.hub.bootstrap_call(&old.addr, BootstrapRequest::Discover).await.expect_err("is refused");
+    let refused =
+        new.hub.bootstrap_call(&old.addr, BootstrapRequest::Discover).await.expect_err("is refused");
     assert!(refused.to_string().contains("too old for a rolling upgrade"), "{refused}");
     assert!(old.hub.bootstrap_call(&new.addr, BootstrapRequest::Discover).await.is_err());
     new.stop().await;

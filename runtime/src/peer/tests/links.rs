@@ -130,16 +130,25 @@ async fn gossip_is_sent_on_change_and_on_new_link() {
     let (_, a, b) = memory_pair().await;
     a.hub.gossip().send_replace(Bytes::from_static(b"leads p1"));
     let mut peer_gossip = b.hub.peer_gossip();
-    peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p1")).await.expect("runs");
+    peer_gossip
+        .wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p1"))
+        .await
+        .expect("runs");
     a.hub.gossip().send_replace(Bytes::from_static(b"leads p2"));
-    peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
+    peer_gossip
+        .wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p2"))
+        .await
+        .expect("runs");
 
     // Removing a peer discards its gossip, which is sent again when the peer is added back.
     b.hub.set_peers(BTreeMap::new());
     assert!(b.hub.peer_gossip().borrow().is_empty() && b.hub.states().borrow().is_empty());
     a.sees(&b, |state| !state.is_up()).await;
     introduce(&[&a, &b]);
-    peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p2")).await.expect("runs");
+    peer_gossip
+        .wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said == "leads p2"))
+        .await
+        .expect("runs");
     a.stop().await;
     b.stop().await;
 }
@@ -151,7 +160,10 @@ async fn expedited_gossip_does_not_wait_for_heartbeats_or_count_as_one() {
     for round in 0..20u8 {
         a.hub.gossip().send_replace(Bytes::from(vec![round]));
         a.hub.expedite_gossip();
-        peer_gossip.wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said[..] == [round])).await.expect("runs");
+        peer_gossip
+            .wait_for(|peer_gossip| peer_gossip.get(&a.id).is_some_and(|said| said[..] == [round]))
+            .await
+            .expect("runs");
     }
     assert!(began.elapsed() < 2 * a.hub.hub.heartbeat, "{:?}", began.elapsed());
     assert!(a.hub.states().borrow()[&b.id].is_up());
@@ -167,8 +179,14 @@ async fn a_node_gets_its_id_while_it_runs() {
     let setup = Setup { cluster: None, ..on(&net, "b") };
     let hub = PeerHub::start(options(None, listener(&net, "b").await, &setup)).await.expect("starts");
     let answer = hub.bootstrap_call("a", BootstrapRequest::Discover).await.expect("is answered");
-    assert!(matches!(answer, BootstrapResponse::Discovered { node: Some(node), .. } if node == a.id), "{answer:?}");
-    assert!(a.hub.bootstrap_call("b", BootstrapRequest::Discover).await.is_ok(), "a node without an id answers too");
+    assert!(
+        matches!(answer, BootstrapResponse::Discovered { node: Some(node), .. } if node == a.id),
+        "{answer:?}"
+    );
+    assert!(
+        a.hub.bootstrap_call("b", BootstrapRequest::Discover).await.is_ok(),
+        "a node without an id answers too"
+    );
 
     let (worker, _) = Actor::spawn(None, Worker, ()).await.expect("starts");
     let b = TestNode { id: b, hub, addr: "b".into(), worker };

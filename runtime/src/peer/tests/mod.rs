@@ -4,10 +4,12 @@ mod calls;
 mod exits;
 mod links;
 mod memnet;
-mod relay;
 mod refused_connections;
+mod relay;
 
-use super::{BootstrapResponse, BootstrapRequest, BootstrapHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
+use super::{
+    BootstrapHandler, BootstrapRequest, BootstrapResponse, PeerHub, PeerOptions, PeerState, Reverted, VERSION,
+};
 use crate::config::Transport;
 use crate::foreign_clients::Places;
 use crate::net::{Listener, Net, RealNet};

@@ -1,7 +1,7 @@
 //! Refused and malformed connections.
 
 use super::super::handshake::{
-    IncomingHello, HandshakeError, Hello, Identity, Purpose, Refusal, VERSION, dial, read_hello,
+    HandshakeError, Hello, Identity, IncomingHello, Purpose, Refusal, VERSION, dial, read_hello,
 };
 use super::super::{HANDSHAKE_MAX, PeerError};
 use super::*;

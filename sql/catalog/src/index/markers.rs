@@ -33,5 +33,11 @@ pub fn reason(marker: &[u8]) -> Reason {
 /// The range that holds the first marker of an index.
 pub fn range(index: &Index) -> Range {
     let end = Some(Bytes::from_static(b"\x000"));
-    Range { keyspace: index.keyspace.clone(), start: REMOVED.into(), end, limit: 1, read_mode: ReadMode::Snapshot }
+    Range {
+        keyspace: index.keyspace.clone(),
+        start: REMOVED.into(),
+        end,
+        limit: 1,
+        read_mode: ReadMode::Snapshot,
+    }
 }

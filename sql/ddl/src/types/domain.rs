@@ -191,8 +191,13 @@ impl Schema<'_> {
         let read_mode = self.prepare_scan(table, ast::LockMode::Share, ReadMode::Snapshot).await?;
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
-            let range =
-                Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit: PAGE_ROWS, read_mode };
+            let range = Range {
+                keyspace: table.rows.keyspace.clone(),
+                start,
+                end: None,
+                limit: PAGE_ROWS,
+                read_mode,
+            };
             let page = trandb_sql_exec::kv::rows::scan_rows(&mut self.store, table, range).await?;
             trandb_sql_types::budget::spend(PAGE_ROWS * trandb_sql_types::budget::STEP)?;
             for (key, value) in page.entries {

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_sql_catalog::store::{Page, Range, Values};
-use trandb_sql_expr::pushdown::{FragmentResults, Fragment};
+use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
 /// After so many bytes from one node, each further page of [`SnapshotReader::scan_all`] has a single entry.

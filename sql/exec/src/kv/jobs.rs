@@ -113,8 +113,9 @@ impl JobState {
 
 /// Reads keys of the catalog's keyspace outside of any transaction.
 pub(super) async fn read_committed(database: &dyn Database, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>> {
-    let mut store =
-        database.begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() }).await?;
+    let mut store = database
+        .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
+        .await?;
     let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
     store.abort().await;
     values

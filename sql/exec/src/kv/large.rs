@@ -147,7 +147,9 @@ async fn read_again(
         fetch_newer(store, keyspace, wanted_pointers(&row, is_wanted)?, &mut loaded).await?;
     }
     let resolved = resolve(&row, is_wanted, &loaded)?;
-    resolved.map(Some).ok_or_else(|| if read_mode == ReadMode::Snapshot { missing_value() } else { changed() })
+    resolved
+        .map(Some)
+        .ok_or_else(|| if read_mode == ReadMode::Snapshot { missing_value() } else { changed() })
 }
 
 /// [`load`] for a page of a forward scan, which may then end earlier.

@@ -86,7 +86,8 @@ pub(super) async fn load_and_decode(
     }
 
     let is_wanted = |_, column| scan.loads(column);
-    load(&mut exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), read_mode, &is_wanted).await?;
+    load(&mut exec.store, &scan.table.rows.keyspace, (&keys[..], &mut rows[..]), read_mode, &is_wanted)
+        .await?;
     collect_exact(
         keys.into_iter().zip(rows).map(|(key, row)| row.map(|row| decode(scan, key, row)).transpose()),
     )

@@ -39,7 +39,8 @@ impl<'p> Project<'p> {
 
         let may_wait = self.exprs.iter().any(|expr| expr.needs_database() || expr.has_effects());
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
-        let (mut made, allowance) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_allowance());
+        let (mut made, allowance) =
+            (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_allowance());
         while made.len() < BATCH && allowance.is_left() {
             if let Some(expanding) = &mut self.expanding {
                 match expanding.row()? {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::{Either, select};
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_expr::pushdown::{FragmentResults, Count, Found, Fragment, PackedPage, Run, Step};
+use trandb_sql_expr::pushdown::{Count, Found, Fragment, FragmentResults, PackedPage, Run, Step};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -98,7 +98,8 @@ impl<'p> RunningFragment<'p> {
             limit: if is_short { SHORT_RANGE_KEYS } else { PAGE },
             read_mode: ReadMode::Snapshot,
         };
-        let answers = if is_short { None } else { exec.store.push_down(range.clone(), fragment.clone()).await? };
+        let answers =
+            if is_short { None } else { exec.store.push_down(range.clone(), fragment.clone()).await? };
         exec.note(place_of(scan), |scan| {
             scan.is_colocated |= fragment.joined_keyspace().is_some() && answers.is_some();
             scan.hash_joins = fragment.steps.iter().filter(|step| matches!(step, Step::HashJoin(_))).count();

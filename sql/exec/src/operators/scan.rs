@@ -341,7 +341,9 @@ impl<'p> ScanState<'p> {
                 });
             }
             let mut rows = Vec::with_capacity(entries.len());
-            rows.extend(rows_of(self.scan, access, entries, self.read_mode, exec).await?.into_iter().flatten());
+            rows.extend(
+                rows_of(self.scan, access, entries, self.read_mode, exec).await?.into_iter().flatten(),
+            );
             self.remove_returned(access, &mut rows, key_set_max(exec));
             let count = rows.len();
             exec.pause(count).await?;

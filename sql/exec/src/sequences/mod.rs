@@ -11,14 +11,14 @@
 //! generation is valid, like that of the catalog, and renews both together.
 
 mod cache;
-mod session_values;
 mod numbers;
 mod order;
 mod remote;
 mod reserve;
+mod session_values;
 
-pub use session_values::SessionSequences;
 pub(crate) use order::Order;
+pub use session_values::SessionSequences;
 
 use crate::kv::{CatalogEpoch, Database, GuardedAdd};
 use crate::row_ids::RowIds;
@@ -148,7 +148,9 @@ impl Sequences {
             let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
             reserve.refill(Box::pin(self.grant(sequence, unused, count, database)).await?)
         } else {
-            if let Some(last) = session_values.last_of(sequence.id).filter(|_| session_values.has_used_other_nodes) {
+            if let Some(last) =
+                session_values.last_of(sequence.id).filter(|_| session_values.has_used_other_nodes)
+            {
                 self.skip_past(sequence, last);
             }
             return self.next(sequence, expected, database).await;

@@ -78,7 +78,9 @@ impl Sequences {
                     Response::Done
                 }
                 Request::Position => Response::Position(self.local_position(&sequence, database).await?),
-                Request::Release => self.release_locally(&sequence, database).await.map(|()| Response::Done)?,
+                Request::Release => {
+                    self.release_locally(&sequence, database).await.map(|()| Response::Done)?
+                }
             }))
         })
     }

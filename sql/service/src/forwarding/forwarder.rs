@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use trandb_backend::{Backend, ForwardedStatement, Leader};
 use trandb_sql::kv::translated;
 use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
-use trandb_sql::session::{StatementResult, Prepared, Receiver, Session};
+use trandb_sql::session::{Prepared, Receiver, Session, StatementResult};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 

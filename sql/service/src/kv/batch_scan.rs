@@ -114,7 +114,12 @@ async fn scan(source: &Source, scan: ScanRequest) -> Result<Page, Error> {
 }
 
 /// Requests the first of these ranges from a node.
-async fn scan_remote(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> Result<Vec<Page>, Error> {
+async fn scan_remote(
+    source: &Source,
+    node: NodeId,
+    ranges: &[Range],
+    at: Timestamp,
+) -> Result<Vec<Page>, Error> {
     let context = source.user.context(REQUEST_MAX);
     if node == source.backend.node() {
         return read_locally(&*source.backend, ranges, at, context).await;

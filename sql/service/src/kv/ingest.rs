@@ -80,7 +80,12 @@ impl Source {
         for (place, Mutation { keyspace, key, value, is_new, .. }) in puts.into_iter().enumerate() {
             pending.push((
                 place,
-                self.single_write(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?,
+                self.single_write(
+                    &keyspace,
+                    key,
+                    value,
+                    if is_new { Condition::Absent } else { Condition::Any },
+                )?,
             ));
         }
         let context = self.user.context(REQUEST_MAX);
@@ -124,8 +129,9 @@ impl Source {
         if self.backend.is_restoring() {
             return Ok(TableKeyspaces::default());
         }
-        let listed =
-            self.with_retries(REQUEST_MAX, |context| self.backend.keyspaces(KeyspaceRequest::List, context)).await;
+        let listed = self
+            .with_retries(REQUEST_MAX, |context| self.backend.keyspaces(KeyspaceRequest::List, context))
+            .await;
         let KeyspaceResponse::List(all) = listed.map_err(translated)? else {
             return Ok(TableKeyspaces::default());
         };

@@ -24,7 +24,7 @@ use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::encoding::{Loaded, requests};
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{
-    FragmentResults, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+    Count, Found, Fragment, FragmentResults, PackedPage, Run, rows_from_bytes, rows_to_bytes,
 };
 use trandb_sql::store::{Range, ReadMode};
 use trandb_sql::value::Row;

@@ -14,7 +14,7 @@ use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::kv::SnapshotReader;
 use trandb_sql::kv::Transactions;
 use trandb_sql::kv::translated;
-use trandb_sql::pushdown::{FragmentResults, Fragment};
+use trandb_sql::pushdown::{Fragment, FragmentResults};
 use trandb_sql::store::{Page, Range, ReadMode, ReadScope, stored_range};
 use trandb_sql::{Result, SqlError};
 

@@ -140,7 +140,12 @@ impl Source {
         self.with_retries(within, |context| self.backend.txn(request.clone(), context)).await
     }
 
-    async fn ensure_keyspace(&self, name: &str, placement: KeyPlacement, home: Option<TableHome>) -> Result<()> {
+    async fn ensure_keyspace(
+        &self,
+        name: &str,
+        placement: KeyPlacement,
+        home: Option<TableHome>,
+    ) -> Result<()> {
         let new = NewKeyspace {
             name: name.to_owned(),
             placement,
@@ -154,7 +159,10 @@ impl Source {
             None => self.backend.keyspaces(KeyspaceRequest::Make(new.clone()), context),
         };
         // Creating the same keyspace twice succeeds.
-        repeat_if_unknown(|| async { self.with_retries(REQUEST_MAX, create).await.map(drop).map_err(translated) }).await
+        repeat_if_unknown(|| async {
+            self.with_retries(REQUEST_MAX, create).await.map(drop).map_err(translated)
+        })
+        .await
     }
 
     /// Creates the catalog's keyspace if it does not exist.
@@ -237,8 +245,12 @@ impl Transactions for Source {
     ) -> BoxFuture<'_, Result<Option<bool>>> {
         Box::pin(async move {
             let Mutation { keyspace, key, value, is_new, .. } = mutation;
-            let write =
-                self.single_write(&keyspace, key, value, if is_new { Condition::Absent } else { Condition::Any })?;
+            let write = self.single_write(
+                &keyspace,
+                key,
+                value,
+                if is_new { Condition::Absent } else { Condition::Any },
+            )?;
             match self.write_autocommit(Write { unless_locked: is_new, before, ..write }).await {
                 Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
                 Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
@@ -265,7 +277,9 @@ impl Transactions for Source {
     fn skip_timestamps(&self, count: u64) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let feeds = self.slot_feeds()?;
-            self.with_retries(REQUEST_MAX, |context| feeds.skip_timestamps(count, context)).await.map_err(translated)
+            self.with_retries(REQUEST_MAX, |context| feeds.skip_timestamps(count, context))
+                .await
+                .map_err(translated)
         })
     }
 
@@ -382,7 +396,10 @@ impl Keyspaces for Source {
         let (source, name) = (self.clone(), name.to_owned());
         Box::pin(async move {
             let drop = KeyspaceRequest::Drop { name };
-            match source.with_retries(REQUEST_MAX, |context| source.backend.keyspaces(drop.clone(), context)).await {
+            match source
+                .with_retries(REQUEST_MAX, |context| source.backend.keyspaces(drop.clone(), context))
+                .await
+            {
                 Err(error) if error.code != ErrorCode::NotFound => Err(translated(error)),
                 _ => Ok(()),
             }

@@ -11,7 +11,7 @@ use std::mem::replace;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
 use trandb_sql::bind::hints::Hint;
-use trandb_sql::session::{StatementResult, Prepared, Session, StatementKey};
+use trandb_sql::session::{Prepared, Session, StatementKey, StatementResult};
 use trandb_sql::types::Type;
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};

@@ -7,7 +7,7 @@ use std::mem::replace;
 use tokio::sync::Mutex;
 use trandb_sql::bind::Field;
 use trandb_sql::functions::Environment;
-use trandb_sql::session::{StatementResult, Receiver};
+use trandb_sql::session::{Receiver, StatementResult};
 use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError, state};
 

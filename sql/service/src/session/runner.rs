@@ -27,7 +27,9 @@ use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
 use trandb_runtime::telemetry::{WaitMeter, metered};
 use trandb_sql::session::decoding::{Command, Consumer, Reply};
-use trandb_sql::session::{StatementResult, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
+use trandb_sql::session::{
+    CopyIn, Prepared, Receiver, Session, Settings, StatementKey, StatementResult, Status,
+};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
@@ -207,7 +209,8 @@ impl Runner {
         let mut stream = streaming.map(|streaming| RowStream::new(&shared, streaming));
         let receiver = stream.as_mut().map(|stream| stream as &mut dyn Receiver);
         let result = {
-            let statement = pin!(self.execute_in_time(&shared, limits, prepared, params, is_only_statement, receiver));
+            let statement =
+                pin!(self.execute_in_time(&shared, limits, prepared, params, is_only_statement, receiver));
             metered(meter.clone(), statement).instrument(span.clone()).await
         };
         if !matches!(result, Ok(StatementResult::CopyIn(_))) {

@@ -8,7 +8,7 @@
 use crate::errors::{concurrent_change, inside_transaction_block};
 use crate::large_objects::statements::{change_large_object, release_large_objects};
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::{StatementResult, Open, Session, Shared};
+use crate::{Open, Session, Shared, StatementResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{AccessData, Catalog, Mark, Object, ObjectId};

@@ -4,7 +4,7 @@ use super::{Caller, Outcome, REQUEST_BYTES_MAX, Report, Request};
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::planning::{Planned, Plans};
-use crate::{StatementResult, Prepared, Session, Settings};
+use crate::{Prepared, Session, Settings, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Volatility};
@@ -124,7 +124,9 @@ impl Session {
                         return None;
                     }
                     let may_write = match &*plans.generic {
-                        Planned::Query(query) => plans.read_scope.get_or_init(|| query.plan.read_scope()).is_none(),
+                        Planned::Query(query) => {
+                            plans.read_scope.get_or_init(|| query.plan.read_scope()).is_none()
+                        }
                         Planned::Change(..) | Planned::Other => true,
                     };
                     let is_explained = matches!(statement, Statement::Explain { .. });

@@ -1,7 +1,7 @@
 //! A session that runs the statements of sessions on other nodes, one at a time.
 
 use super::{Caller, Outcome, Report, Request, ResultKeeper, SequenceValues};
-use crate::{StatementResult, Prepared, Receiver, Session, Settings, Shared, StatementKey};
+use crate::{Prepared, Receiver, Session, Settings, Shared, StatementKey, StatementResult};
 use futures_util::future::BoxFuture;
 use std::future::ready;
 use std::sync::Arc;

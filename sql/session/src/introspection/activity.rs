@@ -1,6 +1,6 @@
 //! A session's reports to `pg_stat_activity` and to the audit log.
 
-use crate::{StatementResult, Prepared, Session, Status};
+use crate::{Prepared, Session, StatementResult, Status};
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Activity, SessionState};

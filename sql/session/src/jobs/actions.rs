@@ -2,10 +2,10 @@
 
 use super::arguments::named_job;
 use crate::Session;
-use crate::statement_result::Typed;
 use crate::natives::Call;
 use crate::natives::call::query_text;
 use crate::planning::demand::Demand;
+use crate::statement_result::Typed;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::definitions::jobs::{Action, Period};
 use trandb_sql_types::data_types::Type;

@@ -70,7 +70,8 @@ impl<'a> Storage<'a> {
     /// Returns the objects from a key on, and the key at which to continue.
     pub(super) async fn list(&mut self, start: Bytes) -> Result<(Vec<LargeObject>, Option<Bytes>)> {
         let keyspace = self.metadata.rows.keyspace.clone();
-        let range = Range { keyspace, start, end: None, limit: ROWS_PER_REQUEST, read_mode: ReadMode::Snapshot };
+        let range =
+            Range { keyspace, start, end: None, limit: ROWS_PER_REQUEST, read_mode: ReadMode::Snapshot };
         let page = self.transaction.scan(range).await?;
         let objects = page.entries.into_iter().map(|(key, value)| self.decode(key, value));
         Ok((objects.collect::<Result<_>>()?, page.next))

@@ -2,9 +2,9 @@
 
 use super::Native;
 use crate::Session;
-use crate::statement_result::{Outcome, Typed};
 use crate::errors::read_only_transaction;
 use crate::planning::demand::Demand;
+use crate::statement_result::{Outcome, Typed};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_expr::plan::RoutineCall;

@@ -3,9 +3,9 @@
 use super::explain_options::is_generic;
 use super::memory::statement_bytes;
 use super::{Planned, Plans, explain_options};
-use crate::statement_result::text_field;
 use crate::errors::failed;
-use crate::{StatementResult, Session};
+use crate::statement_result::text_field;
+use crate::{Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -458,7 +458,9 @@ impl Session {
         let rows = result.as_ref().ok().map(|answer| match answer {
             StatementResult::Rows { rows, taken, .. } => rows.len() as u64 + taken,
             StatementResult::CopyOut { messages, .. } => messages.len() as u64,
-            StatementResult::Done(tag) => tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0),
+            StatementResult::Done(tag) => {
+                tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0)
+            }
             StatementResult::Empty | StatementResult::CopyIn(_) => 0,
         });
         let plans = prepared.plans.swap(0, Ordering::Relaxed);

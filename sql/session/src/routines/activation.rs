@@ -5,9 +5,9 @@
 
 use super::code::Code;
 use super::inline::{InlinedCalls, InlinedFunction, inline_calls, may_inline};
-use crate::statement_result::Typed;
 use crate::planning::demand::Demand;
 use crate::planning::prepared::PlanKey;
+use crate::statement_result::Typed;
 use crate::{Prepared, Session};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

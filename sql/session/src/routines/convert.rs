@@ -1,7 +1,7 @@
 //! Converts values to the types of variables and results.
 
-use crate::statement_result::Typed;
 use crate::shown;
+use crate::statement_result::Typed;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::functions::{CastKind, Environment, can_cast, cast};
 use trandb_sql_planner::bind::Field;

@@ -5,7 +5,7 @@ use super::registry::native_of;
 use super::{Activation, plpgsql};
 use crate::natives::call::run_native;
 use crate::planning::demand::Demand;
-use crate::{StatementResult, Session, Settings};
+use crate::{Session, Settings, StatementResult};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::routines::Language;
 use trandb_sql_catalog::definitions::{Catalog, Routine, Volatility};

@@ -1,11 +1,11 @@
 //! Runs the statements of a function in its session.
 
 use super::Activation;
-use crate::statement_result::{Outcome, Typed};
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::statement::explain::analyze_nested;
-use crate::{StatementResult, Prepared, Session};
+use crate::statement_result::{Outcome, Typed};
+use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_expr::functions::variables::Variables;

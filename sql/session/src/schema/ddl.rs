@@ -9,7 +9,7 @@ use super::materialized_views::refresh_in_place;
 use super::online::{can_stay_online, finish_online, lock_online_change, may_run_online, strip_abandoned};
 use super::table_locks::schema_changes::{lock_changed_tables, lock_named_tables};
 use crate::errors::{concurrent_change, without_transaction};
-use crate::{StatementResult, Open, Session, Shared};
+use crate::{Open, Session, Shared, StatementResult};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;

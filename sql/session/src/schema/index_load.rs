@@ -42,8 +42,9 @@ fn superseded() -> SqlError {
 
 /// Whether a new index of this table is worth loading from a snapshot.
 pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> Result<bool> {
-    let mut reader =
-        database.begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() }).await?;
+    let mut reader = database
+        .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
+        .await?;
     let page = reader.scan(rows_from(table, Bytes::new(), database.bulk_rows())).await?;
     Ok(page.next.is_some() || page.entries.len() >= database.bulk_rows())
 }

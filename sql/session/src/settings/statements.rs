@@ -2,7 +2,7 @@
 
 use super::is_misspelled;
 use crate::statement_result::{done, text_field};
-use crate::{StatementResult, Session};
+use crate::{Session, StatementResult};
 use trandb_sql_expr::functions::system::shown_setting;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::SetValue;

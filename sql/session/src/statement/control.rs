@@ -1,10 +1,10 @@
 //! Session control statements: transactions, settings and prepared statements.
 
 use crate::access::roles::run_role_statement;
-use crate::statement_result::done;
 use crate::errors::inside_transaction_block;
+use crate::statement_result::done;
 use crate::temporary::Temporary;
-use crate::{StatementResult, Open, Prepared, Session, Status};
+use crate::{Open, Prepared, Session, StatementResult, Status};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Begin, Isolation};

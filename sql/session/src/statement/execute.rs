@@ -4,7 +4,7 @@ use super::explain::with_waits;
 use crate::errors::failed;
 use crate::planning::Planned;
 use crate::planning::explain_options::analyzed;
-use crate::{StatementResult, Prepared, Receiver, Session};
+use crate::{Prepared, Receiver, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -4,7 +4,7 @@ use crate::jobs::advisor::hypopg::hypothetical_catalog;
 use crate::planning::Planned;
 use crate::planning::automatic_indexes::{Execution, begin_watched, may_read_automatic, note_writes};
 use crate::planning::explain_options::{Options, fields};
-use crate::{StatementResult, Prepared, Session};
+use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -172,7 +172,8 @@ pub(super) fn with_waits<'a>(
         let mut result = Ok(StatementResult::Empty);
         let mut waits = database.measure_waits(Box::pin(async { result = work.await })).await;
         waits.round_trips += u32::from(forwarded_to.is_some());
-        if let (Statement::Explain { options, .. }, Ok(StatementResult::Rows { rows, .. })) = (statement, &mut result)
+        if let (Statement::Explain { options, .. }, Ok(StatementResult::Rows { rows, .. })) =
+            (statement, &mut result)
         {
             let options = Options::parse(options)?;
             if !options.hides_summary {

@@ -1,13 +1,13 @@
 //! Runs queries and the statements that change rows.
 
 use super::cursors::CursorQuery;
-use crate::statement_result::Outcome;
 use crate::errors::{read_only_transaction, without_transaction};
 use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, note_writes};
 use crate::planning::demand::{Demand, Prefix};
 use crate::planning::{Planned, Plans, Summary};
 use crate::schema::table_locks::weak::use_planned;
-use crate::{StatementResult, Prepared, Receiver, Session};
+use crate::statement_result::Outcome;
+use crate::{Prepared, Receiver, Session, StatementResult};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, ReadScope};

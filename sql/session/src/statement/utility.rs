@@ -13,7 +13,7 @@ use crate::schema::table_locks::lock_tables;
 use crate::schema::table_locks::schema_changes::lock_named_tables;
 use crate::schema::table_locks::weak::{use_copied, use_planned};
 use crate::time_series::continuous::create_and_refresh;
-use crate::{StatementResult, Prepared, Receiver, Session};
+use crate::{Prepared, Receiver, Session, StatementResult};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Relation;
 use trandb_sql_expr::functions::Environment;

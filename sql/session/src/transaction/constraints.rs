@@ -3,7 +3,7 @@
 use super::ingest::mark_ingested_tables;
 use crate::schema::table_locks::Wait;
 use crate::schema::table_locks::weak::{lock_written_tables, require_table_locks};
-use crate::{StatementResult, Open, Session, Shared, Status};
+use crate::{Open, Session, Shared, StatementResult, Status};
 use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
 use trandb_sql_exec::kv::Key;
@@ -58,7 +58,11 @@ fn constraints(table: &Table) -> impl Iterator<Item = (ObjectId, &str, Deferral,
 
 impl Session {
     /// `SET CONSTRAINTS`. No names stand for `ALL`.
-    pub(crate) async fn set_constraints(&mut self, names: &[QualifiedName], waits: bool) -> Result<StatementResult> {
+    pub(crate) async fn set_constraints(
+        &mut self,
+        names: &[QualifiedName],
+        waits: bool,
+    ) -> Result<StatementResult> {
         let done = Ok(StatementResult::Done("SET CONSTRAINTS".to_owned()));
         if self.status() == Status::Idle && !self.is_nested() {
             let warning = "SET CONSTRAINTS can only be used in transaction blocks";

@@ -1,6 +1,6 @@
 //! `LISTEN` and `NOTIFY`. Both take effect at commit.
 
-use crate::{StatementResult, Session, Status};
+use crate::{Session, StatementResult, Status};
 use std::collections::BTreeSet;
 use trandb_memory::Kind;
 use trandb_sql_catalog::store::{Notification, check_notification};

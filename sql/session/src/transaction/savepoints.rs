@@ -1,8 +1,8 @@
 //! Savepoints, and the subtransactions of exception handlers.
 
-use crate::statement_result::done;
 use crate::schema::table_locks::strong::roll_back_table_locks;
-use crate::{StatementResult, Session, Settings};
+use crate::statement_result::done;
+use crate::{Session, Settings, StatementResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};

@@ -1,6 +1,6 @@
 //! `SET TRANSACTION SNAPSHOT`. A snapshot is a timestamp, so any node can import it for as long as the history of that time is stored.
 
-use crate::{StatementResult, Session};
+use crate::{Session, StatementResult};
 use trandb_sql_catalog::store::{ReadAt, Snapshot};
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -3,7 +3,7 @@
 use crate::harness::{now, run, shared};
 use std::sync::Arc;
 use trandb_sql::SqlError;
-use trandb_sql::session::{StatementResult, Session, Shared, shown};
+use trandb_sql::session::{Session, Shared, StatementResult, shown};
 
 pub(super) struct Client {
     pub(super) session: Session,

@@ -2,11 +2,11 @@
 
 mod composite;
 mod enums;
-mod type_info;
 mod modifier;
 mod pool;
 mod range;
 pub mod spatial;
+mod type_info;
 
 pub use composite::{Attribute, Composite};
 pub use enums::Enum;

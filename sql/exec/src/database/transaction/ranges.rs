@@ -61,8 +61,13 @@ impl KvTransaction {
         keyspace: &Arc<str>,
         bounds: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<()> {
-        let range =
-            |(start, end)| Range { keyspace: keyspace.clone(), start, end, limit: 1, read_mode: ReadMode::Current };
+        let range = |(start, end)| Range {
+            keyspace: keyspace.clone(),
+            start,
+            end,
+            limit: 1,
+            read_mode: ReadMode::Current,
+        };
         let Some(first) = bounds.first().cloned() else { return Ok(()) };
         let (_, at) = self.scan_at_coordinator(range(first), ScanKind::Forward).await?;
         let ranges: Vec<_> = bounds.into_iter().map(|bounds| stored_range(range(bounds))).collect();
@@ -73,7 +78,12 @@ impl KvTransaction {
             .map_err(translated)
     }
 
-    async fn scan_rest(&mut self, ranges: Vec<Range>, read_mode: ReadMode, at: Timestamp) -> Result<Vec<Page>> {
+    async fn scan_rest(
+        &mut self,
+        ranges: Vec<Range>,
+        read_mode: ReadMode,
+        at: Timestamp,
+    ) -> Result<Vec<Page>> {
         let written = self.written_keys(&ranges).await?;
         let direct: Vec<Range> = ranges
             .iter()

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::ScanKind;
 use trandb_sql_catalog::store::{Page, Range, ReadMode, ReadScope, Values, page_bounds, stored_range};
-use trandb_sql_expr::pushdown::{FragmentResults, Fragment};
+use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
 /// A range with fewer keys is not pushed down.

@@ -166,7 +166,8 @@ impl BulkIngest {
         let is_bulk = std::mem::take(&mut self.expects_bulk)
             || mutations.len() >= self.database.bulk_rows()
             || mutations.iter().map(Mutation::bytes).sum::<usize>() >= BULK_BYTES;
-        for Mutation { keyspace, .. } in mutations.chunk_by(in_same_keyspace).filter_map(<[Mutation]>::first) {
+        for Mutation { keyspace, .. } in mutations.chunk_by(in_same_keyspace).filter_map(<[Mutation]>::first)
+        {
             match self.private.get_mut(keyspace).filter(|private| !private.is_ingested) {
                 Some(private) if is_bulk && private.savepoints >= self.savepoints.len() => {
                     private.is_ingested = true
@@ -243,7 +244,9 @@ impl BulkIngest {
 
     async fn log_undo(&mut self, mutations: &[Mutation]) -> Result<()> {
         let mut keys = BTreeMap::<Arc<str>, Vec<Bytes>>::new();
-        for put in mutations.iter().filter(|put| self.private[&put.keyspace].savepoints < self.savepoints.len()) {
+        for put in
+            mutations.iter().filter(|put| self.private[&put.keyspace].savepoints < self.savepoints.len())
+        {
             keys.entry(put.keyspace.clone()).or_default().push(put.key.clone());
         }
         for (keyspace, keys) in keys {

@@ -57,11 +57,14 @@ impl SqlTransaction {
         {
             self.destinations.lock(LockRequest::Together(&keys)).await?;
         }
-        while let Some(keyspace) = mutations[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
+        while let Some(keyspace) =
+            mutations[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
         {
-            let positions: Vec<usize> =
-                (0..free).filter(|&position| mutations[position].is_new && mutations[position].keyspace == keyspace).collect();
-            let keys: Vec<Bytes> = positions.iter().map(|&position| mutations[position].key.clone()).collect();
+            let positions: Vec<usize> = (0..free)
+                .filter(|&position| mutations[position].is_new && mutations[position].keyspace == keyspace)
+                .collect();
+            let keys: Vec<Bytes> =
+                positions.iter().map(|&position| mutations[position].key.clone()).collect();
             let values = self.wait_for(&keyspace, &keys, Lock::Absent).await?;
             self.locked_new += keys.len();
             free = values.iter().position(Option::is_some).map_or(free, |conflict| positions[conflict]);
@@ -141,7 +144,9 @@ impl SqlTransaction {
 }
 
 /// The locks that the writes of new keys need.
-fn new_keys<'a>(mutations: impl Iterator<Item = &'a Mutation>) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
+fn new_keys<'a>(
+    mutations: impl Iterator<Item = &'a Mutation>,
+) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
     mutations.filter(|put| put.is_new).map(|put| (put.keyspace.clone(), put.key.clone(), Lock::Absent))
 }
 

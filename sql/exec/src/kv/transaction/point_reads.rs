@@ -66,8 +66,13 @@ impl SqlTransaction {
         self.read_latest(false).await?;
         for ((key, _), _) in keys.into_iter().zip(seen).zip(current?).filter(|((_, seen), now)| seen != now) {
             let end = Some([&key[..], &[0]].concat().into());
-            let own =
-                Range { keyspace: keyspace.clone(), start: key, end, limit: 1, read_mode: ReadMode::Snapshot };
+            let own = Range {
+                keyspace: keyspace.clone(),
+                start: key,
+                end,
+                limit: 1,
+                read_mode: ReadMode::Snapshot,
+            };
             if self.written(own).await?.entries.is_empty() {
                 return Ok(true);
             }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Page, Range, ReadMode};
-use trandb_sql_expr::pushdown::{FragmentResults, Fragment};
+use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
 impl SqlTransaction {
@@ -83,7 +83,10 @@ impl SqlTransaction {
     fn scan_page(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
             self.prepare_scan(&range.keyspace).await?;
-            if range.read_mode == ReadMode::Checked && !is_reverse && range.start.is_empty() && range.end.is_none()
+            if range.read_mode == ReadMode::Checked
+                && !is_reverse
+                && range.start.is_empty()
+                && range.end.is_none()
             {
                 self.read_whole.insert(range.keyspace.clone());
             }
@@ -129,11 +132,9 @@ impl SqlTransaction {
             }
             self.flush().await?;
             // A fragment reads at the transaction's snapshot, which shows neither before-images nor private keyspaces.
-            if [&*range.keyspace]
-                .into_iter()
-                .chain(fragment.joined_keyspace())
-                .any(|read| self.views.has_images(read, range.read_mode) || self.destinations.is_private(read))
-            {
+            if [&*range.keyspace].into_iter().chain(fragment.joined_keyspace()).any(|read| {
+                self.views.has_images(read, range.read_mode) || self.destinations.is_private(read)
+            }) {
                 return Ok(None);
             }
             let keyspace = range.keyspace.clone();

@@ -237,7 +237,9 @@ impl Views {
 
     /// Whether a read must apply before-images.
     pub(super) fn has_images(&self, keyspace: &str, read_mode: ReadMode) -> bool {
-        self.current.images.has_keyspace(keyspace) && read_mode == ReadMode::Snapshot && !self.current.shows_writes
+        self.current.images.has_keyspace(keyspace)
+            && read_mode == ReadMode::Snapshot
+            && !self.current.shows_writes
     }
 
     /// Corrects the values of keys for which [`Self::has_images`] holds.

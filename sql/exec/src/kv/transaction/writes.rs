@@ -116,7 +116,8 @@ impl SqlTransaction {
 
     /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
     pub fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
-        if self.destinations.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty()) && !self.views.is_in_function()
+        if self.destinations.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty())
+            && !self.views.is_in_function()
         {
             return Box::pin(async move {
                 self.flush().await?;
@@ -183,7 +184,8 @@ impl SqlTransaction {
         let buffered = std::mem::take(&mut self.buffered);
         self.discard_buffered();
         let with_key = |(put, duplicate_error): (Mutation, Option<DuplicateError>)| {
-            let new = duplicate_error.map(|duplicate_error| ((put.keyspace.clone(), put.key.clone()), duplicate_error));
+            let new = duplicate_error
+                .map(|duplicate_error| ((put.keyspace.clone(), put.key.clone()), duplicate_error));
             (put, new)
         };
         buffered.into_iter().map(with_key).unzip()
@@ -218,7 +220,10 @@ impl SqlTransaction {
                 .map_or(Ok(()), |duplicate_error| Err(duplicate_error()))
         });
         match checked {
-            Ok(()) => self.buffered.iter_mut().for_each(|(put, duplicate_error)| (put.is_new, *duplicate_error) = (false, None)),
+            Ok(()) => self
+                .buffered
+                .iter_mut()
+                .for_each(|(put, duplicate_error)| (put.is_new, *duplicate_error) = (false, None)),
             Err(_) => self.discard_buffered(),
         }
         checked

@@ -146,7 +146,9 @@ impl Task {
             Range { keyspace: keyspace.clone(), start, end: Some(end), limit, read_mode: ReadMode::Current };
         let keys = first_keys(range.clone(), exec).await?;
         // The marker's lock can be lost, so the commit validates that there is no batch.
-        if keys.is_empty() && first_keys(Range { read_mode: ReadMode::Checked, ..range }, exec).await?.is_empty() {
+        if keys.is_empty()
+            && first_keys(Range { read_mode: ReadMode::Checked, ..range }, exec).await?.is_empty()
+        {
             return exec.store.put(keyspace, chunk_key(self.chunk), None, None).await.map(|()| true);
         }
 

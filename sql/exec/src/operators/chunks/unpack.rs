@@ -45,8 +45,9 @@ pub(super) async fn find_compressed(
         return Ok(Vec::new());
     }
 
-    let entry =
-        |row: &[Value]| must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0);
+    let entry = |row: &[Value]| {
+        must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
+    };
     let wanted: BTreeSet<Bytes> = rows.iter().filter_map(|row| entry(row)).collect();
     let is_wanted = |value: &Value| Hypertable::time_of(value).is_some_and(|time| times.contains(&time));
     let (mut batches, mut found) =

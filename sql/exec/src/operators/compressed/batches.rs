@@ -26,8 +26,13 @@ pub fn compressed_chunks<'f>(
         let mut next = Some(start);
         while let Some(start) = next {
             exec.check()?;
-            let range =
-                Range { keyspace: keyspace.clone(), start, end: Some(end.clone()), limit: PAGE_ENTRIES, read_mode };
+            let range = Range {
+                keyspace: keyspace.clone(),
+                start,
+                end: Some(end.clone()),
+                limit: PAGE_ENTRIES,
+                read_mode,
+            };
             let page = exec.store.scan(range).await?;
             for (key, _) in &page.entries {
                 chunks.extend(Some(chunk_of_key(key)?).filter(|chunk| chunk.overlaps(times)));
@@ -87,7 +92,8 @@ impl<'t> Batches<'t> {
         }
         exec.check()?;
 
-        let count = if self.read_mode == ReadMode::Snapshot { self.ranges.len().min(RANGES_PER_REQUEST) } else { 1 };
+        let count =
+            if self.read_mode == ReadMode::Snapshot { self.ranges.len().min(RANGES_PER_REQUEST) } else { 1 };
         let (keys, read_mode) = (self.ranges.split_off(self.ranges.len() - count), self.read_mode);
         let range = |(start, end)| Range {
             keyspace: keyspace.clone(),

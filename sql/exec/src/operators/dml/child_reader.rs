@@ -137,7 +137,8 @@ impl ChildReader<'_> {
     ) -> Result<Children> {
         let table = self.table;
         let index = position.map_or(&table.rows, |position| &table.indexes[position]);
-        let count = if cursor.is_some() { 1 } else { ROWS_PER_BATCH.min(self.keys.values.len() - self.first) };
+        let count =
+            if cursor.is_some() { 1 } else { ROWS_PER_BATCH.min(self.keys.values.len() - self.first) };
         exec.count_events(table, Event::IndexScan(index.id), count);
         let mut ranges = Vec::with_capacity(count);
         for values in &self.keys.values[self.first..][..count] {

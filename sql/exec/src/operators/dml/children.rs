@@ -302,7 +302,8 @@ impl Search {
         let (mut locks, mut children) = (Vec::new(), Vec::new());
         for ((number, key), child) in &mut self.children {
             let is_wanted = previous.replace(*number) != Some(*number) || mode != LockMode::KeyShare;
-            if children.len() == ROWS_PER_BATCH || !children.is_empty() && (only_first || child.locked.is_some())
+            if children.len() == ROWS_PER_BATCH
+                || !children.is_empty() && (only_first || child.locked.is_some())
             {
                 break;
             }

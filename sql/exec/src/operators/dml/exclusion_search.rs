@@ -111,7 +111,13 @@ impl<'a> Search<'a> {
     }
 
     fn range(&self, (start, end): KeyRange, limit: usize) -> Range {
-        Range { keyspace: self.constraint.index.keyspace.clone(), start, end, limit, read_mode: self.read_mode }
+        Range {
+            keyspace: self.constraint.index.keyspace.clone(),
+            start,
+            end,
+            limit,
+            read_mode: self.read_mode,
+        }
     }
 
     /// Gives each group without a window the hull of one range per row, unless that has many entries of other rows.

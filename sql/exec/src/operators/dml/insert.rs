@@ -88,8 +88,10 @@ async fn insert_all(
         if let Some(conflicts) =
             conflicts.as_mut().filter(|conflicts| conflicts.looks_ahead && rows.len() > 1)
         {
-            let whole =
-                rows.drain(..).map(|supplied| whole_row(supplied, places, change.table.columns.len())).collect();
+            let whole = rows
+                .drain(..)
+                .map(|supplied| whole_row(supplied, places, change.table.columns.len()))
+                .collect();
             Box::pin(upsert_all(part, conflicts, whole, defaults, exec)).await?;
         }
         let count = rows.len();

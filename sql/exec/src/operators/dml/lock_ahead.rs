@@ -80,7 +80,8 @@ pub(super) async fn lock_by_key(
         (Some(key), locked)
     } else if exec.database.is_distributed() && is_by_primary_key(scan) {
         let lock_options = (mode, LockWait::Wait);
-        let (mut keys, locked) = Box::pin(lock_remote_rows(scan, lock_options, tries_latest, &NO_OUTER, exec)).await?;
+        let (mut keys, locked) =
+            Box::pin(lock_remote_rows(scan, lock_options, tries_latest, &NO_OUTER, exec)).await?;
         (keys.pop(), locked)
     } else {
         return Ok(None);

@@ -184,8 +184,13 @@ async fn has_own_change(layout: &Layout, key: &Bytes, seen: &[Value], exec: &mut
     let keyspace = &layout.table.rows.keyspace;
     if !is_temporary(keyspace) {
         let end = Some(Bytes::from([&key[..], &[0]].concat()));
-        let range =
-            Range { keyspace: keyspace.clone(), start: key.clone(), end, limit: 1, read_mode: ReadMode::Current };
+        let range = Range {
+            keyspace: keyspace.clone(),
+            start: key.clone(),
+            end,
+            limit: 1,
+            read_mode: ReadMode::Current,
+        };
         if exec.store.written(range).await?.entries.iter().all(|(written, _)| written != key) {
             return Ok(false);
         }

@@ -40,7 +40,9 @@ pub(super) async fn lock_newest(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
-    let Some(values) = table_access(table).lock_rows(table, seen, lock_options, exec).await? else { return Ok(None) };
+    let Some(values) = table_access(table).lock_rows(table, seen, lock_options, exec).await? else {
+        return Ok(None);
+    };
     newest_versions(layout, seen, values, lock_options, exec).await
 }
 

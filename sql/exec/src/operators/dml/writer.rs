@@ -99,7 +99,9 @@ impl<'a> Writer<'a> {
         write::check(table, rules, &row, exec).await?;
 
         let is_routed = !Arc::ptr_eq(&member, &self.members.root);
-        if (!is_routed || !table.triggers.is_empty()) && !exec.condition_holds(rules.partition.as_ref(), &row).await? {
+        if (!is_routed || !table.triggers.is_empty())
+            && !exec.condition_holds(rules.partition.as_ref(), &row).await?
+        {
             return Err(match is_routed && triggers::has_inherited_before_insert(table) {
                 true => SqlError::new(
                     state::FEATURE_NOT_SUPPORTED,

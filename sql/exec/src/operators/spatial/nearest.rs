@@ -238,7 +238,13 @@ impl<'p> NearestScan<'p> {
             let keyspace = self.scan.table.rows.keyspace.clone();
             let mut page = exec
                 .store
-                .scan(Range { keyspace, start, end: None, limit: KEYS_PER_REQUEST, read_mode: ReadMode::Snapshot })
+                .scan(Range {
+                    keyspace,
+                    start,
+                    end: None,
+                    limit: KEYS_PER_REQUEST,
+                    read_mode: ReadMode::Snapshot,
+                })
                 .await?;
             let scan = self.scan;
             limit_values(&mut page, false, &|column| scan.loads(column))?;

@@ -8,7 +8,7 @@ use super::target::{Identity, Target, local_table, quoted_name};
 use crate::errors::concurrent_change;
 use crate::planning::automatic_indexes::note_writes;
 use crate::schema::table_locks::weak::lock_for_writing;
-use crate::{StatementResult, Session};
+use crate::{Session, StatementResult};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use super::target::local_table;
 use crate::errors::concurrent_change;
 use crate::notices::Notices;
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::{StatementResult, Session};
+use crate::{Session, StatementResult};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::subscriptions::{SubscribedTables, Subscription};
 use trandb_sql_catalog::store::{CATALOG, Isolation};

@@ -2,9 +2,9 @@
 
 use super::Interpreter;
 use super::exceptions::{extra_check, extra_check_level, flag_setting};
-use crate::statement_result::{Outcome, Typed};
 use crate::planning::demand::Demand;
 use crate::routines::record_of;
+use crate::statement_result::{Outcome, Typed};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;

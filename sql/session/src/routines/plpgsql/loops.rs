@@ -2,10 +2,10 @@
 
 use super::{Flow, Interpreter};
 use crate::Session;
-use crate::statement_result::Typed;
 use crate::planning::demand::Demand;
 use crate::routines::{record_of, with_field_types};
 use crate::statement::cursors::ReturnedRows;
+use crate::statement_result::Typed;
 use std::sync::Arc;
 use std::vec::IntoIter;
 use trandb_sql_types::data_types::Type;

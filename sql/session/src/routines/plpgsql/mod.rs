@@ -11,8 +11,8 @@ mod variables;
 pub(crate) use variables::{check_declarations, pass_trigger};
 
 use super::Activation;
-use crate::statement_result::Typed;
 use crate::planning::demand::Demand;
+use crate::statement_result::Typed;
 use futures_util::future::BoxFuture;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_types::data_types::{Modifier, Type};

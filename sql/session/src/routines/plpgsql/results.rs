@@ -1,8 +1,8 @@
 //! The result of a function.
 
 use super::{Flow, Interpreter};
-use crate::statement_result::Typed;
 use crate::routines::{check_structure, record_of};
+use crate::statement_result::Typed;
 use std::sync::Arc;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::data_types::Type;

@@ -2,8 +2,8 @@
 
 use super::Interpreter;
 use super::exceptions::extra_check;
-use crate::statement_result::Typed;
 use crate::routines::{Activation, TRIGGER_VARIABLES, convert, with_field_types};
+use crate::statement_result::Typed;
 use crate::{Session, shown};
 use std::sync::Arc;
 use trandb_sql_exec::operators::TriggerCall;

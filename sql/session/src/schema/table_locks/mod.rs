@@ -8,7 +8,7 @@ pub(crate) mod weak;
 pub(crate) use users::Registration;
 pub use users::TableUsers;
 
-use crate::{StatementResult, Session};
+use crate::{Session, StatementResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use strong::request_tables;

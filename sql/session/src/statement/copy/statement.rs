@@ -5,7 +5,7 @@ use super::{CopyIn, Format, Part};
 use crate::errors::{read_only_transaction, without_transaction};
 use crate::planning::automatic_indexes::note_writes;
 use crate::statement::run::stream_rows;
-use crate::{StatementResult, Receiver, Session};
+use crate::{Receiver, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_exec::operators::dml::run_copy_batch;

@@ -2,7 +2,7 @@
 
 use super::{Cursor, Source, shown_name};
 use crate::statement::run::STREAMED_FROM;
-use crate::{StatementResult, Receiver, Session};
+use crate::{Receiver, Session, StatementResult};
 use trandb_memory::{Charge, Kind};
 use trandb_sql_exec::operators::out_of_memory;
 use trandb_sql_types::error::{Result, SqlError, state};

@@ -15,7 +15,7 @@ mod rows;
 pub(crate) use fetch::ReturnedRows;
 pub(crate) use query::CursorQuery;
 
-use crate::{StatementResult, Session, Status};
+use crate::{Session, StatementResult, Status};
 use rows::CursorRows;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -125,7 +125,9 @@ impl Cursors {
             None => self.by_name.retain(|name, _| name.starts_with(HIDDEN)),
             Some(name) => drop(self.by_name.remove(name).ok_or_else(|| missing(name))?),
         }
-        Ok(StatementResult::Done(if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned()))
+        Ok(StatementResult::Done(
+            if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned(),
+        ))
     }
 
     /// Closes the cursors of a transaction that has ended, except those declared `WITH HOLD`.

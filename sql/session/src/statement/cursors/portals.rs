@@ -1,7 +1,7 @@
 //! Portals whose client asks for a limited number of rows. The rest of such a result is a hidden cursor.
 
 use crate::planning::demand::{Demand, Prefix};
-use crate::{StatementResult, Prepared, Session, Status};
+use crate::{Prepared, Session, StatementResult, Status};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{FetchDirection, Ident, Statement};
 

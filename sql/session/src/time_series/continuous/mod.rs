@@ -4,7 +4,7 @@ mod refresh;
 
 use crate::natives::{Call, Native, Returns, optional, required};
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::{StatementResult, Session};
+use crate::{Session, StatementResult};
 use refresh::{Refresh, aggregate};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Mark, ObjectId};
