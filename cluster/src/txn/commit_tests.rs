@@ -1,3 +1,4 @@
+use super::retry::retry_limit;
 use super::*;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;

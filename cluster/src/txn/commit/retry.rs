@@ -40,7 +40,7 @@ impl Commit {
 
 /// How long to retry a refused step. Retrying helps if the blocker has only read the key, if this
 /// transaction's write is unconditional, or if the key is locked.
-fn retry_limit(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration {
+pub(super) fn retry_limit(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration {
     let (TxnStep::Commit { txn, effects, .. } | TxnStep::Prepare(Prepare { txn, effects, .. })) = step else {
         return Duration::ZERO;
     };
