@@ -35,7 +35,7 @@ pub enum BootstrapRequest {
     },
 }
 
-/// The response to an [`BootstrapRequest`].
+/// The response to a [`BootstrapRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BootstrapResponse {
     /// The responder's identity and the members that it knows.
@@ -80,6 +80,6 @@ pub enum BootstrapResponse {
     Removed,
 }
 
-/// Handles an [`BootstrapRequest`] from another node. Each call holds a handshake slot and runs for at most [`super::HANDSHAKE_MAX`].
+/// Handles a [`BootstrapRequest`] from another node. Each call holds a handshake slot and runs for at most [`super::HANDSHAKE_MAX`].
 pub type BootstrapHandler =
     Arc<dyn Fn(BootstrapRequest) -> BoxFuture<'static, BootstrapResponse> + Send + Sync>;

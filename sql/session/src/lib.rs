@@ -1,5 +1,5 @@
 //! An SQL session: the transaction, the settings and the statements of one connection.
-//! The main type is [`Session`]: it runs a [`Prepared`] statement, and returns an [`StatementResult`]. Read `statement/execute.rs` first.
+//! The main type is [`Session`]: it runs a [`Prepared`] statement, and returns a [`StatementResult`]. Read `statement/execute.rs` first.
 //!
 //! The files at the top level hold state: that of a session, of its open transaction and of the node ([`Shared`]). The methods of
 //! `Session` cover the life of a statement and of a transaction. Other concerns are functions, which take the parts that they need.
