@@ -1,11 +1,12 @@
 //! Users, roles and privileges, translated between the cluster and SQL.
 
 use super::store::{REQUEST_MAX, Source};
+use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_backend::Backend;
 use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Proof, Rules, SignedIn, UserId};
 use trandb_cluster::{Error, ErrorCode};
-use trandb_sql::kv::translated;
+use trandb_sql::kv::{AccessControl, translated};
 use trandb_sql::privileges::{
     Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, Roles, User,
 };
@@ -20,6 +21,22 @@ type Derived = (Arc<Rules>, Option<UserId>, Arc<Authority>);
 /// Keeps a user's authority until the users or privileges change or its credentials expire.
 #[derive(Clone, Default)]
 pub(crate) struct AuthorityCache(Arc<Mutex<Option<Derived>>>);
+
+impl AccessControl for Source {
+    fn authority(&self) -> Arc<Authority> {
+        self.current_authority()
+    }
+
+    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
+        let source = self.clone();
+        Box::pin(async move { source.apply_role_change(change).await })
+    }
+
+    fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
+        let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
+        self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
+    }
+}
 
 impl Source {
     pub(crate) fn current_authority(&self) -> Arc<Authority> {

@@ -30,12 +30,10 @@ use trandb_runtime::telemetry::{CommitWait, WaitMeter, current_trace_context, me
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::translated;
 use trandb_sql::kv::{
-    AccessControl, BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Feature,
-    Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
-    repeat_if_unknown,
+    BatchInFlight, CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Feature, Keyspaces, Resources,
+    Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits, repeat_if_unknown,
 };
 use trandb_sql::kv::{Database, ForwardedCommit, SnapshotReader};
-use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
     Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, PolicyOptions,
     Signal, Snapshot, TransactionSize, WeakLock,
@@ -442,22 +440,6 @@ impl CatalogInvalidation for Source {
 impl VersionGates for Source {
     fn has_feature(&self, feature: Feature) -> bool {
         self.backend.cluster_version().number() >= feature.since()
-    }
-}
-
-impl AccessControl for Source {
-    fn authority(&self) -> Arc<Authority> {
-        self.current_authority()
-    }
-
-    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
-        let source = self.clone();
-        Box::pin(async move { source.apply_role_change(change).await })
-    }
-
-    fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
-        let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
-        self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
     }
 }
 
