@@ -400,6 +400,39 @@ def a_restored_subscriber_stops(lab):
     postgres.kill()
 
 
+def a_subscriber_without_a_position_notices_a_recreated_slot(lab):
+    postgres = lab.new_postgres(wal_retrieve_retry_interval=300)
+    source, target = lab.cluster.create_database("quiet"), postgres.admin
+    for database in source, target:
+        database.sql("CREATE TABLE t (n int)")
+    source.sql("CREATE PUBLICATION p FOR TABLE t")
+    is_active = "SELECT active FROM pg_replication_slots WHERE slot_name = 'quiet'"
+
+    def subscribe(options):
+        target.sql(f"CREATE SUBSCRIPTION quiet CONNECTION '{source.url}' PUBLICATION p WITH (copy_data = false, {options})")
+        source.wait_for(is_active)
+
+    subscribe("create_slot = true")
+    target.sql("DROP SUBSCRIPTION quiet")
+    source.sql(create_slot("quiet"))
+    subscribe("create_slot = false")
+    target.sql("ALTER SUBSCRIPTION quiet DISABLE")
+    source.wait_for(is_active, [(False,)])
+    assert "lost transactions" not in postgres.logs()
+
+    source.sql("SELECT pg_drop_replication_slot('quiet')", "INSERT INTO t VALUES (1)", create_slot("quiet"))
+    target.sql("ALTER SUBSCRIPTION quiet ENABLE")
+    eventually("the error", lambda: "may have lost transactions" in postgres.logs())
+
+    target.sql("ALTER SUBSCRIPTION quiet DISABLE", "ALTER SUBSCRIPTION quiet SET (slot_name = NONE)", "DROP SUBSCRIPTION quiet")
+    source.wait_for("SELECT pg_drop_replication_slot('quiet') IS NOT NULL")
+    subscribe("create_slot = true")
+    source.sql("INSERT INTO t VALUES (2)")
+    target.wait_for("SELECT n FROM t", [(2,)])
+    target.sql("DROP SUBSCRIPTION quiet")
+    postgres.kill()
+
+
 def unused_slot_expires(lab):
     cluster = lab.new_cluster(1)
     cluster.trandb("setting", "set", "replication.idle_slot_timeout", "1s")
@@ -491,6 +524,7 @@ if __name__ == "__main__":
             a_subscriber_stops_after_skipped_transactions_unless_gaps_are_accepted,
             a_subscriber_survives_kills_during_its_initial_copy,
             a_restored_subscriber_stops,
+            a_subscriber_without_a_position_notices_a_recreated_slot,
             unused_slot_expires,
             a_switchover_loses_slots_and_names_them,
             a_recovery_and_a_restore_lose_slots,

@@ -15,7 +15,7 @@ pub const SLOT_LEASE_MS: u64 = 10_000;
 /// Slots of a cluster. At the limit a new one is refused.
 pub const SLOTS_MAX: usize = 64;
 
-/// The databases whose dropped slots are remembered. At the limit, the one with the oldest transactions is forgotten.
+/// The databases, and the names, of the dropped slots that are remembered. At the limit, one is forgotten.
 const CONSUMED_MAX: usize = 1024;
 
 const HOLD_PREFIX: &str = "slot ";
@@ -48,6 +48,9 @@ pub struct SlotProgress {
     /// Since cluster version 12: an operator has advanced it after that transaction.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_advanced: bool,
+    /// Since cluster version 12: a PostgreSQL subscriber has streamed it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_subscriber: bool,
 }
 
 /// A slot.
@@ -99,11 +102,17 @@ pub struct Slots {
     /// Since cluster version 12: the transactions that the dropped slots of each database have confirmed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     dropped: BTreeMap<u32, Consumed>,
+    /// Since cluster version 12: the dropped slots whose PostgreSQL subscribers may return, by name, with their databases.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) orphaned: BTreeMap<String, u32>,
 }
 
 impl Slots {
     pub(crate) fn is_empty(&self) -> bool {
-        self.by_name.is_empty() && self.dropped_keyspaces.is_empty() && self.dropped.is_empty()
+        self.by_name.is_empty()
+            && self.dropped_keyspaces.is_empty()
+            && self.dropped.is_empty()
+            && self.orphaned.is_empty()
     }
 
     /// The last transactions that the present and former slots of a database have confirmed.
@@ -120,7 +129,13 @@ impl Slots {
         }
     }
 
-    pub(crate) fn remember_dropped(&mut self, slot: &Slot) {
+    pub(crate) fn remember_dropped(&mut self, name: &str, slot: &Slot) {
+        if slot.progress.has_subscriber {
+            if self.orphaned.len() >= CONSUMED_MAX {
+                self.orphaned.pop_first();
+            }
+            self.orphaned.insert(name.to_owned(), slot.database);
+        }
         let all = self.dropped.entry(slot.database).or_default();
         *all = all.with(slot.progress, true);
         if self.dropped.len() > CONSUMED_MAX
@@ -151,6 +166,8 @@ pub enum SlotCommand {
     Release,
     /// Drops it, unless another session uses it.
     Drop,
+    /// Since cluster version 12: the subscription of a dropped slot of this name no longer exists.
+    Unsubscribe,
 }
 
 impl Jobs {

@@ -9,6 +9,7 @@ use crate::jobs::{
     slot_hold, slot_of_hold,
 };
 use crate::settings::SLOT_TIMEOUT;
+use crate::timestamp::Timestamp;
 use crate::version::Feature;
 
 /// How long a temporary slot outlasts a session whose node has failed.
@@ -33,7 +34,11 @@ impl SystemState {
         let Some(mut slot) = self.jobs.slots.by_name.get(name).cloned() else {
             return match command {
                 SlotCommand::Create { database, is_temporary, copy_of } => {
-                    let progress = self.hold_for_new_slot(epoch, name, copy_of.as_deref())?;
+                    let mut progress = self.hold_for_new_slot(epoch, name, copy_of.as_deref())?;
+                    // Even a subscriber that has no position yet must notice that its slot was replaced.
+                    if self.jobs.slots.orphaned.remove(name) == Some(database) {
+                        (progress.recorded, progress.has_subscriber) = (Some(Timestamp::ZERO), true);
+                    }
                     self.store_slot(
                         name,
                         Slot { database, is_temporary, lease: None, progress, loss: None },
@@ -42,6 +47,10 @@ impl SystemState {
                     Ok(())
                 }
                 SlotCommand::Release => Ok(()),
+                SlotCommand::Unsubscribe => {
+                    self.jobs.slots.orphaned.remove(name);
+                    Ok(())
+                }
                 _ => Err(SlotRefusal::Missing.message(name, "")),
             };
         };
@@ -51,6 +60,7 @@ impl SystemState {
         match (command, rival) {
             (SlotCommand::Create { .. }, _) if is_owner => {}
             (SlotCommand::Create { .. }, _) => return Err(SlotRefusal::Exists.message(name, "")),
+            (SlotCommand::Unsubscribe, _) => {}
             (SlotCommand::Release, _) if !is_owner => {}
             (_, Some(rival)) => return Err(SlotRefusal::Active.message(name, &format!("PID {}", rival.pid))),
             (SlotCommand::Release, None) if !slot.is_temporary => self.store_slot(name, slot, None),
@@ -69,7 +79,8 @@ impl SystemState {
                 if (slot.progress.confirmed..=self.jobs.now).contains(&progress.confirmed) {
                     // An owner from before `Finalize` does not know what that has recorded.
                     let recorded = progress.recorded.max(slot.progress.recorded);
-                    slot.progress = SlotProgress { recorded, ..progress };
+                    let has_subscriber = progress.has_subscriber || slot.progress.has_subscriber;
+                    slot.progress = SlotProgress { recorded, has_subscriber, ..progress };
                 }
                 if is_planted(Planted::SlotSkipsUnconfirmed) {
                     slot.progress.confirmed = self.jobs.now;
@@ -142,7 +153,7 @@ impl SystemState {
         if let Some(slot) = self.jobs.slots.by_name.remove(name)
             && self.version().has(Feature::SlotLineage)
         {
-            self.jobs.slots.remember_dropped(&slot);
+            self.jobs.slots.remember_dropped(name, &slot);
         }
         self.jobs.holds.remove(&slot_hold(name));
         self.jobs.lost_holds.remove(&slot_hold(name));

@@ -59,7 +59,9 @@ pub(super) fn prepare(
 
 /// TranDB must have applied PostgreSQL's last change.
 pub(super) fn create_slot(migration: &Migration<'_>, trandb: &mut Connection) -> Result {
-    trandb.execute(&format!("SELECT pg_create_logical_replication_slot('{}', 'pgoutput')", name(migration)))
+    // The advance moves nothing. It tells TranDB that the subscriber is not the one of an earlier way back.
+    let slot = format!("pg_create_logical_replication_slot('{}', 'pgoutput')", name(migration));
+    trandb.execute(&format!("SELECT pg_replication_slot_advance(slot_name, lsn) FROM {slot}"))
 }
 
 pub(super) fn enable(migration: &Migration<'_>, postgres: &mut Connection) -> Result {

@@ -24,6 +24,8 @@ pub struct Progress {
     pub recorded: Option<u64>,
     /// An operator has advanced it since, which accepts any gap.
     pub is_advanced: bool,
+    /// A PostgreSQL subscriber has streamed it.
+    pub has_subscriber: bool,
 }
 
 impl Progress {
@@ -133,6 +135,8 @@ pub trait Replication: Send + Sync {
     ) -> BoxFuture<'a, Result<Arc<dyn OwnedSlot>>>;
     /// Fails with `55006` if the slot is active.
     fn drop_slot<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>>;
+    /// Records that no PostgreSQL subscriber will return to a dropped slot of this name.
+    fn unsubscribe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>>;
 
     /// A position after all commits so far.
     fn position(&self) -> BoxFuture<'_, Result<u64>>;

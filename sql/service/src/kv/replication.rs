@@ -38,8 +38,9 @@ impl Source {
     async fn read_slots<T: Default>(&self, select: impl FnOnce(&Jobs) -> T) -> Result<T> {
         // A backend without history has none.
         let Ok(feeds) = self.slot_feeds() else { return Ok(T::default()) };
-        let read =
-            || async { self.with_retries(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated) };
+        let read = || async {
+            self.with_retries(REQUEST_MAX, |context| feeds.slot_state(context)).await.map_err(translated)
+        };
         Ok(select(&repeat_if_unknown(read).await?.jobs))
     }
 
@@ -99,6 +100,11 @@ impl Replication for Source {
     fn drop_slot<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
         let owner = SlotOwner { pid: 0, token: self.random() };
         Box::pin(async move { self.change_slot(name, owner, SlotCommand::Drop).await.map(drop) })
+    }
+
+    fn unsubscribe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        let owner = SlotOwner { pid: 0, token: self.random() };
+        Box::pin(async move { self.change_slot(name, owner, SlotCommand::Unsubscribe).await.map(drop) })
     }
 
     fn position(&self) -> BoxFuture<'_, Result<u64>> {

@@ -40,8 +40,16 @@ fn refusal(error: Error) -> SqlError {
 
 pub(super) fn slot_named(name: &str, jobs: &Jobs) -> Option<Slot> {
     let slot = jobs.slots.by_name.get(name)?;
-    let SlotProgress { confirmed, restart, stream, transactions, bytes, recorded, is_advanced } =
-        slot.progress;
+    let SlotProgress {
+        confirmed,
+        restart,
+        stream,
+        transactions,
+        bytes,
+        recorded,
+        is_advanced,
+        has_subscriber,
+    } = slot.progress;
     let (confirmed, restart, recorded) = (confirmed.0, restart.0, recorded.map(|at| at.0));
     Some(Slot {
         name: name.to_owned(),
@@ -49,7 +57,16 @@ pub(super) fn slot_named(name: &str, jobs: &Jobs) -> Option<Slot> {
         is_temporary: slot.is_temporary,
         active_pid: slot.active_owner(jobs.now).map(|owner| owner.pid),
         is_lost: !jobs.is_slot_held(name),
-        progress: Progress { confirmed, restart, stream, transactions, bytes, recorded, is_advanced },
+        progress: Progress {
+            confirmed,
+            restart,
+            stream,
+            transactions,
+            bytes,
+            recorded,
+            is_advanced,
+            has_subscriber,
+        },
     })
 }
 
@@ -94,14 +111,33 @@ impl Lease {
     }
 
     async fn report(&self) -> Result<()> {
-        let Progress { confirmed, restart, stream, transactions, bytes, recorded, is_advanced } =
-            self.state().slot.progress;
+        let Progress {
+            confirmed,
+            restart,
+            stream,
+            transactions,
+            bytes,
+            recorded,
+            is_advanced,
+            has_subscriber,
+        } = self.state().slot.progress;
         let (confirmed, restart) = (Timestamp(confirmed), Timestamp(restart));
         let is_stored = self.source.backend.cluster_version().has(Feature::SlotLineage);
-        let (recorded, is_advanced) =
-            (recorded.filter(|_| is_stored).map(Timestamp), is_advanced && is_stored);
-        let progress =
-            SlotProgress { confirmed, restart, stream, transactions, bytes, recorded, is_advanced };
+        let (recorded, is_advanced, has_subscriber) = (
+            recorded.filter(|_| is_stored).map(Timestamp),
+            is_advanced && is_stored,
+            has_subscriber && is_stored,
+        );
+        let progress = SlotProgress {
+            confirmed,
+            restart,
+            stream,
+            transactions,
+            bytes,
+            recorded,
+            is_advanced,
+            has_subscriber,
+        };
         self.send(SlotCommand::Report(progress)).await
     }
 

@@ -218,7 +218,7 @@ pub(super) async fn stream(
     let mut connection = Connection {
         client,
         session,
-        progress,
+        progress: Progress { has_subscriber: progress.has_subscriber || is_subscriber, ..progress },
         sent,
         unconfirmed: VecDeque::from_iter((sent > progress.confirmed).then_some(sent)),
         forgotten: 0,

@@ -6,13 +6,15 @@ use super::origins::check_table_copy;
 use super::start::{Consumer, check_start};
 use crate::errors::{failed, inside_transaction_block};
 use crate::schema::catalog_steps::CatalogSteps;
-use crate::{StatementResult, Open, Session, Shared, Status};
+use crate::{Open, Session, Shared, StatementResult, Status};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Object, ObjectId};
 use trandb_sql_catalog::store::Snapshot;
+use trandb_sql_exec::kv::Feature;
 use trandb_sql_exec::kv::lsn;
+use trandb_sql_exec::kv::replication::is_table_copy;
 use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication, is_table_copy};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::data_types::{Modifier, Type};
@@ -121,10 +123,12 @@ impl Session {
                 _ if self.is_failed => return Err(failed()),
                 Command::IdentifySystem => identify_system(self).await?,
                 Command::CreateSlot { name, is_temporary, plugin, snapshot } => {
+                    unsubscribe(self, name, consumer).await?;
                     create_slot_with_snapshot(self, (name, plugin), *is_temporary, *snapshot).await?
                 }
                 Command::DropSlot { name, waits } => {
                     drop_slot(self, name, *waits).await?;
+                    unsubscribe(self, name, consumer).await?;
                     StatementResult::Done("DROP_REPLICATION_SLOT".to_owned())
                 }
                 Command::Start { slot, lsn, options } => {
@@ -134,6 +138,18 @@ impl Session {
             Ok(Reply::Done(Box::new(answer)))
         })
     }
+}
+
+/// A subscriber that creates or drops a slot itself begins or ends its subscription. It misses nothing of an earlier slot of that name.
+async fn unsubscribe(session: &Session, name: &str, consumer: Consumer) -> Result<()> {
+    let is_remembered =
+        session.shared.database.has_feature(Feature::StrictSubscribers) && !is_table_copy(name);
+    if consumer == Consumer::ApplyWorker && is_remembered {
+        session.require_replication_role().await?;
+        check_name(name)?;
+        session.shared.replication()?.unsubscribe(name).await?;
+    }
+    Ok(())
 }
 
 /// A standby does not keep the boundaries of its primary's transactions.
