@@ -27,12 +27,6 @@ pub struct WalOptions {
     pub salt: u64,
 }
 
-impl WalOptions {
-    /// Large enough for three values of the maximum size, and to rotate only every other second under small writes. Small enough that a log
-    /// with little live data stays short.
-    pub const SEGMENT_BYTES_DEFAULT: u64 = 16 << 20;
-}
-
 /// The size of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WalStats {

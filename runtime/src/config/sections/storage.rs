@@ -68,6 +68,8 @@ impl Default for StorageConfig {
             engine: EngineChoice::Auto,
             checkpoint_interval_ms: 30_000,
             checkpoint_log_bytes: 256 << 20,
+            // Large enough for three values of the maximum size, and to rotate only every other second under small writes. Small enough
+            // that a log with little live data stays short.
             wal_segment_bytes: 16 << 20,
             slow_sync_ms: 100,
             wal_lz4_bytes: 0,

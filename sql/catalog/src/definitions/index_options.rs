@@ -23,11 +23,6 @@ pub struct IndexOptions {
 }
 
 impl IndexOptions {
-    /// Whether it describes a plain B-tree.
-    pub fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-
     /// The operator class of the key column at this position.
     pub fn class(&self, position: usize) -> OperatorClass {
         self.classes.get(position).copied().unwrap_or_default()

@@ -48,8 +48,6 @@ pub const WINDOWING_ERROR: &str = "42P20";
 pub const DATATYPE_MISMATCH: &str = "42804";
 /// There is no such cast.
 pub const CANNOT_COERCE: &str = "42846";
-/// A parameter's type is not known.
-pub const INDETERMINATE_DATATYPE: &str = "42P18";
 /// A column reference is not allowed here.
 pub const INVALID_COLUMN_REFERENCE: &str = "42P10";
 /// An object is of another kind.

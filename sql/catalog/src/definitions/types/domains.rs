@@ -49,15 +49,6 @@ impl Catalog {
         self.domain_of(modifier)?.1.default.as_deref()
     }
 
-    /// The name of a type or domain, for messages.
-    pub fn describe_type(&self, ty: Type, modifier: Modifier) -> String {
-        match modifier.domain().and_then(|oid| self.user_type(oid)) {
-            Some(own) if modifier.domain() == Some(own.id) => own.name.clone(),
-            Some(own) => format!("{}[]", own.name),
-            None => modifier.describe(ty),
-        }
-    }
-
     /// Caches the bound condition of a check, whose type belongs to a later layer.
     pub fn bound_check<T: Any + Send + Sync>(
         &self,
