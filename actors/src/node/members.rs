@@ -66,7 +66,7 @@ pub(super) async fn admit(
         let now_ms = context.time.clock.now_ms();
         match system.admission(instance, &peer, &shown, now_ms) {
             Err(why) => return BootstrapResponse::Uninvited(how_to_invite(context, &system, instance, &why)),
-            Ok(Admission::Successor(id) | Admission::Invited(_, Some(id))) if is_up(context, id) => {
+            Ok(Admission::Successor(id) | Admission::Invited(_, Some(id))) if context.is_node_up(id) => {
                 return BootstrapResponse::Refused(format!("it would replace {id}, which is up"));
             }
             Ok(_) => SystemCommand::Admit { instance, addresses, shown, now_ms },
@@ -83,10 +83,6 @@ pub(super) async fn admit(
         Ok(Err(why)) => BootstrapResponse::Refused(why),
         Err(_) => BootstrapResponse::Refused(format!("the system group did not respond within {DEADLINE:?}")),
     }
-}
-
-fn is_up(context: &NodeContext, node: NodeId) -> bool {
-    node == context.node || context.hub.states().borrow().get(&node).is_some_and(|state| state.is_up())
 }
 
 /// The advice for the operator of a node that was not admitted. A removed member needs an empty data directory.

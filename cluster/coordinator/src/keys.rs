@@ -164,13 +164,7 @@ pub(super) async fn put(
                     found.map(|found| found.version)
                 }
             };
-            let holds = match condition {
-                Condition::Any => true,
-                Condition::Absent => current.is_none(),
-                Condition::Present => current.is_some(),
-                Condition::Version(version) => current == Some(version),
-            };
-            if !holds {
+            if !condition.holds(current) {
                 return Ok((done, current));
             }
             core.record_condition(&key, at)?;

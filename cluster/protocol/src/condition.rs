@@ -23,4 +23,16 @@ impl Condition {
     pub fn is_any(&self) -> bool {
         *self == Self::Any
     }
+
+    /// Whether it holds for a key whose live value has this version.
+    #[doc(hidden)]
+    #[inline]
+    pub fn holds(self, current: Option<Timestamp>) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Absent => current.is_none(),
+            Self::Present => current.is_some(),
+            Self::Version(version) => current == Some(version),
+        }
+    }
 }

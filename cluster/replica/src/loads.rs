@@ -5,7 +5,7 @@
 
 use super::reads::exists_result;
 use super::responses::{LeaderResponse, Refusal, Reply};
-use super::writes::{CallerStep, CallerWrites, keyspace_dropped};
+use super::writes::{CallerStep, CallerWrites, Proposal, keyspace_dropped};
 use super::{Caller, Effects, Now, Replica};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -20,35 +20,6 @@ const RUNNING_MAX: usize = 8192;
 
 /// Maximum bytes of writes that wait for loads in one partition. Further requests fail with `overloaded`.
 const WAITING_BYTES_MAX: usize = 64 << 20;
-
-/// A write or a step that has not been queued for the log yet.
-#[derive(Debug)]
-pub(crate) enum Proposal<C> {
-    Writes(CallerWrites<C>),
-    Step(CallerStep<C>),
-}
-
-impl<C> Proposal<C> {
-    fn weight(&self) -> usize {
-        match self {
-            Self::Writes(writes) => writes.weight,
-            Self::Step(step) => step.step.weight(),
-        }
-    }
-
-    /// The keys whose order of writes must be kept. The coordinator orders the steps of a transaction.
-    fn ordered_keys(&self) -> impl Iterator<Item = &EncodedKey> {
-        let writes = if let Self::Writes(writes) = self { &writes.writes[..] } else { &[] };
-        writes.iter().map(|write| &write.key)
-    }
-
-    fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
-        match self {
-            Self::Writes(writes) => writes.refuse(refusal, effects),
-            Self::Step(step) => step.refuse(refusal, effects),
-        }
-    }
-}
 
 /// The purpose of a load.
 #[derive(Debug)]

@@ -1,10 +1,9 @@
 //! Accepts writes and steps of transactions, or refuses them if this replica cannot commit.
 
 use super::lazy_resolve;
-use super::loads::Proposal;
 use super::reads::Read;
 use super::responses::{LeaderResponse, Refusal, Reply};
-use super::writes::{CallerStep, CallerWrites};
+use super::writes::{CallerStep, CallerWrites, Proposal};
 use super::{Caller, Effects, Now, Replica};
 use std::sync::Arc;
 use trandb_cluster::error::Error;

@@ -118,14 +118,15 @@ impl<C> CallerStep<C> {
     }
 }
 
+/// A write or a step that is not in a batch yet.
 #[derive(Debug)]
-enum Queued<C> {
+pub(crate) enum Proposal<C> {
     Writes(CallerWrites<C>),
     Step(CallerStep<C>),
 }
 
-impl<C> Queued<C> {
-    fn weight(&self) -> usize {
+impl<C> Proposal<C> {
+    pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Writes(writes) => writes.weight,
             Self::Step(step) => step.step.weight(),
@@ -139,7 +140,13 @@ impl<C> Queued<C> {
         }
     }
 
-    fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
+    /// The keys whose order of writes must be kept. The coordinator orders the steps of a transaction.
+    pub(crate) fn ordered_keys(&self) -> impl Iterator<Item = &EncodedKey> {
+        let writes = if let Self::Writes(writes) = self { &writes.writes[..] } else { &[] };
+        writes.iter().map(|write| &write.key)
+    }
+
+    pub(crate) fn refuse(self, refusal: &Refusal, effects: &mut Effects<C>) {
         match self {
             Self::Writes(writes) => writes.refuse(refusal, effects),
             Self::Step(step) => step.refuse(refusal, effects),
@@ -214,10 +221,10 @@ impl<C> Batch<C> {
         }
     }
 
-    fn into_queued(self) -> Vec<Queued<C>> {
+    fn into_queued(self) -> Vec<Proposal<C>> {
         match self {
-            Self::Writes(callers) => callers.into_iter().map(Queued::Writes).collect(),
-            Self::Steps(steps) => steps.into_iter().map(Queued::Step).collect(),
+            Self::Writes(callers) => callers.into_iter().map(Proposal::Writes).collect(),
+            Self::Steps(steps) => steps.into_iter().map(Proposal::Step).collect(),
             // It is requested again if it is still needed.
             Self::Floor => Vec::new(),
         }
@@ -247,7 +254,7 @@ pub(crate) enum Next<C> {
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Writes<C> {
-    queue: VecDeque<Queued<C>>,
+    queue: VecDeque<Proposal<C>>,
     queued_bytes: usize,
     pub(crate) stamping: Stamping<Batch<C>>,
     pub(crate) in_flight: VecDeque<InFlight<C>>,
@@ -287,12 +294,12 @@ impl<C> Default for Writes<C> {
 impl<C: Caller> Writes<C> {
     /// Queues a call, or refuses it when the queue is full.
     pub(crate) fn push(&mut self, writes: CallerWrites<C>, effects: &mut Effects<C>) {
-        self.enqueue(Queued::Writes(writes), effects);
+        self.enqueue(Proposal::Writes(writes), effects);
     }
 
     /// Queues a step of a transaction, or refuses it when the queue is full.
     pub(crate) fn push_step(&mut self, step: CallerStep<C>, effects: &mut Effects<C>) {
-        self.enqueue(Queued::Step(step), effects);
+        self.enqueue(Proposal::Step(step), effects);
     }
 
     /// Queues all deferred steps.
@@ -302,7 +309,7 @@ impl<C: Caller> Writes<C> {
         }
     }
 
-    fn enqueue(&mut self, queued: Queued<C>, effects: &mut Effects<C>) {
+    fn enqueue(&mut self, queued: Proposal<C>, effects: &mut Effects<C>) {
         if self.queued_bytes + queued.weight() > QUEUE_BYTES_MAX && !self.queue.is_empty() {
             let limit = QUEUE_BYTES_MAX >> 20;
             let error = Error::overloaded(format!("{limit} MiB of writes wait in this partition, the limit"));
@@ -333,7 +340,7 @@ impl<C: Caller> Writes<C> {
             .map(|flight| &flight.batch)
             .chain(self.stamping.iter().map(|(_, batch)| batch));
         batches.flatten().any(|batch| matches!(batch, Batch::Steps(steps) if steps.iter().any(resolves)))
-            || self.queue.iter().any(|queued| matches!(queued, Queued::Step(step) if resolves(step)))
+            || self.queue.iter().any(|queued| matches!(queued, Proposal::Step(step) if resolves(step)))
     }
 
     /// Requests a batch that advances the GC floor, even if it is empty.
@@ -431,18 +438,18 @@ impl<C: Caller> Writes<C> {
 
     /// How many steps at the front of the queue are to be proposed without timestamps.
     fn count_unstamped(&self, now: &Now, state: &PartitionState, may_request: bool) -> usize {
-        let skips = |queued: &&Queued<C>| matches!(queued, Queued::Step(step) if may_skip_oracle(&step.step, &self.stamping, state, now));
+        let skips = |queued: &&Proposal<C>| matches!(queued, Proposal::Step(step) if may_skip_oracle(&step.step, &self.stamping, state, now));
         let count = self.queue.iter().take(BATCH_WRITES_MAX).take_while(skips).count();
         // With a near oracle, an entry of their own costs more than waiting for the timestamps of the steps behind them.
-        let is_followed = matches!(self.queue.get(count), Some(Queued::Step(_)));
+        let is_followed = matches!(self.queue.get(count), Some(Proposal::Step(_)));
         if is_followed && may_request && !self.stamping.is_oracle_distant() { 0 } else { count }
     }
 
     /// Takes up to `calls_max` calls of one kind from the queue.
     fn take_batch(&mut self, calls_max: usize, with_lazy: bool, floor: bool, now: &Now) -> Option<Batch<C>> {
         let mut batch = match self.queue.front() {
-            Some(Queued::Writes(_)) => Batch::Writes(Vec::new()),
-            Some(Queued::Step(_)) => Batch::Steps(Vec::new()),
+            Some(Proposal::Writes(_)) => Batch::Writes(Vec::new()),
+            Some(Proposal::Step(_)) => Batch::Steps(Vec::new()),
             None if floor => Batch::Floor,
             None => return None,
         };
@@ -457,7 +464,7 @@ impl<C: Caller> Writes<C> {
             let full = count + next.count() > BATCH_WRITES_MAX || bytes + next.weight() > BATCH_BYTES_MAX;
             let fits = matches!(
                 (&batch, next),
-                (Batch::Writes(_), Queued::Writes(_)) | (Batch::Steps(_), Queued::Step(_))
+                (Batch::Writes(_), Proposal::Writes(_)) | (Batch::Steps(_), Proposal::Step(_))
             );
             if full && count > 0 || !fits {
                 break;
@@ -467,8 +474,8 @@ impl<C: Caller> Writes<C> {
             bytes += next.weight();
             self.queued_bytes -= next.weight();
             match (&mut batch, next) {
-                (Batch::Writes(callers), Queued::Writes(writes)) => callers.push(writes),
-                (Batch::Steps(steps), Queued::Step(step)) => steps.push(step),
+                (Batch::Writes(callers), Proposal::Writes(writes)) => callers.push(writes),
+                (Batch::Steps(steps), Proposal::Step(step)) => steps.push(step),
                 _ => unreachable!("their kinds were just compared"),
             }
         }

@@ -77,7 +77,7 @@ impl PartitionState {
         let place = self.keys.find(key.as_bytes());
         let live = place.ok().map(|place| self.keys.at(place).newest()).filter(|it| it.lives_at(timestamp));
         let current = live.map(|live| live.timestamp);
-        if !holds(condition, current) {
+        if !condition.holds(current) {
             return WriteOutcome::ConditionFailed { current };
         }
         let mut outcome = WriteOutcome::Done { version: timestamp, previous: current };
@@ -203,12 +203,3 @@ impl PartitionState {
 /// Maximum number of old versions that one write prunes. More than one, so that a long chain shrinks; few, so
 /// that no write pays for a large backlog. Background GC prunes the rest.
 const PRUNE_PER_WRITE_MAX: usize = 8;
-
-fn holds(condition: Condition, current: Option<Timestamp>) -> bool {
-    match condition {
-        Condition::Any => true,
-        Condition::Absent => current.is_none(),
-        Condition::Present => current.is_some(),
-        Condition::Version(version) => current == Some(version),
-    }
-}

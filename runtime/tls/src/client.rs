@@ -54,7 +54,9 @@ impl ClientTls {
         let config = match own {
             Some((certificate, key_file)) => {
                 let files::Own { chain, key } = files::own_in(certificate, key_file)?;
-                builder.with_client_auth_cert(chain, key).map_err(|error| files::wrong(key_file, error))?
+                builder
+                    .with_client_auth_cert(chain, key)
+                    .map_err(|error| files::file_error(key_file, error))?
             }
             None => builder.with_no_client_auth(),
         };

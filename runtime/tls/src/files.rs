@@ -16,15 +16,15 @@ pub(crate) struct Own {
     pub(crate) key: PrivateKeyDer<'static>,
 }
 
-pub(crate) fn wrong(path: &Path, reason: impl ToString) -> TlsError {
+pub(crate) fn file_error(path: &Path, reason: impl ToString) -> TlsError {
     TlsError::File { path: path.to_owned(), reason: reason.to_string() }
 }
 
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all: Result<Vec<_>, _> =
-        CertificateDer::pem_file_iter(path).map_err(|error| wrong(path, error))?.collect();
-    match all.map_err(|error| wrong(path, error))? {
-        none if none.is_empty() => Err(wrong(path, "the file contains no certificate")),
+        CertificateDer::pem_file_iter(path).map_err(|error| file_error(path, error))?.collect();
+    match all.map_err(|error| file_error(path, error))? {
+        none if none.is_empty() => Err(file_error(path, "the file contains no certificate")),
         all => Ok(all),
     }
 }
@@ -48,7 +48,7 @@ pub(crate) fn machine_authorities() -> Result<Arc<RootCertStore>, TlsError> {
 pub(crate) fn authorities_in(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
     let mut store = RootCertStore::empty();
     for certificate in certificates(path)? {
-        store.add(certificate).map_err(|error| wrong(path, error))?;
+        store.add(certificate).map_err(|error| file_error(path, error))?;
     }
     Ok(Arc::new(store))
 }
@@ -61,7 +61,7 @@ pub(crate) fn own(directory: &Path, name: &str) -> Result<Own, TlsError> {
 pub(crate) fn own_in(certificate: &Path, key: &Path) -> Result<Own, TlsError> {
     Ok(Own {
         chain: certificates(certificate)?,
-        key: PrivateKeyDer::from_pem_file(key).map_err(|error| wrong(key, error))?,
+        key: PrivateKeyDer::from_pem_file(key).map_err(|error| file_error(key, error))?,
     })
 }
 

@@ -1,5 +1,6 @@
 //! Generates certificates, for operators who have no certificate authority of their own.
 
+use crate::files::file_error;
 use crate::{Certificate, NODE_NAME, TlsError, USER_SUFFIX};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
@@ -157,10 +158,6 @@ fn issue(
     prepare(&files[1], &signed.pem())?;
     // Rename back to back, since key and certificate are mismatched in between.
     files.iter().try_for_each(|path| put_in_place(path))
-}
-
-fn file_error(path: &Path, reason: impl ToString) -> TlsError {
-    TlsError::File { path: path.to_owned(), reason: reason.to_string() }
 }
 
 /// The parameters of a certificate for these hosts. It is valid from one day ago, to allow for clock skew.
