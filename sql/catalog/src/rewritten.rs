@@ -66,7 +66,7 @@ impl<'a> RowRewriter<'a> {
         mut read: BTreeSet<usize>,
     ) -> Result<Self> {
         let (mut unchecked, mut encoded, mut omitted) = (Vec::new(), Vec::new(), Vec::new());
-        read.extend(table.rows.columns.iter().filter_map(|part| table.place(part.column)));
+        read.extend(table.key_places());
         for (place, column) in table.columns.iter().enumerate() {
             let kept = before.columns.get(place).filter(|_| !changed.contains(&place));
             let has_cell = !column.is_dropped && !table.is_in_key(column);

@@ -95,6 +95,11 @@ pub fn must_be_unique(table: &Table, index: &Index, values: &[Value]) -> bool {
         && (index.options.nulls_not_distinct || !index.columns.iter().any(|part| is_null(part.column)))
 }
 
+/// A row's entry in a unique index, unless the row can conflict with no other there.
+pub fn unique_entry(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
+    must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
+}
+
 /// Encodes a row without a version.
 ///
 /// # Errors

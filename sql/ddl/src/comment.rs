@@ -1,7 +1,7 @@
 //! `COMMENT ON`. A table and a trigger hold their comments. Those of other objects are stored beside their owner and privileges.
 
 use super::Schema;
-use super::errors::{fail, missing_relation, missing_schema, wrong_object};
+use super::errors::{fail, missing_schema, wrong_object};
 use super::names::Target;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl Schema<'_> {
     fn commented_target(&self, name: &QualifiedName) -> Result<Target> {
         let name = self.catalog.object_name(name)?;
         self.find_target(&name)?
-            .ok_or_else(|| self.schema_error(&name).unwrap_or_else(|| missing_relation(&name)))
+            .ok_or_else(|| self.schema_error(&name).unwrap_or_else(|| SqlError::missing_relation(&name)))
     }
 
     fn commented_relation(&self, name: &QualifiedName) -> Result<Object> {

@@ -23,10 +23,6 @@ pub(super) fn mismatch<T>(message: impl Into<String>) -> Result<T> {
     fail(state::DATATYPE_MISMATCH, message)
 }
 
-pub(super) fn missing_relation(name: impl Display) -> SqlError {
-    SqlError::missing_relation(name)
-}
-
 pub(super) fn missing_schema(name: &str) -> SqlError {
     SqlError::new(state::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"))
 }

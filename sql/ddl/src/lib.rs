@@ -212,7 +212,7 @@ impl Schema<'_> {
     }
 
     fn table_copy(&self, id: ObjectId) -> Result<Table> {
-        self.catalog.table(id).map(|table| Table::clone(table)).ok_or_else(|| errors::missing_relation(id))
+        self.catalog.table(id).map(|table| Table::clone(table)).ok_or_else(|| SqlError::missing_relation(id))
     }
 
     fn put_table(&mut self, table: Table) {

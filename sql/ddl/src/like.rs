@@ -1,12 +1,12 @@
 //! Tables that take their columns from elsewhere: `LIKE`, and typed tables.
 
 use super::Schema;
-use super::errors::{duplicate_constraint, fail, mismatch, missing_relation, wrong_object};
+use super::errors::{duplicate_constraint, fail, mismatch, wrong_object};
 use super::table::plain_column;
 use trandb_sql_catalog::definitions::{Check, Column, Object, ObjectId, Relation, Table};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_types::data_types::{Modifier, Type};
-use trandb_sql_types::error::{Result, state};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterTableAction, Like, LikeOption, QualifiedName, SequenceOption};
 
 fn copy_comment(like: &Like, (source, old): (&Table, u32), (table, new): (&mut Table, u32)) {
@@ -47,7 +47,7 @@ impl Schema<'_> {
                     Some((&**name, self.catalog.type_of(*ty)?, Modifier(*modifier), view.collation(number)))
                 }))
             }
-            None => self.type_columns(&like.table).map_err(|_| missing_relation(name))?.1,
+            None => self.type_columns(&like.table).map_err(|_| SqlError::missing_relation(name))?.1,
         };
         Ok(Table { columns, ..Table::default() })
     }

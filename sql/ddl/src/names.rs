@@ -1,7 +1,7 @@
 //! Finds the objects that statements name, and changes their names, schemas and owners.
 
 use super::Schema;
-use super::errors::{fail, missing_relation, missing_schema, wrong_object};
+use super::errors::{fail, missing_schema, wrong_object};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{
     Index, Name, Object, ObjectId, Relation, Schema as Named, TEMPORARY, Table,
@@ -87,7 +87,10 @@ impl Schema<'_> {
         let name = self.catalog.object_name(name)?;
         let Some(target) = self.find_target(&name)? else {
             return self
-                .skip_if(if_exists, self.schema_error(&name).unwrap_or_else(|| missing_relation(&name)))
+                .skip_if(
+                    if_exists,
+                    self.schema_error(&name).unwrap_or_else(|| SqlError::missing_relation(&name)),
+                )
                 .map(|()| None);
         };
         if kind != ObjectKind::Table || matches!(target, Target::Relation(Object::Type(_))) {
@@ -102,7 +105,7 @@ impl Schema<'_> {
         match self.find_target(&name)? {
             Some(Target::Relation(Object::Table(table))) if table.holds.is_none() => Ok(Table::clone(&table)),
             Some(_) => wrong_object(format!("\"{name}\" is not a table")),
-            None => Err(self.schema_error(&name).unwrap_or_else(|| missing_relation(&name))),
+            None => Err(self.schema_error(&name).unwrap_or_else(|| SqlError::missing_relation(&name))),
         }
     }
 

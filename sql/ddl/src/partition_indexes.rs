@@ -1,7 +1,7 @@
 //! The indexes of partitioned tables. Such an index stays empty, and each partition has an equal one that is attached to it.
 
 use super::Schema;
-use super::errors::{fail, missing_relation};
+use super::errors::fail;
 use super::keys::multiple_primary_keys;
 use trandb_sql_catalog::definitions::{Column, Index, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, ReadMode};
@@ -177,7 +177,7 @@ impl Schema<'_> {
     /// `ALTER INDEX … ATTACH PARTITION`.
     pub(super) fn attach_index(&mut self, parent: &Table, index: &Index, name: &QualifiedName) -> Result<()> {
         let name = self.catalog.object_name(name)?;
-        let (child, own) = self.index_named(&name).map_err(|_| missing_relation(&name))?;
+        let (child, own) = self.index_named(&name).map_err(|_| SqlError::missing_relation(&name))?;
         let message = format!("cannot attach index \"{name}\" as a partition of index \"{}\"", index.name);
         if own.parent == Some(index.id) {
             return Ok(());

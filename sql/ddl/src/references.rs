@@ -117,9 +117,7 @@ impl Schema<'_> {
     fn referenced_columns(&self, to: &Table, target: &References) -> Result<Vec<u32>> {
         let of_table = format!("for referenced table \"{}\"", to.name);
         let columns = match &target.columns[..] {
-            [] if to.has_primary_key() && self.catalog.is_index_valid(to, &to.rows) => {
-                to.rows.columns.iter().map(|part| part.column).collect()
-            }
+            [] if to.has_primary_key() && self.catalog.is_index_valid(to, &to.rows) => to.rows.column_ids(),
             [] if to.primary_key().is_some_and(|key| key.is_deferrable_primary) => {
                 return fail(
                     state::OBJECT_NOT_IN_PREREQUISITE_STATE,

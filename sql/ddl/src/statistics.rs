@@ -3,7 +3,7 @@
 use super::Schema;
 use super::cascade::Part;
 use super::column_definition::refuse_set_functions;
-use super::errors::{fail, missing_relation, place_of, wrong_object};
+use super::errors::{fail, place_of, wrong_object};
 use super::names::Target;
 use trandb_sql_catalog::definitions::{
     KeySet, Name, Object, ObjectId, StatisticsKind, StatisticsObject, TEMPORARY, Table,
@@ -59,7 +59,9 @@ impl Schema<'_> {
                 return wrong_object(format!("cannot define statistics for relation \"{table_name}\""));
             }
             None => {
-                return Err(self.schema_error(&table_name).unwrap_or_else(|| missing_relation(&table_name)));
+                return Err(self
+                    .schema_error(&table_name)
+                    .unwrap_or_else(|| SqlError::missing_relation(&table_name)));
             }
         };
         self.environment.authority.require_owner(table.id, &self.catalog)?;

@@ -1,6 +1,7 @@
 //! Views, materialized views, and `CREATE SCHEMA`.
 
 use super::Schema;
+use super::errors::repeated_column;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{MaterializedView, Object, Relation, Schema as Named, Table, View};
 use trandb_sql_expr::functions::text::quote_name;
@@ -20,10 +21,6 @@ fn option_value(option: &NamedOption) -> Result<String> {
         _ => format!("unrecognized parameter \"{name}\""),
     };
     Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message))
-}
-
-fn duplicate_column(name: &str) -> SqlError {
-    SqlError::new(state::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once"))
 }
 
 fn column_position(view: &View, name: &str) -> Result<usize> {
@@ -83,7 +80,7 @@ impl Schema<'_> {
             .enumerate()
             .find(|(at, (name, ..))| columns[..*at].iter().any(|(other, ..)| other == name))
         {
-            return Err(duplicate_column(name));
+            return Err(repeated_column(name));
         }
         if before.as_ref().is_some_and(|before| before.columns.len() > columns.len()) {
             return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, "cannot drop columns from view"));
@@ -161,7 +158,7 @@ impl Schema<'_> {
             AlterTableAction::RenameColumn { from, to } => {
                 let position = column_position(&view, &from.name)?;
                 if column_position(&view, &to.name).is_ok() {
-                    return Err(duplicate_column(&to.name));
+                    return Err(repeated_column(&to.name));
                 }
                 view.columns[position].0.clone_from(&to.name);
                 // A dump takes the names from the query.

@@ -1,8 +1,9 @@
 //! A batch: `version │ rows │ uncompressed size │ (column number, block)…`. As in a row, columns that were added later are absent.
 
 use super::column;
-use super::stream::{corrupt, put_block, put_varint, take_block, take_varint};
+use super::stream::{corrupt, put_block, take_block, take_varint};
 use crate::definitions::Table;
+use crate::encoding::put_varint;
 use crate::row_version::scan_column;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;

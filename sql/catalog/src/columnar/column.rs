@@ -1,8 +1,7 @@
 //! One column of a batch: its NULL flags, the number of its codec, and the other values.
 
-use super::stream::{
-    corrupt, not_compressed, put_block, put_numbers, put_varint, take_block, take_numbers, take_varint,
-};
+use super::stream::{corrupt, not_compressed, put_block, put_numbers, take_block, take_numbers, take_varint};
+use crate::encoding::put_varint;
 use crate::encoding::{Cell, decode_row, encode_row};
 use bytes::Bytes;
 use std::collections::BTreeMap;

@@ -1,5 +1,6 @@
 //! The elements of a batch: variable-length integers, blocks of bytes, and sequences of numbers.
 
+use crate::encoding::put_varint;
 use pco::data_types::Number;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -9,14 +10,6 @@ pub(super) fn corrupt() -> SqlError {
 
 pub(super) fn not_compressed(error: impl std::fmt::Display) -> SqlError {
     SqlError::internal(format!("cannot compress a column: {error}"))
-}
-
-pub(super) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 pub(super) fn take_varint(input: &mut &[u8]) -> Result<u64> {

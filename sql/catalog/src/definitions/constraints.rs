@@ -65,6 +65,11 @@ pub enum LoadState {
 }
 
 impl Index {
+    /// The IDs of its key columns.
+    pub fn column_ids(&self) -> Vec<u32> {
+        self.columns.iter().map(|part| part.column).collect()
+    }
+
     /// Whether it belongs to an exclusion constraint.
     #[inline]
     pub fn is_exclusion(&self) -> bool {

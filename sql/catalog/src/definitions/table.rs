@@ -252,6 +252,11 @@ impl Table {
         }
     }
 
+    /// The positions in a row of the primary key's columns.
+    pub fn key_places(&self) -> impl Iterator<Item = usize> {
+        self.rows.columns.iter().filter_map(|part| self.place(part.column))
+    }
+
     /// The letter for it in the column `relkind` of `pg_class`.
     #[inline]
     pub fn letter(&self) -> &'static str {

@@ -20,7 +20,7 @@ fn corrupt() -> SqlError {
     SqlError::new(state::DATA_CORRUPTED, "a stored row cannot be read")
 }
 
-fn put_number(mut number: u64, out: &mut Vec<u8>) {
+pub(crate) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -59,7 +59,7 @@ fn put_value(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         Value::Int(number) | Value::Time(number) | Value::Timestamp(number) => put_int(*number, out),
         Value::Date(days) => put_int((*days).into(), out),
         Value::Numeric(number) => {
-            put_number(number.scale().into(), out);
+            put_varint(number.scale().into(), out);
             match number.digits() {
                 Some(digits) => put_int(digits, out),
                 None => out.extend(number.to_bytes()),
@@ -179,12 +179,12 @@ pub(crate) fn append_row<'a>(
         if value.is_null() && !writes_null {
             continue;
         }
-        put_number(mark(id, value.is_null()), out);
+        put_varint(mark(id, value.is_null()), out);
         if let Value::Text(text) | Value::Character(text) = value
             && matches!(ty, Type::Text | Type::Varchar | Type::Char)
         {
             out.reserve(text.len() + TAIL_BYTES);
-            put_number(text.len() as u64, out);
+            put_varint(text.len() as u64, out);
             out.extend_from_slice(text.as_bytes());
             continue;
         }
@@ -198,14 +198,14 @@ pub(crate) fn append_row<'a>(
             short @ 0..0x80 => out[length_at] = short as u8,
             long => {
                 let mut length = Vec::new();
-                put_number(long as u64, &mut length);
+                put_varint(long as u64, &mut length);
                 out.splice(length_at..=length_at, length);
             }
         }
     }
     for (id, bytes) in others {
-        put_number(*id, out);
-        put_number(bytes.len() as u64, out);
+        put_varint(*id, out);
+        put_varint(bytes.len() as u64, out);
         out.extend(bytes);
     }
     Ok(())

@@ -270,7 +270,7 @@ impl Check<'_> {
             return Ok(());
         };
         let columns: Vec<u32> = match &key.columns[..] {
-            [] => table.rows.columns.iter().map(|part| part.column).collect(),
+            [] => table.rows.column_ids(),
             names => names.iter().filter_map(|column| Some(table.column_named(&column.name)?.id)).collect(),
         };
         self.authority.require_columns(table.id, Privileges::REFERENCES, &columns, self.catalog)

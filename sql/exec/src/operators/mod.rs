@@ -70,7 +70,7 @@ use trandb_memory::{Charge, Kind as MemoryKind};
 use trandb_sql_expr::eval::{Context, Slot, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::budget::{Allowance, TURN};
+use trandb_sql_types::budget::{Allowance, TURN, yield_now};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, weight};
 
@@ -216,15 +216,7 @@ impl<'a> Exec<'a> {
         self.worked += rows + 1;
         if self.is_turn_over() {
             (self.worked, self.turn) = (0, Allowance::of(TURN));
-            let mut is_over = false;
-            std::future::poll_fn(|context| {
-                if std::mem::replace(&mut is_over, true) {
-                    return std::task::Poll::Ready(());
-                }
-                context.waker().wake_by_ref();
-                std::task::Poll::Pending
-            })
-            .await;
+            yield_now().await;
         }
         self.check()
     }

@@ -14,7 +14,11 @@ pub(crate) const CHUNKS: u32 = 14_941;
 /// The days from 4714 BC to 294276 AD, which a timestamp can have. A chunk's bound outside of them is shown as infinite.
 const TIMESTAMP_DAYS: std::ops::Range<i64> = -2_451_545..106_751_983;
 
-const fn view(id: u32, name: &'static str, columns: &'static [(&'static str, Type)]) -> Definition {
+pub(super) const fn view(
+    id: u32,
+    name: &'static str,
+    columns: &'static [(&'static str, Type)],
+) -> Definition {
     Definition {
         table: SystemTable { id, schema: TIMESCALEDB_INFORMATION, name, columns },
         rows: super::definition::Rows::Whole(none),

@@ -1,5 +1,6 @@
 //! `timescaledb_information.jobs` and `job_stats`. The states of jobs are not in the catalog, so the executor fetches them.
 
+use super::hypertables::view;
 use super::pg::none;
 use super::{Definition, optional, text};
 use crate::kv::Database;
@@ -13,13 +14,6 @@ use trandb_sql_types::value::{Json, Row, Value, to_text};
 
 const JOBS_ID: u32 = 14_950;
 const STATS_ID: u32 = 14_951;
-
-const fn view(id: u32, name: &'static str, columns: &'static [(&'static str, Type)]) -> Definition {
-    Definition {
-        table: SystemTable { id, schema: TIMESCALEDB_INFORMATION, name, columns },
-        rows: super::definition::Rows::Whole(none),
-    }
-}
 
 pub(super) const TABLES: &[Definition] = &[
     view(

@@ -170,7 +170,7 @@ impl Binder<'_> {
             .collect::<Result<Vec<_>>>()?;
         if sample.seed.is_some() {
             let row = columns(&query.fields);
-            for place in table.rows.columns.iter().filter_map(|part| table.place(part.column)) {
+            for place in table.key_places() {
                 // Samples with different seeds would reveal the key.
                 if !query.fields[place].is_hidden {
                     query.fields[place].check_readable()?;

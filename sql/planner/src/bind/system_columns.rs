@@ -127,7 +127,7 @@ impl<'a> Binder<'a> {
             (TargetKind::Tree, _) => column(table.columns.len() + 1),
             (_, TABLE_NUMBER) => Expr::value(Value::Int(table.id.into()), Type::Oid),
             _ => {
-                let key = table.rows.columns.iter().filter_map(|part| table.place(part.column));
+                let key = table.key_places();
                 Expr::new(
                     Kind::Row(key.filter(|place| *place < fields.len()).map(column).collect()),
                     Type::Record,

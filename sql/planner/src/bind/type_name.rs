@@ -1,6 +1,7 @@
 //! Resolves type names.
 
 use trandb_sql_catalog::definitions::Catalog;
+use trandb_sql_expr::functions::invalid;
 use trandb_sql_expr::functions::overload::array_type;
 use trandb_sql_types::data_types::spatial::SpatialModifier;
 use trandb_sql_types::data_types::{Modifier, Type};
@@ -18,10 +19,6 @@ const UNSUPPORTED: &[&str] =
 
 /// Searches the catalog for a type or domain.
 type LookUp<'a> = &'a dyn Fn(&QualifiedName) -> Option<(Type, Modifier)>;
-
-fn invalid(message: String) -> SqlError {
-    SqlError::new(state::INVALID_PARAMETER_VALUE, message)
-}
 
 /// Resolves a type name.
 pub(super) fn resolve(

@@ -3,7 +3,7 @@
 //! A composite value is stored like a row, by attribute numbers, so attributes can be added and dropped without a rewrite. Arrays and
 //! ranges are sequences of cells. Unlike PostgreSQL's binary format, this one contains neither OIDs nor enum labels.
 
-use super::{Cell, corrupt, decode_row, encode_row, put_number, take_cell, take_number, take_value};
+use super::{Cell, corrupt, decode_row, encode_row, put_varint, take_cell, take_number, take_value};
 use bytes::Bytes;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -24,10 +24,10 @@ pub(super) fn put(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
                 .collect()
         }
         (Value::Array(array), Type::Array(&ty)) => {
-            put_number(array.dimensions.len() as u64, out);
+            put_varint(array.dimensions.len() as u64, out);
             for (length, first) in &array.dimensions {
-                put_number(*length as u64, out);
-                put_number(first.cast_unsigned().into(), out);
+                put_varint(*length as u64, out);
+                put_varint(first.cast_unsigned().into(), out);
             }
             array.elements.iter().map(|value| Cell { id: 0, ty, value, writes_null: true }).collect()
         }

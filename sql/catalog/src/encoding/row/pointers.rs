@@ -9,7 +9,7 @@
 //! A reader fetches the [`requests`] of a stored row, and [`resolve`]s it. A pointer in a resolved row is decoded as an
 //! [`Unloaded`] value. In a stored row it is an error, so a reader that skips these steps cannot return a wrong value.
 
-use super::{mark, put_number, take_cell, take_number};
+use super::{mark, put_varint, take_cell, take_number};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use trandb_sql_types::budget::reserve;
@@ -56,7 +56,7 @@ impl Pointer {
     /// Its mark and its bytes in a row.
     pub(crate) fn cell(&self) -> (u64, Bytes) {
         let mut cell = Vec::with_capacity(self.key.len() + 4);
-        put_number(self.bytes as u64, &mut cell);
+        put_varint(self.bytes as u64, &mut cell);
         cell.extend_from_slice(&self.key);
         (mark(self.column, true), cell.into())
     }
@@ -67,8 +67,8 @@ fn is_pointer(marked: u64, cell: &[u8]) -> bool {
 }
 
 fn put_cell(marked: u64, cell: &[u8], out: &mut Vec<u8>) {
-    put_number(marked, out);
-    put_number(cell.len() as u64, out);
+    put_varint(marked, out);
+    put_varint(cell.len() as u64, out);
     out.extend_from_slice(cell);
 }
 

@@ -3,7 +3,7 @@
 //! A new entry is written first, and the batches are searched afterwards. The commit validates that no other transaction has written the
 //! entry since, so no equal row can have moved into or out of a batch.
 
-use super::unpack::{column_ids, find_compressed, time_in, unpack};
+use super::unpack::{find_compressed, time_in, unpack};
 use crate::operators::Exec;
 use crate::operators::compressed::compressed_chunks;
 use crate::operators::dml::concurrent_update;
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, ObjectId, Table, TimeSpan};
 use trandb_sql_catalog::store::ReadMode;
-use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, unique_entry};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
@@ -42,14 +42,11 @@ fn new_keys<'a>(exec: &'a mut Exec<'_>) -> &'a mut NewKeys {
     exec.pending().state_mut()
 }
 
-fn entry_of(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
-    must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
-}
-
 /// Queues a row that was written to a table with compression. Returns whether the queue is full.
 pub(super) fn note_new_keys(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &mut Exec<'_>) -> bool {
     let is_new = |index: &Index| {
-        index.is_unique && old.is_none_or(|old| entry_of(table, index, old) != entry_of(table, index, row))
+        index.is_unique
+            && old.is_none_or(|old| unique_entry(table, index, old) != unique_entry(table, index, row))
     };
     if !table.enforced_indexes().any(is_new) {
         return false;
@@ -69,9 +66,9 @@ pub(super) async fn check_new_keys(exec: &mut Exec<'_>) -> Result<()> {
         let rows: Vec<&[Value]> = rows.iter().map(Vec::as_slice).collect();
         for index in table.enforced_indexes().filter(|index| index.is_unique) {
             if let Some((_, row)) =
-                find_compressed((table, index), (&rows, &column_ids(index)), read_mode, exec).await?.first()
+                find_compressed((table, index), (&rows, &index.column_ids()), read_mode, exec).await?.first()
             {
-                let entry = entry_of(table, index, &row.values).unwrap_or_default();
+                let entry = unique_entry(table, index, &row.values).unwrap_or_default();
                 let is_race = queue.arbitrated.contains(&(index.id, entry));
                 return Err(if is_race { concurrent_update() } else { duplicate(table, index, &row.values) });
             }
@@ -101,7 +98,9 @@ pub(super) async fn compressed_conflict(
     if new_keys(exec).bytes >= QUEUED_BYTES_MAX {
         check_new_keys(exec).await?;
     }
-    let Some((time, entry)) = time_in(table, new).zip(entry_of(table, index, new)) else { return Ok(None) };
+    let Some((time, entry)) = time_in(table, new).zip(unique_entry(table, index, new)) else {
+        return Ok(None);
+    };
     if !is_compressed(table, time, exec).await? {
         let queue = new_keys(exec);
         queue.bytes += entry.len();
@@ -113,7 +112,7 @@ pub(super) async fn compressed_conflict(
         exec.hide_own_writes();
     }
     let found =
-        find_compressed((table, index), (&[new], &column_ids(index)), ReadMode::Current, exec).await?.pop();
+        find_compressed((table, index), (&[new], &index.column_ids()), ReadMode::Current, exec).await?.pop();
     if let Some((batch, _)) = found.as_ref().filter(|_| updates) {
         unpack(table, batch, LockWait::Wait, exec).await?;
     }

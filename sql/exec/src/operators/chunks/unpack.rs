@@ -10,7 +10,7 @@ use trandb_sql_catalog::columnar::Batch;
 use trandb_sql_catalog::definitions::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, unique_entry};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -20,10 +20,6 @@ const MOVES_MAX: usize = 32;
 
 pub(super) fn time_in(table: &Table, row: &[Value]) -> Option<i64> {
     Hypertable::time_of(&row[table.time_place()?])
-}
-
-pub(super) fn column_ids(index: &Index) -> Vec<u32> {
-    index.columns.iter().map(|part| part.column).collect()
 }
 
 /// The compressed rows that have the entry of one of `rows` in a unique index, each after the key of its batch. It only searches the
@@ -45,9 +41,7 @@ pub(super) async fn find_compressed(
         return Ok(Vec::new());
     }
 
-    let entry = |row: &[Value]| {
-        must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
-    };
+    let entry = |row: &[Value]| unique_entry(table, index, row);
     let wanted: BTreeSet<Bytes> = rows.iter().filter_map(|row| entry(row)).collect();
     let is_wanted = |value: &Value| Hypertable::time_of(value).is_some_and(|time| times.contains(&time));
     let (mut batches, mut found) =
@@ -109,7 +103,7 @@ async fn unpack_rows<'r>(
     // A row is in another series if it was updated and compressed again since it was seen.
     let (all_columns, mut batches) =
         (table.columns.iter().map(|column| column.id).collect(), BTreeSet::new());
-    for known in [all_columns, column_ids(&table.rows)] {
+    for known in [all_columns, table.rows.column_ids()] {
         let wanted: Vec<&[Value]> = missing.values().copied().collect();
         for (batch, row) in
             find_compressed((table, &table.rows), (&wanted, &known), ReadMode::Current, exec).await?

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, ObjectId, Table, TriggerEvent, TriggerTiming};
 use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, unique_entry};
 use trandb_sql_expr::plan::Conflict;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
@@ -63,11 +63,6 @@ fn arbiters<'t>(table: &'t Table, conflict: &Conflict, catalog: &Catalog) -> Vec
         .collect()
 }
 
-/// A row's entry in a unique index, unless the row can conflict with no other there.
-fn entry_in(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
-    must_be_unique(table, index, row).then(|| entry_key(table, index, row, &Bytes::new()).0)
-}
-
 /// The results of one `INSERT … ON CONFLICT` that are known ahead.
 pub(super) struct Conflicts<'c> {
     pub(super) clause: &'c Conflict,
@@ -105,7 +100,7 @@ impl<'c> Conflicts<'c> {
         }
         let updates = self.updates();
         for (_, index) in arbiters(table, self.clause, &exec.environment.catalog) {
-            let entry = if self.known.is_empty() { None } else { entry_in(table, index, row) };
+            let entry = if self.known.is_empty() { None } else { unique_entry(table, index, row) };
             let known = entry.and_then(|entry| match self.known.get(&(index.id, entry.clone()))? {
                 Outcome::Free => Some(Outcome::Free),
                 Outcome::Skipped => Some(Outcome::Skipped),
@@ -137,7 +132,7 @@ impl<'c> Conflicts<'c> {
             return;
         }
         for (_, index) in arbiters(table, self.clause, catalog) {
-            let Some(entry) = entry_in(table, index, row) else { continue };
+            let Some(entry) = unique_entry(table, index, row) else { continue };
             match self.updates() {
                 true => self.known.remove(&(index.id, entry)),
                 false => self.known.insert((index.id, entry), Outcome::Skipped),
@@ -234,7 +229,7 @@ impl<'c> Conflicts<'c> {
         };
         let (table, index) = (probe.member.table(), probe.index());
         let Some(row) = read_locked(table, key, Some(value), |_| false, exec).await? else { return Ok(None) };
-        if probe.index.is_some() && entry_in(table, index, &row.values).as_ref() != Some(&probe.entry) {
+        if probe.index.is_some() && unique_entry(table, index, &row.values).as_ref() != Some(&probe.entry) {
             return Ok(None);
         }
         Ok(Some(if self.updates() { Outcome::Locked(row) } else { Outcome::Skipped }))
@@ -261,7 +256,7 @@ impl<'c> Conflicts<'c> {
 
         let mut probes = Vec::with_capacity(arbiters.len());
         for (number, index) in arbiters {
-            if let Some(entry) = entry_in(table, index, &row) {
+            if let Some(entry) = unique_entry(table, index, &row) {
                 probes.push(Probe {
                     row: position,
                     member: member.clone(),

@@ -149,7 +149,7 @@ pub(super) async fn find_unindexed(
     mode: LockMode,
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
-    let ids: Vec<u32> = index.columns.iter().map(|part| part.column).collect();
+    let ids = index.column_ids();
     let key_of = |row: &[Value]| table.comparable_key(index, &columns(table, &ids, row));
     let wanted = key_of(wanted);
     let matches = |row: &StoredRow| table.is_in(index, &row.values) && equal(&key_of(&row.values), &wanted);

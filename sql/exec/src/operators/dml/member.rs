@@ -57,7 +57,7 @@ impl Layout {
         let mut shown: Row =
             places.iter().map(|place| place.map_or(Value::Null, |place| row[place].clone())).collect();
         if self.is_tree {
-            let key = key_places(&self.table).map(|place| row[place].clone());
+            let key = self.table.key_places().map(|place| row[place].clone());
             shown.extend([Value::Int(self.table.id.into()), Value::Record(key.collect())]);
         }
         shown.into()
@@ -69,10 +69,6 @@ impl Layout {
             row[place] = value;
         }
     }
-}
-
-fn key_places(table: &Table) -> impl Iterator<Item = usize> {
-    table.rows.columns.iter().filter_map(|part| table.place(part.column))
 }
 
 /// Returns the table that stores a row of the target, and the row's key there.
@@ -89,7 +85,7 @@ pub(super) fn locate<'a>(
     let [Value::Int(id), Value::Record(key), ..] = &row[target.columns.len()..] else { return Err(lost()) };
     let table = ObjectId::try_from(*id).ok().and_then(|id| catalog.table(id)).ok_or_else(lost)?;
     let mut values = vec![Value::Null; table.columns.len()];
-    key_places(table).zip(&**key).for_each(|(place, value)| values[place] = value.clone());
+    table.key_places().zip(&**key).for_each(|(place, value)| values[place] = value.clone());
     Ok((table, row_key(table, &values)))
 }
 
@@ -157,7 +153,7 @@ impl Members {
         if let Some(member) = self.descendants.get(&table.id) {
             return Ok(member.clone());
         }
-        let row_id = match key_places(table).find(|place| table.columns[*place].is_hidden) {
+        let row_id = match table.key_places().find(|place| table.columns[*place].is_hidden) {
             Some(place) => default_value(table, place, environment)?.map(|default| (place, default)),
             None => None,
         };

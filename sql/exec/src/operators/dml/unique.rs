@@ -20,13 +20,9 @@ use trandb_sql_types::value::{Row, Value};
 
 /// The prefix that a row's entry shares with its duplicates. None unless the index is deferrable and the row can have any.
 pub fn deferrable_key(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
-    let has_null = || columns(table, &column_ids(index), row).iter().any(Value::is_null);
+    let has_null = || columns(table, &index.column_ids(), row).iter().any(Value::is_null);
     (index.is_deferrable_key() && (index.options.nulls_not_distinct || !has_null()))
         .then(|| entry_key(table, index, row, &Bytes::new()).0)
-}
-
-fn column_ids(index: &Index) -> Vec<u32> {
-    index.columns.iter().map(|part| part.column).collect()
 }
 
 /// A row's values in the index at a position.
@@ -77,7 +73,7 @@ pub(super) fn note_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &
     for (position, index) in table.indexes.iter().enumerate() {
         let key = deferrable_key(table, index, row);
         if key.is_some() && key != old.and_then(|old| deferrable_key(table, index, old)) {
-            let (values, written) = (columns(table, &column_ids(index), row), exec.pending());
+            let (values, written) = (columns(table, &index.column_ids(), row), exec.pending());
             let queue = written.unique.get_or_insert_default();
             written.growth += queue.push(NewValues { table: table.clone(), position, values });
         }
@@ -134,7 +130,7 @@ pub(super) async fn find_duplicates(all: &[NewValues], exec: &mut Exec<'_>) -> R
                 rows_with(
                     exec,
                     &new.table,
-                    &column_ids(new.index()),
+                    &new.index().column_ids(),
                     &new.table.comparable_key(new.index(), &new.values),
                 )
                 .await?

@@ -10,6 +10,7 @@ pub use rules::common_type;
 pub(crate) use rules::{Cast, is_implicit};
 pub use rules::{CastKind, can_cast};
 
+use super::arithmetic::out_of_range;
 use super::{Environment, bits, names};
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::data_types::{Modifier, Type};
@@ -20,10 +21,6 @@ use trandb_sql_types::value::{
     Array, DAY, Decimal, Interval, Json, Value, bounds, from_text, size, to_text, typed_fields,
     without_blanks,
 };
-
-fn too_large(ty: Type) -> SqlError {
-    SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"))
-}
 
 /// Performs a cast to `to` that [`can_cast`] has permitted, and applies the modifier.
 ///
@@ -95,7 +92,7 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (Value::Int(number), Type::OneChar) if from == Type::Int4 => match number {
             0 => "".into(),
             1..128 => char::from(number as u8).to_string().into(),
-            _ => return Err(too_large(to)),
+            _ => return Err(out_of_range(to)),
         },
         (Value::Int(number), Type::Int4) if from.is_object_number() => Value::Int((number as i32).into()),
         (Value::Range(ranges), Type::Multirange(_)) => Value::Multirange(ranges),
@@ -129,7 +126,7 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (Value::Int(number), to) if to.is_integer() || to.is_object_number() => {
             let (least, greatest) = bounds(to);
             if !(least..=greatest).contains(&number) {
-                return Err(too_large(to));
+                return Err(out_of_range(to));
             }
             Value::Int(number)
         }
@@ -140,7 +137,7 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (Value::Bool(value), Type::Int4) => Value::Int(value.into()),
         (Value::Numeric(number), to) if to.is_integer() => whole(number.to_i64(), to)?,
         (Value::Numeric(number), Type::Float4 | Type::Float8) => match number.to_f64() {
-            float if float.is_infinite() && number.is_finite() => return Err(too_large(to)),
+            float if float.is_infinite() && number.is_finite() => return Err(out_of_range(to)),
             float if to == Type::Float4 => single(float)?,
             float => Value::Float(float),
         },
@@ -270,7 +267,7 @@ fn convert_record(
 fn whole(number: Option<i64>, ty: Type) -> Result<Value> {
     let (least, greatest) = bounds(ty);
     let fits = number.filter(|number| (least..=greatest).contains(number));
-    fits.map(Value::Int).ok_or_else(|| too_large(ty))
+    fits.map(Value::Int).ok_or_else(|| out_of_range(ty))
 }
 
 fn single(number: f64) -> Result<Value> {

@@ -2,6 +2,7 @@
 
 use super::template::{Part, Template};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::value::datetime::ordinal_suffix;
 use trandb_sql_types::value::{Decimal, Value};
 
 pub(super) enum Number {
@@ -87,7 +88,7 @@ pub(super) fn to_char(number: Number, template: &str) -> Result<Value> {
             Part::Roman { is_upper } => {
                 out += &cased(&format!("{:>1$}", roman(&text), ROMAN_WIDTH * blank.len()), is_upper)
             }
-            Part::Ordinal { is_upper } if has_ordinal => out += &cased(ordinal(&text), is_upper),
+            Part::Ordinal { is_upper } if has_ordinal => out += &cased(ordinal_suffix(&text), is_upper),
             Part::Literal(character) => out.push(character),
             _ => {}
         }
@@ -145,16 +146,6 @@ fn attach_sign(cells: &mut [String], is_negative: bool, template: &Template, bla
 
 fn cased(text: &str, is_upper: bool) -> String {
     if is_upper { text.to_uppercase() } else { text.to_owned() }
-}
-
-fn ordinal(digits: &str) -> &'static str {
-    match digits.as_bytes() {
-        [.., b'1', _] => "th",
-        [.., b'1'] => "st",
-        [.., b'2'] => "nd",
-        [.., b'3'] => "rd",
-        _ => "th",
-    }
 }
 
 /// The length of the longest Roman numeral.

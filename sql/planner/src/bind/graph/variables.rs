@@ -64,7 +64,7 @@ impl Binder<'_> {
                 never_null.extend(self.terms(&end.columns, &row)?.iter().filter_map(Expr::as_column));
             }
             if let Plan::Scan(Scan { table, .. }) = &plan {
-                never_null.extend(table.rows.columns.iter().filter_map(|part| table.place(part.column)));
+                never_null.extend(table.key_places());
             }
             instances.push(Instance { element, plan, row, values, never_null });
         }

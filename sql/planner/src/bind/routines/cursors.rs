@@ -10,12 +10,9 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
 use trandb_sql_types::value::{Comparison, Value};
 
-fn key_places(table: &Table) -> impl Iterator<Item = usize> {
-    table.rows.columns.iter().filter_map(|part| table.place(part.column))
-}
-
 fn key_columns(table: &Table) -> impl Iterator<Item = Expr> {
-    key_places(table)
+    table
+        .key_places()
         .map(|place| Expr::column(place, table.columns[place].ty(), table.columns[place].modifier()))
 }
 
@@ -98,7 +95,7 @@ impl Binder<'_> {
     /// The condition that `version` belongs to the fetched row, and not to another row that has taken its key.
     fn is_same_row(&self, table: &Table, key: &[Value], fetched: RowVersion, version: &Expr) -> Result<Expr> {
         let mut row = vec![Value::Null; table.columns.len()];
-        for (place, value) in key_places(table).zip(key) {
+        for (place, value) in table.key_places().zip(key) {
             row[place] = value.clone();
         }
         let key = row_key(table, &row);

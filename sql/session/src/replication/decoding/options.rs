@@ -3,6 +3,7 @@
 use super::command::{PluginOption, identifiers, is_on, two_phase};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::subscriptions::OriginFilter;
+use trandb_sql_expr::functions::invalid;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 #[derive(Default)]
@@ -11,10 +12,6 @@ pub(super) struct Options {
     pub(super) is_binary: bool,
     pub(super) sends_messages: bool,
     pub(super) origin: Option<OriginFilter>,
-}
-
-fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(state::INVALID_PARAMETER_VALUE, message)
 }
 
 impl Options {

@@ -102,10 +102,6 @@ fn visible(table: &Table) -> impl Iterator<Item = &Column> {
     table.columns.iter().filter(|column| column.is_visible())
 }
 
-fn key_columns(table: &Table) -> Vec<u32> {
-    table.rows.columns.iter().map(|part| part.column).collect()
-}
-
 /// A feed deletes the rows of a replaced keyspace by their old keys, which a reader must still know after the schema event.
 fn require_same_table(old: &Table, new: &Table) -> Result<()> {
     let keeps_form = |id: u32| {
@@ -116,7 +112,9 @@ fn require_same_table(old: &Table, new: &Table) -> Result<()> {
                 && changes.listed.is_empty()
         })
     };
-    let keeps_key = || key_columns(old) == key_columns(new) && key_columns(old).into_iter().all(keeps_form);
+    let keeps_key = || {
+        old.rows.column_ids() == new.rows.column_ids() && old.rows.column_ids().into_iter().all(keeps_form)
+    };
     let how = if old.id != new.id {
         "dropped or renamed"
     } else if old.rows.keyspace != new.rows.keyspace && !keeps_key() {
@@ -160,7 +158,7 @@ impl TableRows {
                 changes.alter(name, "has another type");
             }
         }
-        if key_columns(old) != key_columns(new) {
+        if old.rows.column_ids() != new.rows.column_ids() {
             changes.list("alter_key", &[], None);
             changes.alteration.get_or_insert_with(|| "the primary key was changed".to_owned());
         }

@@ -172,7 +172,7 @@ impl TableRows {
     /// `XX001`, or `XX000` if the row is needed and not given.
     pub fn key_json(&self, key: &Bytes, row: Option<Bytes>) -> Result<Bytes> {
         let table = &self.table;
-        let places = table.rows.columns.iter().filter_map(|part| table.place(part.column));
+        let places = table.key_places();
         if self.has_exact_keys() {
             let (values, _) = decode_key(key, &table.parts(&table.rows))?;
             return self.object(places.map(|place| &table.columns[place]).zip(&values));

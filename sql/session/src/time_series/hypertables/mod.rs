@@ -12,6 +12,7 @@ use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_ddl::hypertable::not_a_hypertable;
 use trandb_sql_exec::operators::chunks::{Operation, require_all_rows};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::invalid;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_types::data_types::Type::{Any, Bool, Int4, Int8, Json, Name, Regclass, Text, Void};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -159,10 +160,6 @@ pub(crate) const NATIVES: &[Native] = &[
         body: |call| Box::pin(sizes::of_hypertable(call)),
     },
 ];
-
-fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(state::INVALID_PARAMETER_VALUE, message)
-}
 
 /// Fails if one of these arguments is given.
 fn refuse_arguments(call: &Call<'_>, names: &[&str]) -> Result<()> {

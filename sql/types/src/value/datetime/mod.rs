@@ -24,7 +24,7 @@ pub(crate) use input::{parse_date, parse_time, parse_timestamp};
 pub use output::timestamp_text;
 pub(crate) use output::{date_text, seconds_text, styled_date, styled_timestamp, time_text, write_timestamp};
 pub use template_input::parse_template;
-pub use template_output::{format_interval, format_timestamp};
+pub use template_output::{format_interval, format_timestamp, ordinal_suffix};
 pub use time_tz::TimeTz;
 pub use tokens::parse_offset;
 pub use unit::Unit;

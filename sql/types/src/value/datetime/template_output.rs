@@ -66,7 +66,8 @@ fn fill(template: &str, field: impl Fn(Pattern) -> Option<String>) -> Result<Str
     Ok(out)
 }
 
-fn ordinal_suffix(number: &str) -> &'static str {
+/// The English suffix that makes these digits an ordinal number.
+pub fn ordinal_suffix(number: &str) -> &'static str {
     match number.as_bytes() {
         [.., b'1', _] => "th",
         [.., b'1'] => "st",

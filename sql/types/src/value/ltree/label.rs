@@ -2,6 +2,7 @@
 
 use crate::data_types::Type;
 use crate::error::{Result, SqlError, state};
+use crate::value::scalars::Citext;
 use crate::value::{Scalar, binary};
 use std::fmt;
 
@@ -57,10 +58,6 @@ pub struct LabelPattern {
     is_prefix: bool,
 }
 
-fn folded(label: &str) -> String {
-    label.chars().filter_map(|character| character.to_lowercase().next()).collect()
-}
-
 fn words(label: &str) -> impl Iterator<Item = &str> {
     label.split('_').filter(|word| !word.is_empty())
 }
@@ -91,7 +88,7 @@ impl LabelPattern {
             false => fits(own, other),
         };
         if self.ignores_case {
-            matches(&folded(&self.label), &folded(label))
+            matches(&Citext::fold(&self.label), &Citext::fold(label))
         } else {
             matches(&self.label, label)
         }
