@@ -5,7 +5,7 @@
 
 use super::reads::exists_result;
 use super::responses::{LeaderResponse, Refusal, Reply};
-use super::writes::{CallerStep, CallerWrites, Proposal, keyspace_dropped};
+use super::writes::{Proposal, keyspace_dropped};
 use super::{Caller, Effects, Now, Replica};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

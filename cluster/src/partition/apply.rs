@@ -5,7 +5,7 @@ use super::chain::Chain;
 use super::expiry::index;
 use super::gc::Horizon;
 use super::keys::Place;
-use crate::command::{Applied, Command, Condition, Write, WriteBatch, WriteOutcome};
+use crate::command::{Applied, Command, Write, WriteBatch, WriteOutcome};
 use crate::key::EncodedKey;
 use crate::mvcc::{PAST_OVERHEAD_BYTES, Version};
 use crate::timestamp::Timestamp;

@@ -1,6 +1,5 @@
 //! Errors that several statements share.
 
-use std::fmt::Display;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -47,7 +47,7 @@ struct Program<'a> {
 
 /// The partitions in [`State::INITIAL`], and the version of the first key.
 fn initial() -> (MemoryCluster, Timestamp) {
-    let mut memory = MemoryCluster::default();
+    let memory = MemoryCluster::default();
     let mut core = memory.coordinator(Isolation::Snapshot, false, None);
     core.write(encoded(KEYS[0]), Some(Bytes::from_static(&[0])), None).expect("is within bounds");
     let version = memory.commit(&core).expect("commits");

@@ -1,14 +1,13 @@
 //! `timescaledb_information.jobs` and `job_stats`. The states of jobs are not in the catalog, so the executor fetches them.
 
 use super::hypertables::view;
-use super::pg::none;
 use super::{Definition, optional, text};
 use crate::kv::Database;
 use crate::kv::jobs::{JobState, read_states, state_key};
 use trandb_sql_catalog::definitions::jobs::{Action, Job, JobKind, Period};
-use trandb_sql_catalog::definitions::{SystemTable, TIMESCALEDB_INFORMATION, Table};
+use trandb_sql_catalog::definitions::{SystemTable, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::data_types::Type::{self, Bool, Int4, Int8, Interval, Jsonb, Name, Text, Timestamptz};
+use trandb_sql_types::data_types::Type::{Bool, Int4, Int8, Interval, Jsonb, Name, Text, Timestamptz};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Json, Row, Value, to_text};
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, ObjectId, Table, TimeSpan};
 use trandb_sql_catalog::store::ReadMode;
-use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, unique_entry};
+use trandb_sql_catalog::stored::{StoredRow, unique_entry};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};

@@ -10,7 +10,7 @@ use trandb_sql_catalog::columnar::Batch;
 use trandb_sql_catalog::definitions::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, unique_entry};
+use trandb_sql_catalog::stored::{StoredRow, unique_entry};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;

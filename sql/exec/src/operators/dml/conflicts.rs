@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, ObjectId, Table, TriggerEvent, TriggerTiming};
 use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, unique_entry};
+use trandb_sql_catalog::stored::{StoredRow, unique_entry};
 use trandb_sql_expr::plan::Conflict;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
