@@ -59,7 +59,7 @@
         <artifactId>protobuf-maven-plugin</artifactId>
         <version>0.6.1</version>
         <configuration>
-          <protoSourceRoot>${project.basedir}/../../proto</protoSourceRoot>
+          <protoSourceRoot>${project.basedir}/../../gateway/proto</protoSourceRoot>
           <includes><include>trandb/v1/*.proto</include></includes>
           <protocArtifact>com.google.protobuf:protoc:${protobuf.version}:exe:${os.detected.classifier}</protocArtifact>
           <pluginId>grpc-java</pluginId>
