@@ -101,7 +101,6 @@ use trandb_cluster::wire::Announcement;
 use trandb_cluster::wire::{Fields, Message};
 use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
 use trandb_replica::Now;
-use trandb_runtime::clock::Clock;
 use trandb_runtime::config::{Config, LiveConfig};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::PeerHub;

@@ -14,7 +14,7 @@ use trandb_sql_catalog::definitions::{Object, ObjectId};
 use trandb_sql_catalog::store::Snapshot;
 use trandb_sql_exec::kv::Feature;
 use trandb_sql_exec::kv::lsn;
-use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, Replication, is_table_copy};
+use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, is_table_copy};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
