@@ -100,7 +100,9 @@ fn kill(cluster: &mut Cluster, kind: &str) {
         let tested = BTreeSet::from_iter(
             [KINDS, RESTARTED_TASKS, FATAL_TASKS].into_iter().flat_map(|kinds| kinds.split(' ')),
         );
-        assert_eq!(running.map(|kinds| kinds.split(' ').collect()), Some(tested), "a kind is not tested");
+        // Only a founder of the cluster runs `bootstrap`, and the victim may have joined later.
+        let running = running.map(|kinds| kinds.split(' ').chain(["bootstrap"]).collect());
+        assert_eq!(running, Some(tested), "a kind is not tested");
     }
 
     let is_fatal = ["replicas", "wal"].contains(&kind);
