@@ -184,7 +184,7 @@ impl OpenTransaction {
         Ok(std::mem::replace(&mut self.is_running, true))
     }
 
-    /// What an operation works on.
+    /// Borrows the storage and the coordinator for one operation.
     pub(super) fn parts<'a>(
         &'a mut self,
         request: &'a RequestContext,

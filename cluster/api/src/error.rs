@@ -128,7 +128,7 @@ impl fmt::Display for ErrorCode {
 #[serde(from = "wire::Error")]
 #[error("{code}: {message}")]
 pub struct Error {
-    /// What the caller should do.
+    /// The kind of error, which tells the caller how to react.
     pub code: ErrorCode,
     /// Lower case, what happened, then the values.
     pub message: String,

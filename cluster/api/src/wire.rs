@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct Error {
-    /// What the caller should do.
+    /// The kind of error, which tells the caller how to react.
     pub code: ErrorCode,
     /// Lower case, what happened, then the values.
     pub message: String,

@@ -17,7 +17,7 @@ use trandb_cluster::txn::Coordinator;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 
-/// A transaction's only snapshot precedes all its operations. Those that read at the snapshot take it in their own request instead.
+/// Takes the snapshot now if the transaction uses only one. Snapshot reads skip this call and take it in their own request.
 async fn take_single_snapshot(storage: &mut impl Storage, core: &mut Coordinator) -> Result<(), Error> {
     if core.has_one_snapshot() { take_due_snapshot(storage, core).await } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! What clients and nodes share: keys, routing data, and the messages of the native protocol.
+//! The types that clients and nodes share: keys, routing data, and the messages of the native protocol.
 //!
 //! The client library imports this crate, and none of the state machines in `trandb-cluster`. All code here is pure.
 //!

@@ -43,7 +43,7 @@ pub struct Range {
     pub read_mode: ReadMode,
 }
 
-/// What a scan returns of its range.
+/// The content and order of a scan's result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScanKind {
     /// The entries in ascending order.

@@ -27,7 +27,7 @@ pub struct MemoryCluster(Arc<Mutex<State>>);
 type Hook = Box<dyn FnOnce() + Send>;
 type AccessHook = Box<dyn Fn(Access, &str, &[u8]) + Send>;
 
-/// What has happened to a key.
+/// The kind of access to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     /// It was read.

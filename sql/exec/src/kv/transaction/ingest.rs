@@ -57,7 +57,7 @@ fn region_of(put: &Mutation) -> Region {
     (put.keyspace.clone(), put.key.starts_with(LARGE_VALUES))
 }
 
-/// A batch of writes. Those that can be refused come with their positions in it.
+/// A batch of writes, grouped by write path. A write that can be rejected keeps its position in the batch.
 pub(super) struct Split {
     /// They go to the coordinator.
     pub(super) ordinary: (Vec<usize>, Vec<Mutation>),

@@ -47,7 +47,7 @@ use views::Views;
 /// A keyspace, and a key in it.
 pub type Key = (Arc<str>, Bytes);
 
-/// What the transactions of a session need of its node.
+/// The node's resources that a session's transactions use.
 pub trait SessionResources: Send + Sync {
     fn database(&self) -> &dyn Database;
     /// The memory limit of one statement.
