@@ -1,6 +1,6 @@
 //! Fault injection for tests. It is compiled out of release builds.
 //!
-//! The code contains named injection *points*. A test chooses what [`InjectedFault`] at a point, on one node or in the whole process:
+//! The code contains named injection *points*. A test injects an [`InjectedFault`] at a point, on one node or in the whole process:
 //!
 //! | point | hook | possible fault |
 //! |---|---|---|
@@ -8,6 +8,7 @@
 //! | at a step of a commit | [`dies`] | the coordinator stops |
 //! | at a step of a node | [`reach`] | the process aborts, or the thread blocks |
 //! | at a step of a switchover | [`linger`] | a single delay |
+//! | around a task that is not an actor | [`killable`] | a panic of the task |
 //! | at a decision | [`is_planted`] | a planted bug makes the wrong decision |
 //!
 //! The chosen faults are global, because a simulation, or a node that is tested externally, has its process to itself.
@@ -19,6 +20,12 @@ use trandb_cluster::NodeId;
 
 /// Points before the messages of actors.
 pub const ACTORS: &[&str] = &["partition", "group", "oracle", "router", "coordinators"];
+
+/// The tasks that keep up the peer links.
+pub const PEER_TASKS: &[&str] = &["listener", "heartbeats", "flush", "dialer", "session", "bulk_connection"];
+
+/// The tasks that outlast a node's supervisors.
+pub const PROCESS_TASKS: &[&str] = &["signals", "reload", "metrics"];
 
 /// Points in a multi-partition commit: after one partition has prepared, after all have, after the decision, and after one of the other
 /// partitions has learned the decision.
@@ -98,7 +105,8 @@ pub type MessageDelays = Box<dyn Fn() -> Option<Duration> + Send>;
 #[cfg(debug_assertions)]
 mod chosen {
     use super::{InjectedFault, MessageDelays};
-    use std::sync::{Mutex, MutexGuard, PoisonError};
+    use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+    use tokio::sync::watch;
     use trandb_cluster::NodeId;
 
     /// The node (`None` for the whole process), the point, and the fault.
@@ -108,6 +116,9 @@ mod chosen {
 
     /// Called before each message of every actor, on all nodes.
     static STUMBLES: Mutex<Option<MessageDelays>> = Mutex::new(None);
+
+    /// The task that has been killed.
+    pub(super) static KILLED: LazyLock<watch::Sender<Option<&str>>> = LazyLock::new(watch::Sender::default);
 
     pub(super) fn choices() -> MutexGuard<'static, Vec<Choice>> {
         CHOICES.lock().unwrap_or_else(PoisonError::into_inner)
@@ -167,6 +178,36 @@ pub async fn pace(node: NodeId, actor: &str) {
         }
     }
     let _ = (node, actor);
+}
+
+/// Runs one of the [`PEER_TASKS`] or [`PROCESS_TASKS`].
+///
+/// # Panics
+/// If [`kill_task`] names it.
+pub async fn killable(name: &'static str, task: impl Future<Output = ()>) {
+    debug_assert!(PEER_TASKS.contains(&name) || PROCESS_TASKS.contains(&name), "{name} is not listed");
+    #[cfg(debug_assertions)]
+    {
+        let mut killed = chosen::KILLED.subscribe();
+        let is_killed = tokio::select! {
+            biased;
+            () = task => false,
+            _ = killed.wait_for(|killed| *killed == Some(name)) => true,
+        };
+        assert!(!is_killed, "{INJECTED_PANIC}");
+    }
+    #[cfg(not(debug_assertions))]
+    task.await;
+}
+
+/// Makes the [`killable`] tasks of this name panic. Returns whether the name is known.
+pub fn kill_task(name: &str) -> bool {
+    let known = PEER_TASKS.iter().chain(PROCESS_TASKS).copied().find(|known| *known == name);
+    #[cfg(debug_assertions)]
+    if known.is_some() {
+        chosen::KILLED.send_replace(known);
+    }
+    known.is_some()
 }
 
 /// Waits if a delay was injected at this step, and removes that fault.

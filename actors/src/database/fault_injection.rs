@@ -6,6 +6,7 @@ use crate::mailboxes::RootMessage;
 use futures_util::future::BoxFuture;
 use trandb_backend::FaultInjection;
 use trandb_cluster::{EncodedKey, Error};
+use trandb_runtime::fault::kill_task;
 
 impl FaultInjection for Database {
     fn flip_byte(&self, key: EncodedKey, with_digest: bool) -> BoxFuture<'static, Result<(), Error>> {
@@ -16,6 +17,9 @@ impl FaultInjection for Database {
     fn kill_actors(&self, kind: String) -> BoxFuture<'static, Result<(), Error>> {
         let router = self.kv.context.actors.router.load_full();
         Box::pin(async move {
+            if kill_task(&kind) {
+                return Ok(());
+            }
             let stopped = || Error::unavailable("the root supervisor is not running");
             let root = router.as_ref().as_ref().and_then(|router| router.try_get_supervisor());
             let (reply, killed) = tokio::sync::oneshot::channel();

@@ -8,6 +8,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use trandb_runtime::config::Config;
 use trandb_runtime::descriptors;
+use trandb_runtime::fault::killable;
 use trandb_runtime::process_control::ProcessControl;
 
 /// The capacity of the signal channel. Only the first two signals matter, so later ones may be dropped.
@@ -18,7 +19,7 @@ const SECOND_SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
 /// Runs a task that outlasts the node's supervisors, which end with each failed start. Its panic ends the process.
 pub(super) fn supervise(name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-    let task = tokio::spawn(task);
+    let task = tokio::spawn(killable(name, task));
     tokio::spawn(async move {
         if task.await.is_err_and(|error| error.is_panic()) {
             tracing::error!(task = name, "a background task failed, the node is stopping");

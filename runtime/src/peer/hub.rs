@@ -10,7 +10,7 @@ use super::options::{PeerState, Reverted};
 use super::registered::Registered;
 use crate::clock::Clock;
 use crate::config::Transport;
-use crate::fault::{Planted, is_planted};
+use crate::fault::{Planted, is_planted, killable};
 use crate::foreign_clients::Places;
 use crate::net::{BoxedStream, Net};
 use crate::random::Random;
@@ -111,7 +111,7 @@ impl Hub {
     pub(super) fn supervise(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let failed = self.failed_task.clone();
         tokio::spawn(async move {
-            if AssertUnwindSafe(task).catch_unwind().await.is_err() {
+            if AssertUnwindSafe(killable(name, task)).catch_unwind().await.is_err() {
                 failed.send_modify(|first| _ = first.get_or_insert(name));
             }
         });

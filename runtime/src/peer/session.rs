@@ -122,7 +122,7 @@ impl Hub {
         self.change_state(link.peer.id, |_| PeerState::Up);
         tracing::info!(peer = %link.peer.id, "peer link up");
         if link.dialer {
-            self.supervise("bulk connection", keep_lane(self.clone(), link));
+            self.supervise("bulk_connection", keep_lane(self.clone(), link));
         }
     }
 

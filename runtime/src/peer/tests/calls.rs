@@ -263,7 +263,7 @@ async fn small_calls_beside_large_ones() {
 #[tokio::test]
 async fn the_panic_of_a_task_is_reported() {
     let (a, _b) = pair().await;
-    a.hub.hub.supervise("finished", async {});
-    a.hub.hub.supervise("faulty", async { panic!("planted") });
-    assert_eq!(tokio::time::timeout(TIMEOUT, a.hub.failed_task()).await, Ok("faulty"));
+    a.hub.hub.supervise("flush", async {});
+    a.hub.hub.supervise("dialer", async { panic!("planted") });
+    assert_eq!(tokio::time::timeout(TIMEOUT, a.hub.failed_task()).await, Ok("dialer"));
 }
