@@ -6,7 +6,8 @@
 //! they end with a lease instead, which the holder's node renews.
 //!
 //! A transaction's [spans](LockSpans) stand for a lock on each of their keys. It becomes the holder of such a key when another transaction
-//! waits for that, so queues and deadlock detection know only keys.
+//! waits for that, so queues and deadlock detection know only keys. Spans may overlap, and only their coordinators know which of them has
+//! locked a key. So all of them become its holders, even in conflicting modes.
 //!
 //! **Caveat:** as in PostgreSQL, a continuous series of overlapping shared locks starves an exclusive waiter.
 
@@ -88,9 +89,14 @@ impl Holders {
 
     /// Adds a holder or raises its mode. False if another holder conflicts.
     fn admit(&mut self, txn: TxnId, mode: LockMode) -> bool {
-        if self.blocking(txn, mode).next().is_some() {
-            return false;
+        let is_free = self.blocking(txn, mode).next().is_none();
+        if is_free {
+            self.add(txn, mode);
         }
+        is_free
+    }
+
+    fn add(&mut self, txn: TxnId, mode: LockMode) {
         if let Some((_, held)) = self.0.iter_mut().find(|(holder, _)| *holder == txn) {
             *held = mode.max(*held);
         } else {
@@ -98,7 +104,6 @@ impl Holders {
             self.0.reserve_exact(1);
             self.0.push((txn, mode));
         }
-        true
     }
 }
 
@@ -129,10 +134,8 @@ impl Locks {
         until_ms: u64,
     ) -> Result<Vec<LockEvent>, Error> {
         for (holder, held) in self.spans_blocking(key, txn, mode) {
-            // If another transaction holds the key, the span's transaction has never locked it in this mode.
-            if self.holders.get_or_default(key).admit(holder, held) {
-                self.keys.entry(holder).or_default().1.get_or_default(key);
-            }
+            self.holders.get_or_default(key).add(holder, held);
+            self.keys.entry(holder).or_default().1.get_or_default(key);
         }
         if self.take_key(key, txn, mode, now_ms) {
             return Ok(vec![LockEvent::Granted { key: key.clone(), txn }]);
@@ -174,9 +177,19 @@ impl Locks {
         let others = self.spans.iter().filter(|(holder, _)| **holder != txn);
         let covering =
             others.flat_map(|(&holder, spans)| spans.modes_of(key).map(move |held| (holder, held)));
-        covering
-            .filter(|&(_, held)| mode.conflicts_with(held) && self.mode_of(key, txn) < Some(mode))
-            .collect()
+        // If `txn` has been granted a conflicting mode, the span's transaction has not locked this key.
+        let is_excluded = |held| self.granted_mode(key, txn).is_some_and(|own| own.conflicts_with(held));
+        covering.filter(|&(_, held)| mode.conflicts_with(held) && !is_excluded(held)).collect()
+    }
+
+
+    /// The mode in which a transaction holds a key, unless it may hold it only because of its spans.
+    fn granted_mode(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
+        self.mode_of(key, txn).filter(|&held| self.span_mode(key, txn) < Some(held))
+    }
+
+    fn span_mode(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
+        self.spans.get(&txn)?.mode_of(key)
     }
 
     /// The transactions that block `txn` from acquiring a lock.
@@ -225,7 +238,7 @@ impl Locks {
     }
 
     fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
-        let is_held = self.holders.get_or_default(key).admit(txn, mode);
+        let is_held = self.holders.get_or_default(key).admit(txn, mode) || self.granted_mode(key, txn) >= Some(mode);
         if is_held {
             self.remember(key, txn, now_ms);
         }
@@ -296,7 +309,7 @@ impl Locks {
 
     /// Ends a transaction's wait for a key, and weakens its lock to a mode. None releases the lock. The mode of its spans stays.
     pub fn lower(&mut self, key: &EncodedKey, txn: TxnId, to: Option<LockMode>) -> Vec<LockEvent> {
-        let to = to.max(self.spans.get(&txn).and_then(|spans| spans.mode_of(key)));
+        let to = to.max(self.span_mode(key, txn));
         let Some(holders) = self.holders.get_mut(key) else { return Vec::new() };
         match (holders.0.iter_mut().find(|(holder, _)| *holder == txn), to) {
             (Some((_, held)), Some(to)) => *held = to.min(*held),

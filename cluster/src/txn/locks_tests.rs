@@ -147,6 +147,55 @@ fn a_weaker_span_blocks_where_the_stronger_one_cannot() {
     assert_eq!(locks.lower(&key(), txn(1), None), [], "the spans still cover the key");
 }
 
+fn span_of_key() -> LockSpans {
+    LockSpans { revision: 1, spans: vec![(crate::txn::KeySpan::of(&key()), Update)] }
+}
+
+/// Transaction 2 has locked the key, and transaction 1 only its neighbors. Both have escalated their locks.
+fn overlapping_spans() -> Locks {
+    let mut locks = Locks::default();
+    acquire(&mut locks, 2, Update);
+    locks.set_spans(txn(2), span_of_key(), 0);
+    locks.set_spans(txn(1), span_of_key(), 0);
+    locks
+}
+
+#[test]
+fn a_waiter_waits_for_all_overlapping_spans() {
+    let mut locks = overlapping_spans();
+    assert_eq!(acquire(&mut locks, 3, Update), [behind(3, &[1, 2], 0, None)]);
+    assert_eq!(locks.release(txn(1)), [behind(3, &[2], 0, None)]);
+    assert_eq!(locks.release(txn(2)), [granted(3)]);
+}
+
+#[test]
+fn a_span_does_not_grant_a_key_to_its_own_transaction() {
+    let mut locks = overlapping_spans();
+    acquire(&mut locks, 3, Update);
+    assert!(!locks.take_free(&key(), txn(1), Update, 0));
+    assert_eq!(acquire(&mut locks, 1, Update), [behind(1, &[2], 1, None)]);
+}
+
+/// A new leader restores the claim of a node that does not know yet that it is revoked.
+#[test]
+fn a_span_outlasts_a_conflicting_claim() {
+    let mut locks = Locks::default();
+    assert!(locks.take_free(&key(), txn(1), Update, 0));
+    locks.set_spans(txn(2), span_of_key(), 0);
+    assert_eq!(acquire(&mut locks, 3, Update), [behind(3, &[1, 2], 0, None)]);
+    assert_eq!(locks.release(txn(1)), [behind(3, &[2], 0, None)]);
+}
+
+#[test]
+fn a_holder_raises_its_mode_inside_a_later_span() {
+    let mut locks = Locks::default();
+    acquire(&mut locks, 1, Share);
+    locks.set_spans(txn(2), span_of_key(), 0);
+    assert_eq!(acquire(&mut locks, 1, Update), [granted(1)]);
+    acquire(&mut locks, 3, Update);
+    assert_eq!(acquire(&mut locks, 1, Update), [granted(1)], "it repeats its request");
+}
+
 #[test]
 fn waiter_is_notified_of_a_holder_that_overtook_it() {
     let mut locks = Locks::default();
