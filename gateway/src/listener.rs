@@ -11,9 +11,11 @@
 
 use super::connection::{Closed, Connection, Slot, Slots};
 use super::listen::{Accepted, BoxedStream, Listener};
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
@@ -22,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
 use trandb_runtime::config::LiveConfig;
 use trandb_runtime::descriptors::{self, Descriptor};
+use trandb_runtime::fault::{ACCEPT_TASK, killable};
 use trandb_sql_service::connection::{Session, SessionArguments, SessionMessage};
 
 /// The released name of this module in logs and `RUST_LOG`.
@@ -96,8 +99,14 @@ impl Actor for ListenerActor {
     ) -> Result<ListenerState, ActorProcessingErr> {
         let ListenerArguments { listener, protocol, config, shutdown } = arguments;
         let slots = Slots::new(metrics::gauge!("trandb_connections", "door" => protocol.name()));
-        let accepting = accept(listener, myself, protocol.clone(), slots.clone(), config.clone(), shutdown);
-        Ok(ListenerState { protocol, slots, config, draining: false, accept: tokio::spawn(accepting) })
+        let accepting =
+            accept(listener, myself.clone(), protocol.clone(), slots.clone(), config.clone(), shutdown);
+        let accept = tokio::spawn(async move {
+            if AssertUnwindSafe(killable(ACCEPT_TASK, accepting)).catch_unwind().await.is_err() {
+                myself.kill();
+            }
+        });
+        Ok(ListenerState { protocol, slots, config, draining: false, accept })
     }
 
     async fn handle(

@@ -27,6 +27,14 @@ pub const PEER_TASKS: &[&str] = &["listener", "heartbeats", "flush", "dialer", "
 /// The tasks that outlast a node's supervisors.
 pub const PROCESS_TASKS: &[&str] = &["signals", "reload", "metrics"];
 
+/// The task of each listener that accepts clients.
+pub const ACCEPT_TASK: &str = "accept";
+
+/// All of these tasks.
+pub fn killable_tasks() -> impl Iterator<Item = &'static str> {
+    PEER_TASKS.iter().chain(PROCESS_TASKS).copied().chain([ACCEPT_TASK])
+}
+
 /// Points in a multi-partition commit: after one partition has prepared, after all have, after the decision, and after one of the other
 /// partitions has learned the decision.
 pub const DEATHS: &[&str] = &["preparing", "prepared", "decided", "telling"];
@@ -180,12 +188,12 @@ pub async fn pace(node: NodeId, actor: &str) {
     let _ = (node, actor);
 }
 
-/// Runs one of the [`PEER_TASKS`] or [`PROCESS_TASKS`].
+/// Runs one of the [`killable_tasks`].
 ///
 /// # Panics
 /// If [`kill_task`] names it.
 pub async fn killable(name: &'static str, task: impl Future<Output = ()>) {
-    debug_assert!(PEER_TASKS.contains(&name) || PROCESS_TASKS.contains(&name), "{name} is not listed");
+    debug_assert!(killable_tasks().any(|known| known == name), "{name} is not listed");
     #[cfg(debug_assertions)]
     {
         let mut killed = chosen::KILLED.subscribe();
@@ -202,7 +210,7 @@ pub async fn killable(name: &'static str, task: impl Future<Output = ()>) {
 
 /// Makes the [`killable`] tasks of this name panic. Returns whether the name is known.
 pub fn kill_task(name: &str) -> bool {
-    let known = PEER_TASKS.iter().chain(PROCESS_TASKS).copied().find(|known| *known == name);
+    let known = killable_tasks().find(|known| *known == name);
     #[cfg(debug_assertions)]
     if known.is_some() {
         chosen::KILLED.send_replace(known);

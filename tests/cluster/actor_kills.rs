@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use trandb_client::ErrorCode;
 use trandb_client::blocking::Client;
-use trandb_runtime::fault::{PEER_TASKS, PROCESS_TASKS};
+use trandb_runtime::fault::{ACCEPT_TASK, PEER_TASKS, killable_tasks};
 
 /// The kinds of actors below the root supervisor.
 const KINDS: &str =
@@ -218,25 +218,25 @@ fn a_killed_background_task_is_restarted_or_stops_its_node() {
 
 #[test]
 #[ignore = "ci"]
-fn a_killed_task_of_the_peer_links_or_the_process_stops_its_node() {
+fn a_killed_task_outside_of_the_actors_stops_its_node() {
     let mut cluster = Cluster::start_with_hooks(3, &["--partitions", "1"]);
     // The node with the lowest ID dials the others.
     let node = cluster.nodes.iter_mut().min_by_key(|node| node.view().answered_by).expect("is a member");
-    let tasks = || PEER_TASKS.iter().chain(PROCESS_TASKS);
 
-    for task in tasks() {
-        eventually(task, || node.client().put(*task, "written"));
+    for task in killable_tasks() {
+        eventually(task, || node.client().put(task, "written"));
         // The node may exit before it responds.
         drop(request(&node.ports.http, "POST", &format!("/admin/debug/kill?actor={task}"), &[], b""));
         assert_eq!(node.wait_exit(), Some(1), "{task}");
-        let message =
-            if PEER_TASKS.contains(task) { "of the peer links has panicked" } else { "a background task failed" };
-        let log = node.log();
-        assert!(log.lines().any(|line| line.contains(message) && line.contains(task)), "{task}: {log}");
+        node.wait_logged(&match task {
+            ACCEPT_TASK => "listener has failed".to_owned(),
+            _ if PEER_TASKS.contains(&task) => format!("the task {task} of the peer links has failed"),
+            _ => format!("a background task failed, the node is stopping task=\"{task}\""),
+        });
         node.restart();
     }
-    for task in tasks() {
-        assert!(eventually(task, || node.client().get(*task)).is_some(), "{task}");
+    for task in killable_tasks() {
+        assert!(eventually(task, || node.client().get(task)).is_some(), "{task}");
     }
 }
 

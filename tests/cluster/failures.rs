@@ -162,8 +162,10 @@ fn kill_with_ractor_and_sled(kills: usize) {
     cluster.client().put("large", large.clone()).expect("is written");
     for node in &cluster.nodes {
         let sent = |transport| node.metric("trandb_peer_messages_total", &[transport]);
-        assert_eq!((sent("ractor") > 0.0, sent("direct"), sent("bulk")), (true, 0.0, 0.0));
+        assert_eq!((sent("ractor") > 0.0, sent("direct")), (true, 0.0));
     }
+    // In the session, the large value would delay heartbeats.
+    assert!(cluster.nodes.iter().any(|node| node.metric("trandb_peer_messages_total", &["bulk"]) > 0.0));
 
     let writers = Writers::new();
     writers.run_during_failures(&mut cluster, 2, (0..3).cycle().take(kills), Node::kill9);

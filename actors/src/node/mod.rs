@@ -39,7 +39,9 @@ mod tasks;
 mod upgrade;
 
 use crate::context::Principal;
+use futures_util::FutureExt;
 use handover::hand_over;
+use std::panic::AssertUnwindSafe;
 
 pub use crate::context::Fatal;
 pub use disk_space::ENGINE_FREE_BYTES;
@@ -311,6 +313,18 @@ impl RunningNode {
         let root = self.parts.root.as_ref().expect("a running node has a root supervisor");
         // A root that has stopped has failed the node.
         let _ = root.cast(RootMessage::ScheduleSqlJobs(jobs));
+    }
+
+    /// Runs the server of a client protocol. If it ends before [`Self::closing`], the node fails.
+    pub fn spawn_listener(&self, protocol: &'static str, server: BoxFuture<'static, ()>) -> JoinHandle<()> {
+        let (context, closing) = (Arc::downgrade(&self.context), self.closing());
+        tokio::spawn(async move {
+            // The panic hook has logged a panic.
+            let _ = AssertUnwindSafe(server).catch_unwind().await;
+            if let Some(context) = context.upgrade().filter(|_| !closing.is_cancelled()) {
+                context.lifecycle.fail(Fatal::actor(format!("the {protocol} listener has failed")));
+            }
+        })
     }
 
     /// Reports to probes and the log that the node serves. [`Self::shutdown`] waits for the listeners' tasks before it stops the actors.

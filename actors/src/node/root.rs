@@ -152,9 +152,7 @@ impl Actor for RootActor {
             Task::new("gossip", OnFailure::Restart, &context, watch_gossip),
             Task::new("peer_tasks", OnFailure::StopNode, &context, |context| async move {
                 let task = context.hub.failed_task().await;
-                context
-                    .lifecycle
-                    .fail(Fatal::actor(format!("the task \"{task}\" of the peer links has panicked")));
+                context.lifecycle.fail(Fatal::actor(format!("the task {task} of the peer links has failed")));
             }),
             Task::new("exits", OnFailure::StopNode, &context, watch_exits),
             Task::new(

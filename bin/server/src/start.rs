@@ -53,21 +53,30 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     sql.accept_forwarded();
     node.schedule_sql_jobs(Box::new(sql.clone()));
 
-    let postgres = listeners
-        .postgres
-        .map(|listener| tokio::spawn(serve_postgres(listener, sql.clone(), gateway.clone(), node.closing())));
+    let postgres = listeners.postgres.map(|listener| {
+        node.spawn_listener(
+            "PostgreSQL",
+            serve_postgres(listener, sql.clone(), gateway.clone(), node.closing()),
+        )
+    });
     let grpc = listeners.grpc.map(|listener| {
-        tokio::spawn(serve_grpc(listener, backend.clone(), sql.clone(), gateway.clone(), node.closing()))
+        node.spawn_listener(
+            "gRPC",
+            serve_grpc(listener, backend.clone(), sql.clone(), gateway.clone(), node.closing()),
+        )
     });
     let probes = probes.stop();
     let tasks = [
-        tokio::spawn(serve_native(listeners.native, backend.clone(), sql.clone(), gateway, node.closing())),
-        tokio::spawn(serve_http(http, backend, sql.clone(), http_options, node.closing())),
+        node.spawn_listener(
+            "native",
+            serve_native(listeners.native, backend.clone(), sql.clone(), gateway, node.closing()),
+        ),
+        node.spawn_listener("HTTP", serve_http(http, backend, sql.clone(), http_options, node.closing())),
     ];
     let protocols: Vec<_> = tasks.into_iter().chain(postgres).chain(grpc).collect();
     let drained = tokio::spawn(async move {
         for protocol in protocols {
-            // A listener that panicked has nothing left to drain.
+            // An aborted listener has nothing left to drain.
             let _ = protocol.await;
         }
         sql.return_sequence_values().await;

@@ -182,7 +182,6 @@ impl Locks {
         covering.filter(|&(_, held)| mode.conflicts_with(held) && !is_excluded(held)).collect()
     }
 
-
     /// The mode in which a transaction holds a key, unless it may hold it only because of its spans.
     fn granted_mode(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
         self.mode_of(key, txn).filter(|&held| self.span_mode(key, txn) < Some(held))
@@ -238,7 +237,8 @@ impl Locks {
     }
 
     fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
-        let is_held = self.holders.get_or_default(key).admit(txn, mode) || self.granted_mode(key, txn) >= Some(mode);
+        let is_held =
+            self.holders.get_or_default(key).admit(txn, mode) || self.granted_mode(key, txn) >= Some(mode);
         if is_held {
             self.remember(key, txn, now_ms);
         }

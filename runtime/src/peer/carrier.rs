@@ -1,7 +1,7 @@
 //! Multiplexes a ractor_cluster session and direct message frames over one connection.
 //!
-//! A frame that travels through the session passes ten mailboxes. By default, Raft messages and forwarded client requests therefore
-//! bypass it. The connection carries parts of both kinds:
+//! A frame that travels through the session passes ten mailboxes. With `peer.transport = "auto"`, Raft messages and forwarded
+//! client requests therefore bypass it. The connection carries parts of both kinds:
 //!
 //! ```text
 //! part    kind u8 │ length u32 │ session bytes, or one frame
@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHalf, WriteHalf};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::NodeId;
 
@@ -36,7 +36,7 @@ pub(super) struct Carrier {
     frames: mpsc::UnboundedSender<Vec<u8>>,
     waiting_bytes: Arc<AtomicUsize>,
     /// Bytes of frames queued in the session. They are counted here because its mailboxes are unbounded.
-    session_bytes: watch::Sender<usize>,
+    session_bytes: Arc<AtomicUsize>,
 }
 
 impl Carrier {
@@ -60,7 +60,7 @@ impl Carrier {
             let _ = reading.run_until_cancelled(receive_parts(peer, read, to_session, receive)).await;
             cut_reader();
         });
-        let session_bytes = watch::Sender::new(0);
+        let session_bytes = Arc::new(AtomicUsize::new(0));
         let (kill, waiting, backlog) = (kill.clone(), waiting_bytes.clone(), session_bytes.clone());
         tokio::spawn(async move {
             let _ =
@@ -78,20 +78,13 @@ impl Carrier {
 
     /// Counts a frame that is about to enter the session. False if the session's backlog is over the limit.
     pub(super) fn admit_to_session(&self, bytes: usize) -> bool {
-        self.session_bytes.send_modify(|backlog| *backlog += bytes);
-        *self.session_bytes.borrow() <= WAITING_BYTES_MAX
-    }
-
-    /// Waits until the session's backlog is less than one write.
-    pub(super) async fn session_drained(&self) {
-        // It cannot fail while `self` holds the sender.
-        let _ = self.session_bytes.subscribe().wait_for(|&backlog| backlog < WRITE_BYTES).await;
+        self.session_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= WAITING_BYTES_MAX
     }
 }
 
 async fn send_parts(
     mut session: ReadHalf<DuplexStream>,
-    session_bytes: &watch::Sender<usize>,
+    session_bytes: &AtomicUsize,
     mut frames: mpsc::UnboundedReceiver<Vec<u8>>,
     waiting_bytes: &AtomicUsize,
     mut stream: WriteHalf<BoxedStream>,
@@ -105,7 +98,8 @@ async fn send_parts(
                 0 => return Ok(()),
                 bytes => {
                     // The session adds bytes of its own.
-                    session_bytes.send_modify(|backlog| *backlog = backlog.saturating_sub(bytes));
+                    let counted = bytes.min(session_bytes.load(Ordering::Relaxed));
+                    session_bytes.fetch_sub(counted, Ordering::Relaxed);
                     put(&mut out, SESSION, &session_buffer[..bytes]);
                 }
             },

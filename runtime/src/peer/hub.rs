@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::exits::Exits;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
@@ -112,6 +113,16 @@ impl Hub {
         let failed = self.failed_task.clone();
         tokio::spawn(async move {
             if AssertUnwindSafe(killable(name, task)).catch_unwind().await.is_err() {
+                failed.send_modify(|first| _ = first.get_or_insert(name));
+            }
+        });
+    }
+
+    /// The same for an actor, which must not end before the hub does.
+    pub(super) fn supervise_actor(&self, name: &'static str, ended: JoinHandle<()>) {
+        let (failed, stop) = (self.failed_task.clone(), self.stop.clone());
+        tokio::spawn(async move {
+            if !ended.await.is_err_and(|error| error.is_cancelled()) && !stop.is_cancelled() {
                 failed.send_modify(|first| _ = first.get_or_insert(name));
             }
         });

@@ -6,7 +6,7 @@ use super::envelope::{self, Envelope, Head, Kind};
 use super::handshake::Identity;
 use super::lock::lock;
 use super::metrics::{PeerMetrics, Route};
-use super::parts::{self, Assembly};
+use super::parts::Assembly;
 use super::reassembly::CHUNK_BYTES;
 use super::timing::Timing;
 use crate::config::Transport;
@@ -155,8 +155,6 @@ pub(super) struct Link {
     flush: Arc<Notify>,
     pub(super) me: NodeId,
     transport: Transport,
-    /// Held while a large message is sent in parts.
-    sending_parts: tokio::sync::Mutex<()>,
     assembly: Mutex<Assembly>,
     lane: watch::Sender<Option<Arc<Lane>>>,
     pending: Mutex<Pending>,
@@ -224,7 +222,6 @@ impl Link {
             flush,
             me,
             transport,
-            sending_parts: tokio::sync::Mutex::default(),
             assembly: Mutex::default(),
             lane: watch::Sender::new(None),
             pending: Mutex::default(),
@@ -309,9 +306,7 @@ impl Link {
         let frame = &mut frames[path as usize];
         let was_empty = frame.is_empty();
         envelope::push(frame, kind, body)?;
-        if !matches!(kind, Kind::Part { offset: 1.., .. }) {
-            self.peer.metrics.message_sent(route);
-        }
+        self.peer.metrics.message_sent(route);
         if frame.len() >= FRAME_BYTES {
             self.send_frame(path, next_frame(frame));
         } else if was_empty {
@@ -401,9 +396,6 @@ impl Link {
         if body.len() <= CHUNK_BYTES {
             return self.send(path, &kind, &body).map(|()| None);
         }
-        if self.transport == Transport::Ractor {
-            return self.send_in_parts(&kind, body).await.map(|()| None);
-        }
         let mut lane = self.lane.subscribe();
         let usable = |lane: &Option<Arc<Lane>>| lane.as_ref().is_some_and(|lane| !lane.closed.is_cancelled());
         let lane = tokio::time::timeout(APPEAR_MAX, lane.wait_for(usable))
@@ -415,21 +407,6 @@ impl Link {
         lane.send(Head { from: self.me, link: self.id, kind }, Bytes::from(body)).await?;
         self.peer.metrics.message_sent(Route::Bulk);
         Ok(Some(lane.closed.clone()))
-    }
-
-    async fn send_in_parts(&self, kind: &Kind, body: Vec<u8>) -> Result<(), RpcError> {
-        let carrier = self.carrier.get().ok_or(RpcError::Unreachable)?;
-        let _turn = self.sending_parts.lock().await;
-        let mut frame = Vec::new();
-        envelope::push(&mut frame, kind, &body)?;
-        drop(body);
-
-        for (kind, part) in parts::split(&frame) {
-            self.kill.run_until_cancelled(carrier.session_drained()).await;
-            self.send(Path::Session, &kind, part)?;
-            self.flush();
-        }
-        Ok(())
     }
 
     /// See [`Assembly::add`].

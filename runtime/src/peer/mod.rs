@@ -12,7 +12,7 @@
 //!           └── bulk lane   a second connection: messages larger than one chunk
 //! ```
 //!
-//! With `peer.transport = "ractor"` a node sends all of its messages through the session instead, large ones in parts.
+//! By default the carrier has no such frames: they are sent only with `peer.transport = "auto"`.
 //!
 //! **Life of a link.** The dialer connects, both sides prove that they know the peer secret ([`Refusal`] lists the failures), and each
 //! passes the stream to ractor_cluster. Once the session is ready and advertises the peer's port actor, the peer is `Up`. It becomes `Down`
@@ -38,7 +38,7 @@
 //! # Why a second connection for large messages
 //!
 //! ractor_cluster keeps one session per pair of nodes and writes frames in order, so pieces of large messages
-//! would share its queues and socket buffers with heartbeats and small calls. A connection of its own costs one
+//! would share its queues and socket buffers with heartbeats, and cause elections on a slow link. A connection of its own costs one
 //! more handshake and has its own flow control (see the `bulk` module). Measured in one process on two shared
 //! and busy cores, 100 B calls over loopback TCP: alone p50 37 µs, p99 73 µs, 78,000 calls/s with 256 in flight;
 //! beside eight callers that move 4 MiB messages both ways without pause (800 MiB/s, both cores full) p50 27 µs,

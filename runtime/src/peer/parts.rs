@@ -1,20 +1,10 @@
-//! Large messages over the ractor_cluster session, for `peer.transport = "ractor"`.
-//!
-//! A session writes its frames in order, so a whole message would delay heartbeats. A link therefore sends one large message at a time,
-//! in parts, and each part only when the session has written most of what it had.
+//! Receives the large messages of release b65120c, which sends them over the session in parts if it has `peer.transport = "ractor"`.
 
-use super::envelope::Kind;
 use super::reassembly::{CHUNK_BYTES, MESSAGE_BYTES_MAX};
 use bytes::Bytes;
 
 /// The largest message with its head. The parts of a longer frame are discarded.
 const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + CHUNK_BYTES;
-
-/// Splits a frame into parts.
-pub(super) fn split(frame: &[u8]) -> impl Iterator<Item = (Kind, &[u8])> {
-    let part = |(nth, part)| (Kind::Part { offset: nth * CHUNK_BYTES, total: frame.len() }, part);
-    frame.chunks(CHUNK_BYTES).enumerate().map(part)
-}
 
 /// The parts received so far of one frame.
 #[derive(Default)]
@@ -43,11 +33,10 @@ mod tests {
 
     /// Adds the parts of `frame` that have these numbers.
     fn add(assembly: &mut Assembly, frame: &[u8], numbers: &[usize]) -> Option<Bytes> {
-        let parts: Vec<_> = split(frame).collect();
+        let parts: Vec<_> = frame.chunks(CHUNK_BYTES).collect();
         let mut whole = None;
         for &number in numbers {
-            let (Kind::Part { offset, total }, part) = parts[number] else { panic!("is a part") };
-            whole = assembly.add(offset, total, part);
+            whole = assembly.add(number * CHUNK_BYTES, frame.len(), parts[number]);
         }
         whole
     }

@@ -37,7 +37,8 @@ impl Hub {
         }
         let failed = |error: ractor::SpawnErr| PeerError::Start(error.to_string());
         let name = port_name(node, self.boot);
-        let (port, _) = Actor::spawn(Some(name), Port { hub: self.clone() }, ()).await.map_err(failed)?;
+        let (port, port_ended) =
+            Actor::spawn(Some(name), Port { hub: self.clone() }, ()).await.map_err(failed)?;
         let server = NodeServer::new(
             self.park.port(),
             session_cookie(&self.secret),
@@ -48,8 +49,8 @@ impl Hub {
         )
         .with_listen_addr(self.park.ip())
         .with_max_inbound_frame_size(SESSION_FRAME_BYTES_MAX);
-        let server = match Actor::spawn(None, server, ()).await {
-            Ok((server, _)) => server,
+        let (server, server_ended) = match Actor::spawn(None, server, ()).await {
+            Ok(started) => started,
             Err(error) => {
                 port.stop(None);
                 return Err(failed(error));
@@ -58,6 +59,8 @@ impl Hub {
         let events = Box::new(SessionEvents { hub: self.clone() });
         let subscribe = NodeServerMessage::SubscribeToEvents { id: "hub".into(), subscription: events };
         server.cast(subscribe).map_err(|error| PeerError::Start(error.to_string()))?;
+        self.supervise_actor("port", port_ended);
+        self.supervise_actor("node_server", server_ended);
         let member = Member { node, server, port };
         if self.member.set(member).is_err() {
             unreachable!("only the holder of `identifying` sets it");

@@ -131,9 +131,13 @@ impl<'de> Decoder<'de> {
         items.decoder.close(length, items.unread).map(|()| value)
     }
 
-    /// Reads the header of an enum. Returns whether a payload follows the variant's name.
+    /// Reads the header of an enum, which counts as a level of nesting. Returns whether a payload follows the variant's name.
     #[inline(never)]
     fn open_enum(&mut self, expected: &dyn Expected) -> Result<bool, Error> {
+        self.depth_left -= 1;
+        if self.depth_left == 0 {
+            return Err(boxed(DecodeError::DepthLimitExceeded));
+        }
         if !matches!(self.peek(expected)?, Marker::FixMap(_) | Marker::Map16 | Marker::Map32) {
             return Ok(false);
         }
@@ -310,7 +314,9 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     #[inline(never)]
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
         let has_payload = self.open_enum(&visitor)?;
-        visitor.visit_enum(Variant { decoder: self, has_payload })
+        let value = visitor.visit_enum(Variant { decoder: &mut *self, has_payload });
+        self.depth_left += 1;
+        value
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

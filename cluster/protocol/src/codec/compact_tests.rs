@@ -92,3 +92,15 @@ fn limits_the_depth_of_an_unknown_field() {
     let builder = std::thread::Builder::new().stack_size(32 << 20);
     std::thread::scope(|scope| builder.spawn_scoped(scope, check).expect("starts").join()).expect("passes");
 }
+
+#[test]
+fn limits_the_depth_of_a_recursive_enum() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Chain {
+        End,
+        Link(Box<Chain>),
+    }
+    let nested = |depth| [&b"\x81\xa4Link".repeat(depth)[..], b"\xa3End"].concat();
+    assert!(compare::<Chain>(&nested(100)));
+    assert!(matches!(compact::decode_from::<Chain>(&nested(1 << 20)), Err(DecodeError::DepthLimitExceeded)));
+}

@@ -44,9 +44,9 @@ pub struct PeerConfig {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Transport {
-    /// Calls between actors use ractor_cluster. Raft messages, forwarded client requests and large messages bypass it.
+    /// Calls between actors use ractor_cluster. Raft messages and forwarded client requests bypass it.
     Auto,
-    /// All messages use ractor_cluster.
+    /// All messages of up to 64 KiB use ractor_cluster.
     #[default]
     Ractor,
 }

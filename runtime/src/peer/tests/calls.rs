@@ -267,3 +267,12 @@ async fn the_panic_of_a_task_is_reported() {
     a.hub.hub.supervise("dialer", async { panic!("planted") });
     assert_eq!(tokio::time::timeout(TIMEOUT, a.hub.failed_task()).await, Ok("dialer"));
 }
+
+#[tokio::test]
+async fn the_death_of_an_actor_is_reported() {
+    let (a, b) = pair().await;
+    a.hub.hub.member.get().expect("is a member").port.kill();
+    assert_eq!(tokio::time::timeout(TIMEOUT, a.hub.failed_task()).await, Ok("port"));
+    b.hub.hub.member.get().expect("is a member").server.kill();
+    assert_eq!(tokio::time::timeout(TIMEOUT, b.hub.failed_task()).await, Ok("node_server"));
+}
