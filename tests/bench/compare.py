@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs workloads on two trandb-node programs in turn, and prints the ratios of the candidate to the baseline."""
+"""Runs workloads on two trandb-node programs or configurations in turn, and prints the ratios of the candidate to the baseline."""
 
 import argparse
 import statistics
@@ -12,20 +12,22 @@ from workloads import WORKLOADS, Workload, argument_parser, cluster, positive, r
 class Measurement(NamedTuple):
     per_second: float
     cpu_microseconds: float
+    disk_bytes: int
 
     def __str__(self) -> str:
-        return f"{self.per_second:,.0f}/s at {self.cpu_microseconds:,.1f} µs of CPU"
+        return f"{self.per_second:,.0f}/s at {self.cpu_microseconds:,.1f} µs of CPU, {self.disk_bytes >> 20} MiB on disk"
 
 
-def measure(program: Path, name: str, options: argparse.Namespace) -> Measurement:
-    with cluster(program, options) as nodes:
+def measure(program: Path, settings: list[tuple[str, str]], name: str, options: argparse.Namespace) -> Measurement:
+    flags = ["--partitions", str(options.partitions)] if options.partitions else []
+    with cluster(program, options, *flags, settings=dict(settings)) as nodes:
         workload = Workload(name, nodes, options.cli, options)
         workload.prepare()
 
         before = sum(node.cpu_seconds() for node in nodes)
         rate = workload.run(options.seconds)
         used = sum(node.cpu_seconds() for node in nodes) - before
-    return Measurement(rate, 1e6 * used / (rate * options.seconds))
+        return Measurement(rate, 1e6 * used / (rate * options.seconds), sum(node.disk_bytes() for node in nodes))
 
 
 def summary(ratios: list[float]) -> str:
@@ -37,8 +39,8 @@ def compare(name: str, options: argparse.Namespace) -> str:
     for nth in range(options.rounds):
         # The order alternates, so that a drift in the machine's speed favors neither program.
         order = -1 if nth % 2 else 1
-        programs = [options.baseline, options.candidate][::order]
-        baseline, candidate = [measure(program, name, options) for program in programs][::order]
+        sides = [(options.baseline, options.baseline_env), (options.candidate, options.candidate_env)][::order]
+        baseline, candidate = [measure(program, settings, name, options) for program, settings in sides][::order]
 
         print(f"{name}: baseline {baseline}, candidate {candidate}", flush=True)
         throughput.append(candidate.per_second / baseline.per_second)
@@ -50,12 +52,20 @@ def absolute(text: str) -> Path:
     return Path(text).absolute()
 
 
+def variable(text: str) -> tuple[str, str]:
+    name, value = text.split("=", 1)
+    return name, value
+
+
 def main() -> None:
     parser = argument_parser(__doc__)
     parser.add_argument("baseline", type=absolute)
     parser.add_argument("candidate", type=absolute)
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=["puts", "pgbench"], help="the workloads to run")
     parser.add_argument("--rounds", type=positive, default=4, help="runs of each program")
+    parser.add_argument("--partitions", type=positive, help="spread the data over so many partitions")
+    for side in "baseline", "candidate":
+        parser.add_argument(f"--{side}-env", type=variable, action="append", default=[], metavar="NAME=VALUE", help=f"a setting of the {side}")
     parser.add_argument("--cli", type=absolute, help="the trandb program that loads both, if it is not beside the candidate")
     options = parser.parse_args()
 

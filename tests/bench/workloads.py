@@ -11,7 +11,8 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -86,13 +87,16 @@ class Node:
             time.sleep(0.1)
         sys.exit(f"the node did not start:\n{self.log.read_text()[-4000:]}")
 
+    def disk_bytes(self) -> int:
+        return int(subprocess.run(["du", "-s", "-B1", self.log.with_suffix("")], capture_output=True, text=True).stdout.split()[0])
+
     def cpu_seconds(self) -> float:
         user, system = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 @contextlib.contextmanager
-def cluster(program: Path, options: argparse.Namespace, *flags: str) -> Iterator[list[Node]]:
+def cluster(program: Path, options: argparse.Namespace, *flags: str, settings: Mapping[str, str] | None = None) -> Iterator[list[Node]]:
     ports = [options.port + NEXT_NODE * nth for nth in range(options.nodes)]
     seeds = ["--seeds", ",".join(f"127.0.0.1:{port + PEER}" for port in ports)] if len(ports) > 1 else []
 
@@ -102,7 +106,7 @@ def cluster(program: Path, options: argparse.Namespace, *flags: str) -> Iterator
             log = Path(home, f"{port}.log")
             command = [str(program), "--data-dir", f"{home}/{port}", "--port-base", str(port), "--end-with-parent", *seeds, *flags]
             with log.with_suffix(".out").open("wb") as out, log.open("wb") as errors:
-                process = stack.enter_context(subprocess.Popen(command, stdout=out, stderr=errors))
+                process = stack.enter_context(subprocess.Popen(command, stdout=out, stderr=errors, env={**os.environ, **(settings or {})}))
             stack.callback(process.kill)
             nodes.append(Node(process, port, log))
 
@@ -123,7 +127,7 @@ class Workload:
         if self.name in MIXES:
             self._bench(WARM_UP_SECONDS)
         else:
-            self._pgbench("--initialize", "--quiet", f"--scale={self.options.scale}")
+            self._pgbench(self.nodes[0], "--initialize", "--quiet", f"--scale={self.options.scale}")
             self.run(WARM_UP_SECONDS)
 
     def run(self, seconds: int) -> float:
@@ -131,8 +135,12 @@ class Workload:
         if self.name in MIXES:
             return self._bench(seconds, "--no-fill")
 
-        load = [f"--builtin={PGBENCH_SCRIPTS[self.name]}", f"--client={self.options.clients}", f"--protocol={self.options.protocol}"]
-        return float(re.findall(r"tps = ([\d.]+)", self._pgbench("--no-vacuum", f"--time={seconds}", *load))[0])
+        # Any node may be the leader, so each gets its share of the clients.
+        clients = -(-self.options.clients // len(self.nodes))
+        load = [f"--builtin={PGBENCH_SCRIPTS[self.name]}", f"--client={clients}", f"--protocol={self.options.protocol}"]
+        with ThreadPoolExecutor(len(self.nodes)) as pool:
+            reports = pool.map(lambda node: self._pgbench(node, "--no-vacuum", f"--time={seconds}", *load), self.nodes)
+        return sum(float(re.findall(r"tps = ([\d.]+)", report)[0]) for report in reports)
 
     def _bench(self, seconds: int, *flags: str) -> float:
         addresses = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
@@ -142,5 +150,5 @@ class Workload:
             print(f"warning: requests failed: {report['errors']}", file=sys.stderr)
         return float(report["results"][-1]["ops_per_second"])
 
-    def _pgbench(self, *flags: str) -> str:
-        return output("pgbench", *flags, f"postgresql://trandb@127.0.0.1:{self.nodes[0].port + POSTGRES}/trandb")
+    def _pgbench(self, node: Node, *flags: str) -> str:
+        return output("pgbench", *flags, f"postgresql://trandb@127.0.0.1:{node.port + POSTGRES}/trandb")
