@@ -85,13 +85,12 @@ impl Entries {
         self.seen().decided.len()
     }
 
-    /// Describes a transaction that, as of its latest entry, still holds keys in a group for which `exists` is true.
-    pub fn held(&self, exists: impl Fn(u64) -> bool) -> Option<String> {
+    /// Names each transaction that still holds keys in a group for which `exists` is true, with the index of its latest entry.
+    pub fn held(&self, exists: impl Fn(u64) -> bool) -> Vec<(String, u64)> {
         let seen = self.seen();
-        let held = seen.held.iter().find(|((group, _), (_, held))| *held && exists(*group));
-        held.map(|((group, (begin, node)), (index, _))| {
-            format!("{begin}-{node} at p{group} since entry {index}")
-        })
+        let held = seen.held.iter().filter(|((group, _), (_, held))| *held && exists(*group));
+        held.map(|((group, (begin, node)), (index, _))| (format!("{begin}-{node} at p{group}"), *index))
+            .collect()
     }
 
     fn seen(&self) -> MutexGuard<'_, Seen> {

@@ -4,6 +4,7 @@
 use crate::cluster::Cluster;
 use crate::plan::Plan;
 use crate::workload::{Board, REGISTERS, register};
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -172,12 +173,13 @@ impl Liveness {
         self.whole("after the last writes").await
     }
 
-    /// Waits until no transaction holds any keys. All clients must have ended.
+    /// Waits until no transaction holds any keys. The clients' last commits and those of background jobs may still begin meanwhile.
     ///
     /// # Errors
-    /// If a transaction still holds keys after `held_max`.
+    /// If a transaction holds keys for `held_max` without a further log entry. A spilled commit can take longer as a whole, and only the
+    /// plan's time limit bounds it.
     pub async fn releases(&self, when: &str) -> turmoil::Result {
-        let deadline = Instant::now() + self.held_max;
+        let mut first_seen = BTreeMap::new();
         loop {
             // The partitions of a dropped keyspace are gone, with whatever they held.
             let view = self.view(0).await;
@@ -185,9 +187,15 @@ impl Liveness {
                 Ok(view) => view.partitions.iter().any(|partition| u64::from(partition.id.0) == group),
                 Err(_) => true,
             };
-            let Some(held) = self.board.entries.held(exists) else { return Ok(()) };
-            if Instant::now() >= deadline {
-                return Err(format!("held for {:?} {when}: {held}", self.held_max).into());
+            let all = self.board.entries.held(exists);
+            if all.is_empty() {
+                return Ok(());
+            }
+            for (holder, index) in all {
+                let time = first_seen.entry((holder.clone(), index)).or_insert_with(Instant::now).elapsed();
+                if time >= self.held_max {
+                    return Err(format!("held for {time:?} {when}: {holder} since entry {index}").into());
+                }
             }
             sleep(Duration::from_millis(50)).await;
         }

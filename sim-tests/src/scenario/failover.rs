@@ -111,7 +111,7 @@ async fn fail_over(
         put_keys(&doomed).await
     };
     let prepared = async {
-        while board.entries.held(|_| true).is_none() {
+        while board.entries.held(|_| true).is_empty() {
             sleep(Duration::from_millis(1)).await;
         }
     };
