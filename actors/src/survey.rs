@@ -190,8 +190,10 @@ impl<'a> Survey<'a> {
         let can_help = |(node, report): (&NodeId, &CpuReport)| {
             *node != me && report.has_spare && self.status(*node) == Status::Up
         };
+        let nodes = self.state.members().filter(|(node, _)| self.status(*node) <= Status::Down).count();
         ClusterLoad {
             bytes: live().map(|(id, _)| self.bytes(id)).sum(),
+            is_divided: live().any(|(_, info)| info.replicas.len() < nodes),
             rate: live().map(|(id, _)| self.observed.rate(id).0).sum(),
             is_overloaded: cpu.get(&me).is_some_and(|report| report.is_saturated) && cpu.iter().any(can_help),
         }
@@ -295,6 +297,7 @@ impl<'a> Survey<'a> {
             span,
             bytes: self.bytes(id),
             rate,
+            peak_rate: self.observed.peak_rate(id),
             observed_ms: observed.as_millis() as u64,
             replicas: self.planned(id).len(),
             is_automatic: self.state.layout.automatic.contains(&id),

@@ -65,6 +65,8 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::StagedPartsUnguarded, "spills"),
     (Planted::ClosingIgnoresWrites, "stale_reads"),
     (Planted::ClosingIgnoresIntents, "stale_reads"),
+    (Planted::TokenSnapshotIgnoresIntents, "tokens"),
+    (Planted::FragmentSplitsToken, "tokens"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

@@ -442,6 +442,21 @@ fn exclusion_constraints_hold_when_locks_are_lost() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn work_with_one_token_holds_under_splits_and_a_crash() {
+    let flags = ["--scenario", "tokens", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    for (fault, symptom) in
+        [("token-snapshot-ignores-intents", "a stale read"), ("fragment-splits-token", "a wrong report")]
+    {
+        let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
+        assert!(code == Some(1) && report.contains(symptom), "{fault}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn storms_find_undetected_deadlocks_of_sessions() {
     let flags = ["--scenario", "deadlocks", "--seed", "1"];
     let (ok, report) = simulate(&flags);

@@ -32,5 +32,6 @@ mod snapshots;
 pub(crate) mod statements;
 pub(crate) mod states;
 mod table_rewrites;
+mod tokens;
 mod triggers;
 pub(crate) mod wire;

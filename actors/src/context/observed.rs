@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_controller::Peak;
 
 /// The time constant of a partition's average request rate.
 const SMOOTHING: Duration = Duration::from_secs(5);
@@ -17,6 +18,7 @@ struct Rate {
     /// The last reading: its time, the leader, and that leader's counter.
     last: (Instant, NodeId, u64),
     per_second: f64,
+    peak: Peak,
 }
 
 /// See the module.
@@ -34,13 +36,15 @@ impl Observed {
         &self,
         down: impl Iterator<Item = NodeId>,
         counters: impl Iterator<Item = (PartitionId, Option<(NodeId, u64)>)>,
+        peak_window_ms: u64,
     ) -> Self {
         let (now, mut requests) = (Instant::now(), 0);
         let rate = |(id, reading): (PartitionId, Option<(NodeId, u64)>)| {
             let known = self.rates.get(&id).copied();
             let Some((leader, count)) = reading else { return Some((id, known?)) };
             let last = (now, leader, count);
-            let mut rate = known.unwrap_or(Rate { first_seen: now, last, per_second: 0.0 });
+            let mut rate =
+                known.unwrap_or(Rate { first_seen: now, last, per_second: 0.0, peak: Peak::default() });
             let (then, previous_leader, previous) = std::mem::replace(&mut rate.last, last);
             if previous_leader == leader {
                 requests += count.saturating_sub(previous);
@@ -49,6 +53,7 @@ impl Observed {
                     count.saturating_sub(previous) as f64 / (now - then).as_secs_f64().max(f64::EPSILON);
                 rate.per_second = rate.per_second * kept + latest * (1.0 - kept);
             }
+            rate.peak.record(rate.per_second as u64, (now - then).as_millis() as u64, peak_window_ms);
             Some((id, rate))
         };
         let rates = counters.filter_map(rate).collect();
@@ -73,6 +78,11 @@ impl Observed {
     /// Zero for a node that is up.
     pub(crate) fn downtime(&self, node: NodeId) -> Duration {
         self.down_since.get(&node).map_or(Duration::ZERO, Instant::elapsed)
+    }
+
+    /// A partition's highest rate within the window.
+    pub(crate) fn peak_rate(&self, partition: PartitionId) -> u64 {
+        self.rates.get(&partition).map_or(0, |rate| rate.peak.get())
     }
 
     /// A partition's requests per second, and how long it has been observed.

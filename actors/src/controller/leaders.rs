@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::placement::rebalance_leaders;
 use trandb_cluster::{NodeId, PartitionId};
-use trandb_controller::{Status, relieve_busiest};
+use trandb_controller::{Status, balance_by_load};
 
 /// Above this many requests per second in the cluster, leaders are balanced by load instead of by number.
 const BUSY_RATE: u64 = 2000;
@@ -159,7 +159,7 @@ impl Controller {
         let rates: BTreeMap<_, _> =
             state.live_partitions().map(|(id, _)| (id, survey.observed.rate(id).0)).collect();
         let transfers = match rates.values().sum::<u64>() > BUSY_RATE {
-            true => relieve_busiest(&leaders, &replicas, &up, &rates).into_iter().collect(),
+            true => balance_by_load(&leaders, &replicas, &up, &rates),
             false => rebalance_leaders(&leaders, &replicas, &up),
         };
         for (group, from, to) in transfers {

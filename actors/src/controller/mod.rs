@@ -31,6 +31,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::layout::Departure;
 use trandb_cluster::placement::{Gathering, Members, Presence, STAY_MS, shape_partition, shape_system_among};
+use trandb_cluster::settings::MERGE_AFTER;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::{Epoch, NodeId, PartitionId};
 
@@ -301,5 +302,6 @@ fn observe(stats: &NodeStats, survey: &Survey<'_>) {
     let counter =
         |id| Some((survey.groups.routes.leader(id)?, survey.load(id).map(|load| load.reads + load.writes)?));
     let counters = survey.state.active_partitions().map(|(id, _)| (id, counter(id)));
-    stats.observed.store(Arc::new(survey.observed.updated(down, counters)));
+    let peak_window_ms = survey.state.layout.settings.get(MERGE_AFTER);
+    stats.observed.store(Arc::new(survey.observed.updated(down, counters, peak_window_ms)));
 }

@@ -8,9 +8,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_backend::{Activity, ForwardedStatement, Leader, RemoteSql, RequestContext, SessionRequest};
 use trandb_cluster::access::{Permission, SignedIn};
+use trandb_cluster::keyspace::Placement;
 use trandb_cluster::placement::Spread;
 use trandb_cluster::wire::ScanRequest;
-use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId};
+use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
 
 impl RemoteSql for Database {
     fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
@@ -39,6 +40,31 @@ impl RemoteSql for Database {
         leaders.next().is_some_and(|first| leaders.any(|other| other != first))
     }
 
+    /// Needs no right: it reads no data.
+    fn partition_count(&self, keyspace: &str) -> usize {
+        let table = &self.kv.context.routes.borrow().table;
+        table.keyspace(Some(keyspace)).map_or(1, |id| table.map().partitions_of(id).size_hint().0)
+    }
+
+    /// Needs no right: it reads no data.
+    fn keys_beside(&self, keyspace: &str, neighbor: (&str, &[u8])) -> Option<Box<dyn Fn(&[u8]) -> bool>> {
+        let table = self.kv.context.routing_table();
+        let keyspace =
+            table.keyspace(Some(keyspace)).ok().filter(|id| id.placement() == Placement::Column)?;
+        table.map().partitions_of(keyspace).nth(1)?;
+        let wanted = table
+            .partition_of(&EncodedKey::from_parts(table.keyspace(Some(neighbor.0)).ok()?, neighbor.1))?;
+        table.map().partitions_of(keyspace).find(|partition| *partition == wanted)?;
+        Some(Box::new(move |key| {
+            table.map().partition_of(&EncodedKey::from_parts(keyspace, key)) == Some(wanted)
+        }))
+    }
+
+    /// Needs no right: the reads at the snapshot are checked.
+    fn token_snapshot(&self, prefixes: &[EncodedKey]) -> Option<Timestamp> {
+        self.kv.token_snapshot(prefixes)
+    }
+
     fn fragment(
         &self,
         node: NodeId,
@@ -55,6 +81,10 @@ impl RemoteSql for Database {
         user: Option<SignedIn>,
     ) -> Option<Leader> {
         Forwarder::of(&self.kv).leader_of_keyspaces(keyspaces, user)
+    }
+
+    fn key_leader(&self, keyspace: &str, key: &[u8], user: Option<SignedIn>) -> Option<Leader> {
+        Forwarder::of(&self.kv).leader_of_key(keyspace, key, user)
     }
 
     /// Needs no right: the leader checks those of the statement's user.

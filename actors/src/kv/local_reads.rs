@@ -8,9 +8,10 @@ use crate::mailboxes::{LeaderResponse, PartitionMessage, WaitingCaller};
 use crate::partition::step;
 use std::slice::from_ref;
 use trandb_backend::RequestContext;
+use trandb_cluster::keyspace::Placement;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext, Versioned};
-use trandb_cluster::{Error, PartitionId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, PartitionId, Timestamp};
 use trandb_replica::Replica;
 use trandb_runtime::rpc::Reply;
 
@@ -34,6 +35,30 @@ impl KvClient {
             }
             _ => None,
         }
+    }
+
+    /// See [`trandb_backend::RemoteSql::token_snapshot`].
+    pub(crate) fn token_snapshot(&self, prefixes: &[EncodedKey]) -> Option<Timestamp> {
+        let context = &self.context;
+        let at = self.timestamp_now().or_else(|| {
+            let mut partitions = prefixes.iter().map(|prefix| {
+                self.partition_of(prefix).filter(|_| prefix.keyspace().placement() == Placement::Column)
+            });
+            let partition =
+                partitions.next()?.filter(|first| partitions.all(|other| other == Some(*first)))?;
+            // Partitions retain the history of an older snapshot only for `storage.history_ms`.
+            let floor = context.time.recent_timestamp()?;
+            let (now, lease) = (context.time.now(), context.granted_lease());
+            let at = context
+                .replicas
+                .get(partition)?
+                .core_now(|core| core.token_snapshot(prefixes, floor, now, lease))??;
+            prefixes.iter().try_for_each(|prefix| self.check_readable(prefix.keyspace(), at)).ok()?;
+            metrics::counter!("trandb_sql_token_snapshots_total").increment(1);
+            Some(at)
+        })?;
+        context.time.granted.note_past(at);
+        Some(at)
     }
 
     /// Results of reads that this node can answer at once.

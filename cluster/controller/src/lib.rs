@@ -10,6 +10,7 @@ pub mod catch_up;
 mod fitness;
 mod handover;
 mod leaders;
+mod peak;
 mod planner;
 #[cfg(test)]
 mod planner_tests;
@@ -19,7 +20,8 @@ mod resize;
 
 pub use fitness::{Fitness, Sample, is_majority, outranks};
 pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
-pub use leaders::relieve_busiest;
+pub use leaders::balance_by_load;
+pub use peak::Peak;
 pub use planner::{NodeState, Placed, Planner, Status};
 pub use policies::{PolicyStep, Scope, keyspace_scopes, policy_steps};
 pub use resize::{Measured, Resize, ResizePolicy};

@@ -230,19 +230,54 @@ fn no_zone_of_three_has_half_of_the_system_voters() {
     }
 }
 
+/// The transfers among three nodes, from the leader and the rate of each partition.
+fn transfers(led: &[(u64, u64)]) -> Vec<(u64, u64)> {
+    let (nodes, ids) = ([1, 2, 3].map(NodeId), || (1..).map(PartitionId).zip(led));
+    let leaders = ids().map(|(id, (leader, _))| (id, NodeId(*leader))).collect();
+    let replicas = ids().map(|(id, _)| (id, nodes.to_vec())).collect();
+    let rates = ids().map(|(id, (_, rate))| (id, *rate)).collect();
+    balance_by_load(&leaders, &replicas, &nodes.into(), &rates)
+        .iter()
+        .map(|(_, from, to)| (from.0, to.0))
+        .collect()
+}
+
 #[test]
 fn the_busiest_leader_gives_up_a_partition_only_if_that_helps() {
-    let nodes = [1, 2, 3].map(NodeId);
-    let transfer = |led: &[(u64, u64)]| {
-        let ids = || (1..).map(PartitionId).zip(led);
-        let leaders = ids().map(|(id, (leader, _))| (id, NodeId(*leader))).collect();
-        let replicas = ids().map(|(id, _)| (id, nodes.to_vec())).collect();
-        let rates = ids().map(|(id, (_, rate))| (id, *rate)).collect();
-        relieve_busiest(&leaders, &replicas, &nodes.into(), &rates).map(|(_, from, to)| (from.0, to.0))
+    assert_eq!(transfers(&[(1, 900), (1, 1000), (2, 1000), (3, 0), (3, 0)]), [(1, 3)]);
+    assert_eq!(transfers(&[(1, 9000), (1, 1), (2, 1000), (3, 0)]), []);
+    assert_eq!(transfers(&[(1, 1100), (2, 1000), (3, 900)]), []);
+}
+
+#[test]
+fn light_partitions_even_out_the_leaders_unless_their_target_is_busier() {
+    let led = |counts: [usize; 3]| {
+        Vec::from_iter((1..).zip(counts).flat_map(|(node, count)| vec![(node, 50); count]))
     };
-    assert_eq!(transfer(&[(1, 900), (1, 1000), (2, 1000), (3, 0), (3, 0)]), Some((1, 3)));
-    assert_eq!(transfer(&[(1, 9000), (1, 1), (2, 1000), (3, 0)]), None);
-    assert_eq!(transfer(&[(1, 1100), (2, 1000), (3, 900)]), None);
+    let moved = transfers(&led([32, 35, 5]));
+    assert_eq!((moved.len(), moved.iter().all(|(_, to)| *to == 3)), (19, true));
+    assert_eq!(transfers(&[led([24, 24, 0]), vec![(3, 5000)]].concat()), []);
+}
+
+#[test]
+fn a_pause_undoes_no_split() {
+    let settings = Settings::default();
+    let policy = ResizePolicy { settings: &settings, nodes: 3, mean_bytes: MIB, is_stuck: false };
+    let whole = Span::whole(KeyspaceId::of_group(PartitionId(4)));
+    let halves = |peak_rate| {
+        let idle = Measured {
+            peak_rate,
+            observed_ms: u64::MAX,
+            replicas: 3,
+            is_ready: true,
+            is_automatic: true,
+            ..Measured::default()
+        };
+        let span = Span { end: Some(whole.start.clone()), ..whole.clone() };
+        [Measured { id: PartitionId(5), span, ..idle.clone() }, Measured { id: PartitionId(6), ..idle }]
+    };
+    assert_eq!(policy.next(&halves(0)), Some(Resize::Merge(PartitionId(5))));
+    assert_eq!(policy.next(&halves(50_000)), None);
 }
 
 proptest! {

@@ -25,6 +25,8 @@ pub struct Measured {
     pub bytes: u64,
     /// Its requests per second.
     pub rate: u64,
+    /// The highest such rate within `merge.idle_after`.
+    pub peak_rate: u64,
     /// How long these were observed.
     pub observed_ms: u64,
     /// Its number of replicas.
@@ -114,7 +116,7 @@ impl ResizePolicy<'_> {
                 || first.span.start.is_in_group()
                 || bytes < (BALANCE_BYTES_MIN / 2).max(self.mean_bytes / 16);
             let is_small = bytes < bytes_max / 4 && keeps_balance;
-            let is_cold = first.rate + second.rate < self.settings.get(SPLIT_RATE) / 4;
+            let is_cold = first.peak_rate + second.peak_rate < self.settings.get(SPLIT_RATE) / 4;
             let is_adjacent = first.span.end.is_some() && second.is_automatic;
             (is_adjacent && is_small && is_cold && is_idle(first) && is_idle(second))
                 .then_some(Resize::Merge(first.id))

@@ -101,7 +101,7 @@ pub enum Spread {
     /// They have not.
     #[default]
     No,
-    /// The cluster has much data. The leaders of databases that have one partition stay.
+    /// The cluster has much data, and more nodes than replicas. The leaders of databases that have one partition stay.
     BySize,
     /// The node was overloaded at so many requests per second.
     ByLoad(u64),

@@ -188,6 +188,10 @@ pub enum Planted {
     UnfitLeaderStays,
     /// A relocation leaves the change records of its keyspaces behind.
     RecordsStayBehind,
+    /// A leader chooses the snapshot of a token that has an intent.
+    TokenSnapshotIgnoresIntents,
+    /// A node that stops within a token of a `DISTINCT` aggregate lets the next request continue there.
+    FragmentSplitsToken,
 }
 
 /// All faults, by name.
@@ -281,6 +285,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("revoked-locks-commit", Planted::RevokedLocksCommit),
     ("unfit-leader-stays", Planted::UnfitLeaderStays),
     ("records-stay-behind", Planted::RecordsStayBehind),
+    ("token-snapshot-ignores-intents", Planted::TokenSnapshotIgnoresIntents),
+    ("fragment-splits-token", Planted::FragmentSplitsToken),
 ];
 
 #[cfg(debug_assertions)]

@@ -45,6 +45,7 @@ mod responses;
 mod sleep;
 mod staged;
 mod stamping;
+mod token_reads;
 mod turn;
 mod unstamped;
 mod wait_reports;

@@ -16,6 +16,8 @@ const PAUSE_MS_MAX: u64 = 64_000;
 pub struct ClusterLoad {
     /// The live data of all partitions.
     pub bytes: u64,
+    /// Some partition has fewer replicas than the cluster has nodes, so that balancing may take it off the oracle's node.
+    pub is_divided: bool,
     /// Their requests per second.
     pub rate: u64,
     /// The oracle's node stays saturated, and another node has cores to spare.
@@ -28,7 +30,7 @@ fn wanted(current: Spread, load: ClusterLoad, settings: &Settings) -> Spread {
     match current {
         Spread::ByLoad(peak) if is_busy || load.rate * 4 > peak => current,
         _ if is_busy => Spread::ByLoad(load.rate),
-        _ if load.bytes > bytes_max => Spread::BySize,
+        _ if load.is_divided && load.bytes > bytes_max => Spread::BySize,
         _ => Spread::No,
     }
 }
@@ -81,7 +83,7 @@ mod tests {
     fn states(settings: &Settings, loads: &[(u64, u64, bool)]) -> Vec<Spread> {
         let (mut gathering, mut current, mut states) = (Gathering::default(), Spread::No, Vec::new());
         for (minute, &(mib, rate, is_overloaded)) in (0..).zip(loads) {
-            let load = ClusterLoad { bytes: mib << 20, rate, is_overloaded };
+            let load = ClusterLoad { bytes: mib << 20, is_divided: true, rate, is_overloaded };
             current = gathering.next(minute * 60_000, current, load, settings).unwrap_or(current);
             states.push(current);
         }
@@ -94,6 +96,13 @@ mod tests {
         assert_eq!(states(&Settings::default(), &loads), [Spread::No]);
         let explicit = Settings([(SPLIT_RATE.name.to_owned(), 100)].into());
         assert_eq!(states(&explicit, &loads), [Spread::ByLoad(50_000)]);
+    }
+
+    #[test]
+    fn size_spreads_no_leaders_while_every_node_has_all_data() {
+        let load = ClusterLoad { bytes: 1 << 40, ..ClusterLoad::default() };
+        assert_eq!(Gathering::default().next(0, Spread::No, load, &Settings::default()), None);
+        assert_eq!(wanted(Spread::BySize, load, &Settings::default()), Spread::No);
     }
 
     #[test]

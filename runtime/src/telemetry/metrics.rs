@@ -142,6 +142,12 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Query plans created. Other executions reused a cached plan.",
     ),
+    row(
+        "trandb_sql_token_snapshots_total",
+        Counter,
+        &[],
+        "Snapshots of one partition that its leader chose without the oracle.",
+    ),
     row("trandb_sql_errands_total", Counter, &[], "Plan fragments executed for other nodes' queries."),
     // Users.
     row(

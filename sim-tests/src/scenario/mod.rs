@@ -44,6 +44,7 @@ mod storm;
 mod subscription;
 mod switchover;
 mod timestamps_ahead;
+mod tokens;
 mod uninvited_nodes;
 mod unstamped_steps;
 mod voter_demotion;
@@ -85,6 +86,7 @@ pub const SCENARIOS: &[Scenario] = &[
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
     exclusion::SCENARIO,
+    tokens::SCENARIO,
     lost_locks::SCENARIO,
     ingest::SCENARIO,
     ingest::IMPORTS,

@@ -4,17 +4,18 @@
 //! transaction. `encoding/row/pointers.rs` has the format.
 
 use crate::definitions::Table;
-use crate::encoding::{Cell, LARGE_VALUES, Pointer, Wanted, encode_row, move_out, rows_per_page};
+use crate::encoding::{Cell, LARGE_VALUES, Pointer, SEPARATOR, Wanted, encode_row, move_out, rows_per_page};
 use crate::row_version::RowVersion;
-use crate::store::{Page, is_temporary};
+use crate::store::{KEY_TRIES_MAX, KeyFilter, Page, is_temporary};
 use crate::stored::{StoredRow, encode_columns};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
+use std::cell::OnceCell;
 use std::sync::Arc;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
-/// The longest value that stays in its row, unless the table sets `toast_tuple_target`. ReadMode a longer one takes another request.
+/// The longest value that stays in its row, unless the table sets `toast_tuple_target`. Reading a longer one takes another request.
 const INLINE_BYTES_MAX: usize = 8 << 10;
 
 /// The least `toast_tuple_target`.
@@ -25,6 +26,36 @@ const ROW_KEY_BYTES: usize = 24;
 
 /// It ends with so many bytes of a digest.
 const DIGEST_BYTES: usize = 16;
+
+/// Determines the keys of a row's new large values.
+pub struct Salt {
+    /// A random number. A constant will do in a keyspace whose rows have never changed their keys.
+    pub number: u64,
+    /// Finds the keys in the row's own partition. Without it, the values may be in any.
+    pub is_beside_row: Option<KeyFilter>,
+}
+
+impl From<u64> for Salt {
+    fn from(number: u64) -> Self {
+        Self { number, is_beside_row: None }
+    }
+}
+
+impl Salt {
+    /// The common start of the keys of a row's values. Its token depends on the bytes before the separator, so a counter goes there.
+    fn prefix(&self, row_key: &[u8]) -> Vec<u8> {
+        let start = &row_key[..row_key.len().min(ROW_KEY_BYTES)];
+        let beside = self.is_beside_row.as_ref().and_then(|is_beside| {
+            let mut parts = start.splitn(2, |byte| *byte == SEPARATOR);
+            let (first, rest) = (parts.next()?, parts.next().unwrap_or_default());
+            let prefix = |step: u16| {
+                [LARGE_VALUES, first, format!("{step:04x}").as_bytes(), &[SEPARATOR], rest].concat()
+            };
+            (0..KEY_TRIES_MAX).map(prefix).find(|prefix| is_beside(prefix))
+        });
+        beside.unwrap_or_else(|| [LARGE_VALUES, start].concat())
+    }
+}
 
 /// A row in its stored form.
 #[derive(Debug)]
@@ -63,10 +94,9 @@ impl Table {
 
 /// Moves the large values out of a new row, which is encoded with all of them.
 ///
-/// `salt` is only called for a large row. It returns a random number, or None to keep the values inline. A constant will do
-/// in a keyspace whose rows have never changed their keys.
+/// `salt` is only called for a large row. It returns None to keep the values inline.
 #[inline]
-pub fn split(table: &Table, key: &[u8], row: Bytes, salt: &dyn Fn() -> Option<u64>) -> Result<Encoded> {
+pub fn split(table: &Table, key: &[u8], row: Bytes, salt: &dyn Fn() -> Option<Salt>) -> Result<Encoded> {
     if !may_split(table, &row) {
         return Ok(Encoded { row, writes: Vec::new() });
     }
@@ -79,14 +109,14 @@ pub fn may_split(table: &Table, row: &[u8]) -> bool {
     row.len() > INLINE_BYTES_MIN && row.len() > table.inline_bytes_max()
 }
 
-fn move_values(table: &Table, key: &[u8], row: Bytes, salt: Option<u64>) -> Result<Encoded> {
+fn move_values(table: &Table, key: &[u8], row: Bytes, salt: Option<Salt>) -> Result<Encoded> {
     let (salt, inline_max) = (salt.filter(|_| !is_temporary(&table.rows.keyspace)), table.inline_bytes_max());
+    let prefix = OnceCell::new();
     let key_of = |column: u32, bytes: usize| {
-        let salt = salt.filter(|_| bytes > inline_max && !table.keeps_inline(column))?;
-        let digest = Sha256::digest([&salt.to_be_bytes()[..], &column.to_be_bytes()[..], key].concat());
-        Some(Bytes::from(
-            [LARGE_VALUES, &key[..key.len().min(ROW_KEY_BYTES)], &digest[..DIGEST_BYTES]].concat(),
-        ))
+        let salt = salt.as_ref().filter(|_| bytes > inline_max && !table.keeps_inline(column))?;
+        let digest =
+            Sha256::digest([&salt.number.to_be_bytes()[..], &column.to_be_bytes()[..], key].concat());
+        Some(Bytes::from([prefix.get_or_init(|| salt.prefix(key)), &digest[..DIGEST_BYTES]].concat()))
     };
     let mut writes = Vec::new();
     let row = move_out(row, key_of, &mut writes)?;
@@ -100,7 +130,7 @@ pub fn encode_update(
     table: &Table,
     before: &StoredRow,
     (key, values, version): (&[u8], &[Value], RowVersion),
-    salt: &dyn Fn() -> Option<u64>,
+    salt: &dyn Fn() -> Option<Salt>,
 ) -> Result<Encoded> {
     if before.large.is_empty() {
         return split(table, key, encode_columns(table, values, &before.others, version, &[])?, salt);
@@ -163,7 +193,7 @@ mod tests {
         let inline = row_value(&table, &values, &[]).expect("can be stored");
         assert_eq!(split(&table, &key, inline.clone(), &|| None).expect("is a row").row, inline);
 
-        let Encoded { row, writes } = split(&table, &key, inline, &|| Some(1)).expect("is a row");
+        let Encoded { row, writes } = split(&table, &key, inline, &|| Some(1.into())).expect("is a row");
         assert!(has_pointers(&row) && row.len() < 100 && writes.len() == 2);
         assert!(read_row(&table, key.clone(), row.clone()).is_err());
         assert_eq!(resolve(&row, &|_| true, &Loaded::new()), Ok(None));
@@ -175,7 +205,8 @@ mod tests {
             let before = read_row(&table, key.clone(), row).expect("is resolved");
             assert!(before.values == values || before.value(&table).is_err());
             let after = [before.values[0].clone(), "d".into(), Value::Null];
-            let next = encode_update(&table, &before, (&key[..], &after[..], RowVersion::NONE), &|| Some(2));
+            let next =
+                encode_update(&table, &before, (&key[..], &after[..], RowVersion::NONE), &|| Some(2.into()));
             let next = next.expect("can be stored");
             assert_eq!(next.writes, [(writes[1].0.clone(), None)]);
 

@@ -44,7 +44,8 @@ impl Builds {
 /// A statement's text without its constants, and its lookup key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Text {
-    hash: u64,
+    /// The hash of the text.
+    pub hash: u64,
     /// The text.
     pub text: Arc<str>,
 }

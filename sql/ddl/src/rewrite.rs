@@ -148,7 +148,7 @@ impl Schema<'_> {
                     Some(load) if !may_split(table, value) => load.push(key, value, true),
                     load => {
                         let encoded = split(table, key, Bytes::copy_from_slice(value), &|| {
-                            Some(self.database.random())
+                            Some(self.database.random().into())
                         })?;
                         let key = Bytes::copy_from_slice(key);
                         self.put_row(keyspace, (key, encoded), &duplicate, load.as_mut()).await?;

@@ -23,6 +23,7 @@ use trandb_sql_catalog::counters::Counts;
 use trandb_sql_catalog::definitions::{Catalog, RetainedTypes};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
+use trandb_sql_exec::kv::UsedTokens;
 use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::access::role_id;
@@ -70,6 +71,8 @@ pub struct Session {
     pub(crate) open: Option<Open>,
     pub(crate) is_failed: bool,
     pub(crate) sequence_values: SessionSequences,
+    /// Set while the keys of its statement are recorded.
+    pub(crate) used_tokens: Option<UsedTokens>,
     pub(crate) locks: Locks,
     /// None until its first table lock.
     pub(crate) table_user: Option<Registration>,
@@ -124,6 +127,7 @@ impl Session {
             open: None,
             is_failed: false,
             sequence_values: SessionSequences::default(),
+            used_tokens: None,
             locks: Locks::default(),
             table_user: None,
             building_for: None,

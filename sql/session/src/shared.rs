@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::definitions::Catalog;
+use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::kv::replication::Replication;
@@ -38,11 +39,26 @@ pub struct NodeState {
     /// Indexes that are being built.
     pub(crate) builds: Arc<Builds>,
     pub(crate) modified_rows: ModifiedRows,
+    /// By the hash of a statement's text, and its database.
+    token_rules: Mutex<BTreeMap<(u64, ObjectId), TokenRule>>,
     /// Each open transaction above `READ COMMITTED` that has run a schema change holds a reference.
     pub(crate) snapshot_schema_changes: Arc<()>,
 }
 
+/// How to find the token of a statement.
+#[derive(Debug, Clone)]
+pub(crate) struct TokenRule {
+    /// A table or index whose first column is the token.
+    pub(crate) keyspace: Arc<str>,
+    /// The positions of the arguments that have been the token in each run since the rule was made.
+    pub(crate) candidates: u32,
+}
+
 impl NodeState {
+    pub(crate) fn token_rules(&self) -> MutexGuard<'_, BTreeMap<(u64, ObjectId), TokenRule>> {
+        self.token_rules.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The node's copy of the catalog, without a check that it is current.
     pub fn cached_catalog(&self) -> Arc<Catalog> {
         self.catalog.lock().unwrap_or_else(PoisonError::into_inner).catalog.clone()

@@ -7,7 +7,10 @@ use futures_util::future::BoxFuture;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::wire::ScanRequest;
-use trandb_cluster::{Error, NodeId, PartitionId};
+use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
+
+/// Tests whether a key is in a certain partition.
+type KeyFilter = Box<dyn Fn(&[u8]) -> bool>;
 
 /// Requests to the SQL service of any node.
 pub trait RemoteSql {
@@ -24,6 +27,22 @@ pub trait RemoteSql {
         false
     }
 
+    /// The number of partitions that can hold keys of a keyspace.
+    fn partition_count(&self, _keyspace: &str) -> usize {
+        1
+    }
+
+    /// Tests whether a key of `keyspace` is in the partition of another key. None if all of its keys are, or none.
+    fn keys_beside(&self, _keyspace: &str, _neighbor: (&str, &[u8])) -> Option<KeyFilter> {
+        None
+    }
+
+    /// A snapshot that shows every acknowledged write to the keys with these prefixes, each of which is a first key column. None if it
+    /// would take a message.
+    fn token_snapshot(&self, _prefixes: &[EncodedKey]) -> Option<Timestamp> {
+        None
+    }
+
     /// Runs a SQL plan fragment, or a request for a sequence, on another node: see [`SqlService::run_fragment`](crate::SqlService::run_fragment).
     fn fragment(
         &self,
@@ -38,6 +57,11 @@ pub trait RemoteSql {
         keyspaces: &mut dyn Iterator<Item = &str>,
         user: Option<SignedIn>,
     ) -> Option<Leader>;
+
+    /// The same for the partition of one key.
+    fn key_leader(&self, _keyspace: &str, _key: &[u8], _user: Option<SignedIn>) -> Option<Leader> {
+        None
+    }
 
     /// Runs a statement at its leader, and returns the result. None if it has had no effect, and never will.
     ///

@@ -17,7 +17,7 @@ use trandb_cluster::txn::TxnOutcome;
 use trandb_cluster::txn::commit::RETRY_MAX;
 use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
-use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::telemetry::current_trace_context;
 
@@ -48,6 +48,12 @@ pub(super) enum Ended {
     NotExecuted,
 }
 
+/// These limits count for each node. At the leader, the user's connections to all nodes would share one.
+fn has_limits(routes: &Routes, user: Option<SignedIn>) -> bool {
+    let about = user.and_then(|signed| routes.table.rules().about(signed.user));
+    about.is_some_and(|(_, limits)| !limits.rate().is_unlimited() || limits.memory_bytes.is_some())
+}
+
 impl Forwarder<'_> {
     /// The node that leads all of these partitions, if work may be forwarded to it.
     pub(super) fn leader_of(
@@ -75,15 +81,17 @@ impl Forwarder<'_> {
     ) -> Option<Leader> {
         let routes = self.context.routes.borrow().clone();
         let table = &routes.table;
-
-        // These limits count for each node. At the leader, the user's connections to all nodes would share one.
-        let about = user.and_then(|signed| table.rules().about(signed.user));
-        if about.is_some_and(|(_, limits)| !limits.rate().is_unlimited() || limits.memory_bytes.is_some()) {
-            return None;
-        }
-
         let keyspaces = keyspaces.filter_map(|name| table.keyspace(Some(name)).ok());
         self.leader_of(&routes, keyspaces.flat_map(|id| table.map().partitions_of(id)).map(Some))
+            .filter(|_| !has_limits(&routes, user))
+    }
+
+    /// See [`trandb_backend::RemoteSql::key_leader`].
+    pub(crate) fn leader_of_key(self, keyspace: &str, key: &[u8], user: Option<SignedIn>) -> Option<Leader> {
+        let routes = self.context.routes.borrow().clone();
+        let key = EncodedKey::from_parts(routes.table.keyspace(Some(keyspace)).ok()?, key);
+        self.leader_of(&routes, std::iter::once(routes.table.partition_of(&key)))
+            .filter(|_| !has_limits(&routes, user))
     }
 
     /// See [`trandb_backend::RemoteSql::forward`].

@@ -13,6 +13,7 @@ pub(super) const SCHEMA: [&str; 5] = [
      CREATE TABLE receipts (id int PRIMARY KEY, member int REFERENCES members, shop int REFERENCES shops,
          good int REFERENCES goods, code text UNIQUE, token text UNIQUE);
      CREATE TABLE lines (shop int, sale int, line int, price int, PRIMARY KEY (shop, sale, line));
+     CREATE TABLE tills (shop int, id int, cash int, PRIMARY KEY (shop, id));
      CREATE TABLE visits (page int PRIMARY KEY, n int);
      CREATE TABLE tasks (id int PRIMARY KEY, state text, due int);
      CREATE INDEX ON tasks (state, due);
@@ -21,6 +22,7 @@ pub(super) const SCHEMA: [&str; 5] = [
      CREATE TABLE files (id int PRIMARY KEY, owner text, size int)",
     "INSERT INTO members SELECT n, 'handle' || n, '', 0 FROM generate_series(1, 400) n;
      INSERT INTO shops SELECT n, 0 FROM generate_series(1, 200) n;
+     INSERT INTO tills SELECT shop, id, 0 FROM generate_series(1, 40) shop, generate_series(1, 5) id;
      INSERT INTO goods SELECT n, n % 9 + 1, n, 100000 FROM generate_series(1, 400) n;
      INSERT INTO tasks SELECT n, 'ready', n FROM generate_series(1, 600) n;
      INSERT INTO prices SELECT n, 0, 0 FROM generate_series(1, 200) n;
@@ -43,6 +45,14 @@ pub(super) const SCHEMA: [&str; 5] = [
          UPDATE members SET notes = notes + 1 WHERE id = payer RETURNING notes INTO STRICT total;
          INSERT INTO journal VALUES (payer, seller, now());
          RETURN total;
+     END $$;
+     CREATE FUNCTION cash_up(amount int, seller int) RETURNS int LANGUAGE plpgsql AS $$
+     BEGIN
+         FOR i IN 1..5 LOOP
+             UPDATE tills SET cash = cash + amount WHERE shop = seller AND id = i;
+         END LOOP;
+         INSERT INTO journal VALUES (0, seller, now());
+         RETURN (SELECT max(cash) FROM tills WHERE shop = seller);
      END $$;
      CREATE FUNCTION sell(seller int) RETURNS int LANGUAGE plpgsql AS $$
      DECLARE number int; cost int; total int;
@@ -70,6 +80,8 @@ pub(super) struct Operation {
     pub(super) spread: f64,
     /// Peer messages and log entries of the whole cluster in the default placement, if they have a budget.
     pub(super) traffic: Option<(u32, u32)>,
+    /// The same with six partitions. Their heartbeats add about two messages to each run.
+    pub(super) spread_traffic: Option<(u32, u32)>,
     /// The rows that each statement must return or change, except for transaction control.
     pub(super) rows: u64,
     /// Whether the node is idle before each run for longer than its catalog cache is valid.
@@ -102,6 +114,7 @@ const fn operation(name: &'static str, work: Work, colocated: (u32, u32), spread
         colocated,
         spread,
         traffic: None,
+        spread_traffic: None,
         rows: 1,
         follows_pause: false,
         uses_sequence: false,
@@ -188,6 +201,33 @@ pub(super) const OPERATIONS: &[Operation] = &[
     write("payment", Work::Sql(&["SELECT pay({k}, 'handle{k}')"]), 8.0),
     write("new-order", Work::Sql(&["SELECT sell({k})"]), 26.0),
     operation("hot-row", Work::Contended(&[INCREMENT]), (1, 1), 2.7),
+    // Work with one token.
+    Operation {
+        spread_traffic: Some((4, 0)),
+        ..read("tenant-read", Work::Sql(&["SELECT sum(cash) FROM tills WHERE shop = {k}"]), ONE_KEY)
+    },
+    Operation {
+        spread_traffic: Some((10, 1)),
+        ..write("tenant-call", Work::Sql(&["SELECT cash_up(2, {k})"]), 2.7)
+    },
+    Operation {
+        spread_traffic: Some((11, 1)),
+        ..operation(
+            "hidden-key",
+            Work::Sql(&["BEGIN", INCREMENT, "INSERT INTO journal VALUES ({k})", "COMMIT"]),
+            (1, 3),
+            3.4,
+        )
+    },
+    Operation {
+        spread_traffic: Some((6, 0)),
+        rows: 2,
+        ..read(
+            "short-range",
+            Work::Sql(&["SELECT * FROM members WHERE id BETWEEN {k} AND {k} + 1"]),
+            SNAPSHOT,
+        )
+    },
     // Whole transaction blocks.
     // The insert draws its ID at the leader, before it can lock the key.
     Operation {

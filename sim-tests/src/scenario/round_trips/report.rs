@@ -74,7 +74,7 @@ impl Row {
     }
 
     fn traffic_budget(&self) -> Option<(u32, u32)> {
-        self.operation.traffic.filter(|_| self.is_colocated)
+        if self.is_colocated { self.operation.traffic } else { self.operation.spread_traffic }
     }
 
     /// The mean round trips of each node.

@@ -167,6 +167,12 @@ impl KeyBuilder {
     }
 }
 
+/// The first column of a key, with its separator. It determines the key's token.
+#[inline]
+pub fn token_prefix(key: &[u8]) -> &[u8] {
+    key.split_inclusive(|byte| *byte == SEPARATOR).next().unwrap_or_default()
+}
+
 /// The least key that is greater than all keys with this prefix.
 pub fn after(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte < 0xff)?;

@@ -127,6 +127,15 @@ impl Begin {
     }
 }
 
+/// Tests whether a key is in a certain partition.
+pub type KeyFilter = Box<dyn Fn(&[u8]) -> bool>;
+
+/// The keys that are tried to find one that passes a [`KeyFilter`]: enough for thousands of partitions.
+pub const KEY_TRIES_MAX: u16 = 1 << 14;
+
+/// A keyspace, and the encoded first column of some of its keys. All of these keys have the same token.
+pub type TokenPrefix = (Arc<str>, Bytes);
+
 /// The read scope of an autocommit query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadScope {

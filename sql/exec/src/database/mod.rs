@@ -26,4 +26,4 @@ pub use services::{
     GuardedAdd, Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
     counter_value, repeat_if_unknown,
 };
-pub use transaction::KvTransaction;
+pub use transaction::{KvTransaction, UsedTokens};

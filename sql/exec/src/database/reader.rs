@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_api::Timestamp;
-use trandb_sql_catalog::store::{Page, Range, Values};
+use trandb_sql_catalog::store::{Page, Range, TokenPrefix, Values};
 use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
@@ -20,6 +20,9 @@ pub fn page_bytes(page: &Page) -> usize {
 pub trait SnapshotReader: Send + Sync {
     /// Its timestamp. The read of a single key may have none.
     fn read_at(&self) -> Option<Timestamp>;
+    /// Promises, before the first read, that its caller's result depends only on keys with these prefixes. Their leader may then choose
+    /// the timestamp, which can lack acknowledged writes to other keys.
+    fn limit_to(&mut self, _prefixes: Vec<TokenPrefix>) {}
     /// Its timestamp, which is taken now if it has none.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>>;
     /// A key's value.

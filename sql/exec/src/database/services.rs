@@ -11,8 +11,8 @@ use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_memory::{Account, Owner};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
-    Activity, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, PolicyOptions, ReadScope,
-    Signal, Snapshot, TransactionSize, WeakLock,
+    Activity, KeyFilter, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, PolicyOptions,
+    ReadScope, Signal, Snapshot, TransactionSize, WeakLock,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -88,6 +88,14 @@ pub trait Transactions: Send + Sync {
     /// Whether the leaders of these keyspaces are on several nodes, other than during a failover or a move.
     fn are_leaders_spread(&self, _keyspaces: &mut dyn Iterator<Item = &str>) -> bool {
         false
+    }
+    /// The number of partitions that can hold keys of a keyspace.
+    fn partition_count(&self, _keyspace: &str) -> usize {
+        1
+    }
+    /// Finds the keys of `keyspace` that are in the partition of another key. None if all of its keys are, or none.
+    fn keys_beside(&self, _keyspace: &str, _neighbor: (&str, &[u8])) -> Option<KeyFilter> {
+        None
     }
     /// The measured round-trip time to a keyspace whose leader is in another region; otherwise zero.
     fn latency(&self, _keyspace: &str) -> Duration {
@@ -197,6 +205,10 @@ pub trait Counters: Send + Sync {
     ) -> Option<BoxFuture<'static, Option<Bytes>>> {
         None
     }
+    /// The same on the node that has forwarded the running statement.
+    fn call_origin(&self, _request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
+        Box::pin(std::future::ready(None))
+    }
     /// Logs that the sequences of a database have changed their mode.
     fn log_sequence_order(&self, _database: &str, _mode: &str, _reason: &str) {}
 }
@@ -262,6 +274,8 @@ pub enum Feature {
     SubscriptionOrigins,
     /// A slot refuses a PostgreSQL subscriber that may have lost transactions.
     StrictSubscribers,
+    /// Statements are forwarded by their token, and fragments compute `DISTINCT` aggregates for each token.
+    TokenPlans,
 }
 
 impl Feature {

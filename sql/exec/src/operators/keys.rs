@@ -2,17 +2,20 @@
 
 use super::{Exec, Outer};
 use bytes::Bytes;
-use trandb_sql_catalog::definitions::Table;
+use trandb_sql_catalog::definitions::{IndexMethod, Table};
 pub(super) use trandb_sql_catalog::encoding::after;
 use trandb_sql_catalog::encoding::{KeyBuilder, Part};
 use trandb_sql_catalog::index::kind_of;
-use trandb_sql_expr::plan::{Access, Bound, KeyValues};
+use trandb_sql_expr::plan::{Access, Bound, KeyValues, Scan};
 use trandb_sql_types::budget::{STEP, reserve};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, zone};
 
 const DAY_MICROS: i64 = 86_400_000_000;
+
+/// A range of integers with more values is scanned in all partitions.
+const TOKENS_MAX: usize = 256;
 
 /// Some keys of an index. Those of one access path sort in key order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -77,16 +80,50 @@ pub(super) async fn keys_of(
     Ok(keys)
 }
 
+/// Divides a short range of an integer first column by its values, if these are in fewer partitions than the range is.
+pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Option<Vec<Keys>> {
+    let (table, access) = (&*scan.table, &scan.access);
+    let (lower, upper) =
+        access.lower.as_ref().zip(access.upper.as_ref()).filter(|_| access.prefix.is_empty())?;
+    let index = access.index_of(table);
+    let (part, is_point) = (table.part(index.columns.first()?), index.is_unique && index.columns.len() == 1);
+    // Ordered ranges would be read one after the other.
+    if !part.ty.is_integer()
+        || index.options.method != IndexMethod::Btree
+        || !is_point && scan.order.is_some()
+    {
+        return None;
+    }
+
+    let first = integer_of(lower, outer, exec)?.checked_add((!lower.is_included).into())?;
+    let last = integer_of(upper, outer, exec)?.checked_sub((!upper.is_included).into())?;
+    let count = usize::try_from(last.checked_sub(first)?).ok()?.checked_add(1)?;
+    if count > TOKENS_MAX || count >= exec.database.partition_count(&index.keyspace) {
+        return None;
+    }
+    let keys_of = |number| {
+        let key = extended(&KeyBuilder::default(), &[Value::Int(number)], &[part]).finish();
+        if is_point { Keys::One(key) } else { Keys::Range(key.clone(), after(&key)) }
+    };
+    let mut keys: Vec<Keys> = (first..=last).map(keys_of).collect();
+    keys.sort_unstable();
+    Some(keys)
+}
+
+fn integer_of(bound: &Bound, outer: &Outer, exec: &Exec<'_>) -> Option<i64> {
+    match &bound.exprs[..] {
+        [expr] if expr.ty.is_integer() && expr.is_movable() => exec.value(expr, &[], outer).ok()?.as_int(),
+        _ => None,
+    }
+}
+
 /// How many keys a range of integers holds at most, if it bounds the last column of a unique index.
 pub(super) fn keys_in_range(table: &Table, access: &Access, outer: &Outer, exec: &Exec<'_>) -> Option<usize> {
     let index = access.index_of(table);
     if !index.is_unique || access.prefix.len() + 1 != index.columns.len() {
         return None;
     }
-    let number = |bound: &Bound| match &bound.exprs[..] {
-        [expr] if expr.ty.is_integer() && expr.is_movable() => exec.value(expr, &[], outer).ok()?.as_int(),
-        _ => None,
-    };
+    let number = |bound| integer_of(bound, outer, exec);
     let (lower, upper) = (access.lower.as_ref()?, access.upper.as_ref()?);
     usize::try_from(number(upper)?.checked_sub(number(lower)?)?).ok()?.checked_add(1)
 }

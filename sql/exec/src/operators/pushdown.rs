@@ -1,14 +1,17 @@
 //! Turns a long scan and the operators above it into a fragment.
 
-use super::colocated::{Sides, sides};
+use super::colocated::{Sides, is_token, sides};
 use super::measured::FragmentNodes;
 use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
+use crate::kv::Feature;
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_expr::functions::has_constrained_members;
-use trandb_sql_expr::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
+use trandb_sql_expr::plan::{
+    Aggregate, AggregateKind, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test,
+};
 use trandb_sql_expr::pushdown::{Fragment, Parent, Step};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
@@ -138,6 +141,7 @@ impl<'p> Pipeline<'p> {
             is_left: is_parent_left,
             is_optional: join.kind != JoinKind::Inner,
             on: all_portable(&join.on, exec)?.pop(),
+            key: if join.keys.len() > 1 { scan.table.parts(&scan.table.rows) } else { Vec::new() },
         }))))
     }
 
@@ -198,7 +202,18 @@ fn reader_of(scan: &Scan) -> Result<RowReader> {
 fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
     let mut aggregates = grouping.aggregates.clone();
     for aggregate in &mut aggregates {
-        if !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
+        // Equal inputs of a group must be in the rows of one token.
+        let is_within_tokens = || {
+            grouping.groups.iter().chain(&aggregate.args).any(|expr| is_token(&grouping.input, expr))
+                && driving_scan(&grouping.input).is_some_and(|scan| scan.table.hypertable.is_none())
+                && exec.database.has_feature(Feature::TokenPlans)
+        };
+        let counts_once =
+            matches!(aggregate.kind, AggregateKind::Count | AggregateKind::Sum | AggregateKind::Average);
+        if !aggregate.has_parts()
+            || !aggregate.order.is_empty()
+            || aggregate.distinct && !(counts_once && is_within_tokens())
+        {
             return None;
         }
         aggregate.args = all_portable(&aggregate.args, exec)?;

@@ -1,6 +1,6 @@
 //! Runs a fragment: at the partition leaders, or here if its scan must go through the transaction.
 
-use super::keys::{Keys, keys_in_range, keys_of};
+use super::keys::{Keys, keys_by_token, keys_in_range, keys_of};
 use super::measured::FragmentNodes;
 use super::pushdown::{Groups, Pipeline};
 use super::{Exec, Outer, place_of};
@@ -55,6 +55,9 @@ impl<'p> RunningFragment<'p> {
         exec: &mut Exec<'_>,
     ) -> Result<Option<Self>> {
         let scan = pipeline.nodes.scan;
+        if keys_by_token(scan, outer, exec).is_some() {
+            return Ok(None);
+        }
         let mut keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?;
         match keys.pop() {
             Some(Keys::Range(start, end)) if keys.is_empty() => {

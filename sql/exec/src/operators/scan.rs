@@ -2,7 +2,7 @@
 
 use super::fetch::{Entries, KEYS_PER_REQUEST, RANGES_PER_REQUEST, get, rows_of};
 use super::gather::Each;
-use super::keys::{Keys, keys_in_range, keys_of};
+use super::keys::{Keys, keys_by_token, keys_in_range, keys_of};
 use super::postings::Postings;
 use super::pushdown::{Pipeline, portable};
 use super::running_fragment::RunningFragment;
@@ -126,7 +126,13 @@ impl<'p> ScanState<'p> {
         for path in std::iter::once(access).chain(&access.union) {
             exec.count_scans(table, path, 1);
             if path.searches.is_empty() && path.spatial.is_none() {
-                let keys = keys_of(table, path, &[], &self.outer, exec).await?;
+                let keys = match std::ptr::eq(path, access)
+                    .then(|| keys_by_token(self.scan, &self.outer, exec))
+                    .flatten()
+                {
+                    Some(keys) => keys,
+                    None => keys_of(table, path, &[], &self.outer, exec).await?,
+                };
                 self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
             } else if !Box::pin(self.begin_search(path, exec)).await? {
                 self.read_whole_table();

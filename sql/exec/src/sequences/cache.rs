@@ -72,6 +72,8 @@ pub(super) struct Grant {
 pub(super) struct Draw {
     /// How many values its statement expects to need.
     pub(super) wanted: usize,
+    /// It takes as many of them as the cache has, instead of one.
+    pub(super) takes_all: bool,
     /// No node may have returned a later value.
     pub(super) is_strict: bool,
     /// The counter, if it was read since the request began.

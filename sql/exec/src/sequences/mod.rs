@@ -17,6 +17,7 @@ mod remote;
 mod reserve;
 mod session_values;
 
+use crate::kv::Feature;
 pub(crate) use order::Order;
 pub use session_values::SessionSequences;
 
@@ -147,6 +148,15 @@ impl Sequences {
             let reserve = session_values.reserve(sequence);
             let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
             reserve.refill(Box::pin(self.grant(sequence, unused, count, database)).await?)
+        } else if database.is_forwarded()
+            && self.orders.of(catalog, database).may_be_spread()
+            && database.has_feature(Feature::TokenPlans)
+        {
+            let last = session_values.last_of(sequence.id);
+            let reserve = session_values.reserve(sequence);
+            let wanted = (reserve.unused.take(), reserve.wanted(expected));
+            reserve.is_from_origin = true;
+            reserve.refill(Box::pin(remote::grant_from_origin(sequence, wanted, last, database)).await?)
         } else {
             if let Some(last) =
                 session_values.last_of(sequence.id).filter(|_| session_values.has_used_other_nodes)
@@ -169,8 +179,14 @@ impl Sequences {
             return None;
         }
         Some(Box::pin(async move {
-            for (sequence, grant) in unused {
-                self.give_back(&sequence, grant, database).await;
+            for reserve in unused {
+                match (reserve.unused, reserve.is_from_origin) {
+                    (Some(grant), true) => {
+                        remote::give_back_to_origin(&reserve.sequence, grant, database).await
+                    }
+                    (Some(grant), false) => self.give_back(&reserve.sequence, grant, database).await,
+                    (None, _) => {}
+                }
             }
         }))
     }
@@ -184,11 +200,11 @@ impl Sequences {
         within(sequence, number_at(sequence, grant.block.next))
     }
 
-    /// Takes a value from this node's cache. In strict order, it takes as many of the wanted ones as the cache has.
+    /// Takes a value from this node's cache.
     async fn take(&self, sequence: &Sequence, mut draw: Draw, database: &dyn Database) -> Result<Grant> {
         self.follow_counters(database);
         let (epoch, mut generation, mut _turn) = (database.catalog_epoch(), None, None);
-        let count = if draw.is_strict { draw.wanted } else { 1 };
+        let count = if draw.takes_all { draw.wanted } else { 1 };
         let single = |next: i64| Grant { id: 0, block: Block { next, end: next + sequence.increment } };
         let grant = |cache: &mut Cache, first: i64| match count {
             ..2 => single(first),

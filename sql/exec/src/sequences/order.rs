@@ -45,6 +45,11 @@ impl Order {
         matches!(self, Self::Colocated | Self::Required)
     }
 
+    /// Whether the statements of one session may be forwarded to several nodes.
+    pub(super) fn may_be_spread(self) -> bool {
+        matches!(self, Self::Spread | Self::Required)
+    }
+
     pub(crate) fn mode(self) -> &'static str {
         match self {
             Self::SingleNode | Self::Colocated | Self::Required => "strict",

@@ -1,6 +1,8 @@
 //! Requests to the node that leads a sequence's counter. It holds the values in strict order, because it reads the counter without a message.
 //!
 //! Any node can serve them correctly. So if the leader does not answer, the caller does the work itself.
+//!
+//! In a spread database, a forwarded statement takes its values from its origin instead. They then rise within its session, wherever it runs.
 
 use super::cache::{Draw, Grant};
 use super::{Position, Sequences, counter_key, may_be_strict};
@@ -10,7 +12,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use trandb_sql_catalog::definitions::Sequence;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::{Result, SqlError, state};
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Request {
@@ -24,6 +26,12 @@ pub(super) enum Request {
     Position,
     /// See [`Sequences::release`].
     Release,
+    /// The same as `Draw`, from the receiver's own blocks, and after the session's last value. Needs cluster version 12.
+    DrawForSession {
+        unused: Option<Grant>,
+        count: usize,
+        last: Option<i64>,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -59,6 +67,38 @@ pub(super) async fn request_from_leader(
     rmp_serde::from_slice(&sent.await?).ok()
 }
 
+async fn request_from_origin(
+    sequence: &Sequence,
+    request: Request,
+    database: &dyn Database,
+) -> Option<Response> {
+    rmp_serde::from_slice(
+        &database.call_origin(encode(&Call { sequence: Cow::Borrowed(sequence), request })).await?,
+    )
+    .ok()
+}
+
+/// Takes between one and `count` values from the node of the statement's session.
+pub(super) async fn grant_from_origin(
+    sequence: &Sequence,
+    (unused, count): (Option<Grant>, usize),
+    last: Option<i64>,
+    database: &dyn Database,
+) -> Result<Grant> {
+    match request_from_origin(sequence, Request::DrawForSession { unused, count, last }, database).await {
+        Some(Response::Granted(grant)) => Ok(grant),
+        _ => Err(SqlError::new(
+            state::CANNOT_CONNECT_NOW,
+            "the client's node has not supplied a value of a sequence",
+        )),
+    }
+}
+
+/// Gives back the rest of such a grant. If that fails, it leaves a gap.
+pub(super) async fn give_back_to_origin(sequence: &Sequence, unused: Grant, database: &dyn Database) {
+    request_from_origin(sequence, Request::GiveBack(unused), database).await;
+}
+
 impl Sequences {
     /// Serves a request that another node has sent with [`call_counter_leader`](crate::kv::Counters::call_counter_leader).
     ///
@@ -72,6 +112,12 @@ impl Sequences {
             Ok(encode(&match request {
                 Request::Draw { unused, count } => {
                     Response::Granted(self.grant_locally(&sequence, unused, count, database).await?)
+                }
+                Request::DrawForSession { unused, count, last } => {
+                    unused.into_iter().for_each(|unused| self.give_back_locally(&sequence, unused));
+                    last.into_iter().for_each(|last| self.skip_past(&sequence, last));
+                    let draw = Draw { wanted: count, takes_all: true, ..Draw::default() };
+                    Response::Granted(self.take(&sequence, draw, database).await?)
                 }
                 Request::GiveBack(unused) => {
                     self.give_back_locally(&sequence, unused);
@@ -107,7 +153,12 @@ impl Sequences {
         database: &dyn Database,
     ) -> Result<Grant> {
         unused.into_iter().for_each(|unused| self.give_back_locally(sequence, unused));
-        self.take(sequence, Draw { wanted: count, is_strict: true, ..Draw::default() }, database).await
+        self.take(
+            sequence,
+            Draw { wanted: count, takes_all: true, is_strict: true, ..Draw::default() },
+            database,
+        )
+        .await
     }
 
     /// Gives back the rest of a grant. If that fails, it leaves a gap.

@@ -1,4 +1,4 @@
-//! The values in strict order that a statement has taken ahead, so that it needs no request for each row.
+//! The values that a statement has taken ahead from another node, so that it needs no request for each row.
 //!
 //! Other sessions may draw later values meanwhile. The statement must not use its own after it could have noticed that, so they expire when
 //! it reads at a new snapshot, locks rows or waits.
@@ -13,6 +13,8 @@ pub(super) struct Reserve {
     pub(super) sequence: Arc<Sequence>,
     /// It has at least one value.
     pub(super) unused: Option<Grant>,
+    /// The grant is from the node that has forwarded the statement.
+    pub(super) is_from_origin: bool,
     is_expired: bool,
     /// The values that were used since the last expiry.
     run: usize,
@@ -22,7 +24,7 @@ pub(super) struct Reserve {
 
 impl Reserve {
     pub(super) fn new(sequence: Arc<Sequence>) -> Self {
-        Self { sequence, unused: None, is_expired: false, run: 0, last_run: None }
+        Self { sequence, unused: None, is_from_origin: false, is_expired: false, run: 0, last_run: None }
     }
 
     /// The position of the next value.

@@ -1,6 +1,5 @@
 //! The values that a session has drawn from sequences, also in statements that ran on other nodes.
 
-use super::cache::Grant;
 use super::reserve::Reserve;
 use crate::lazy::LazyMap;
 use std::collections::{BTreeMap, VecDeque};
@@ -123,9 +122,9 @@ impl SessionSequences {
         self.reserves.clear();
     }
 
-    pub(super) fn take_unused(&mut self) -> Vec<(Arc<Sequence>, Grant)> {
+    pub(super) fn take_unused(&mut self) -> Vec<Reserve> {
         let Some(reserves) = self.reserves.take_created() else { return Vec::new() };
-        reserves.into_values().filter_map(|reserve| Some((reserve.sequence, reserve.unused?))).collect()
+        reserves.into_values().filter(|reserve| reserve.unused.is_some()).collect()
     }
 
     pub(super) fn last_of(&self, id: ObjectId) -> Option<i64> {

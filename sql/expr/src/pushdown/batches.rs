@@ -1,6 +1,6 @@
 //! Applies the steps of a fragment to a batch, as far as they can be vectorized.
 
-use super::join::parent_key;
+use super::join::precedes_parent;
 use super::{HashJoin, Parent, Step};
 use crate::plan::Expr;
 use crate::vectorized::{Batch, Input, NO_ROW};
@@ -78,9 +78,9 @@ fn hash_join<'a>(join: &'a HashJoin, batch: &mut Batch<'a>) -> Option<()> {
 fn merge_join<'a>(join: &'a Parent, batch: &mut Batch<'a>, parents: &'a [Entry<'a>]) -> Option<()> {
     let (children, mut next) = (batch.entries(), 0);
     let find = |child: &usize| {
-        let key = parent_key(children[*child].0);
-        next += parents[next..].iter().take_while(|(parent, _)| *parent < key).count();
-        if parents.get(next).is_some_and(|(parent, _)| *parent == key) { next } else { NO_ROW }
+        let key = children[*child].0;
+        next += parents[next..].iter().take_while(|(parent, _)| precedes_parent(parent, key)).count();
+        if parents.get(next).is_some_and(|(parent, _)| key.starts_with(parent)) { next } else { NO_ROW }
     };
     let rows = batch.selection().iter().map(find).collect();
     let input = Input::stored(&join.reader, &parents[..parents.len().min(next + 1)]);

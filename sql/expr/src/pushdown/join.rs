@@ -4,7 +4,7 @@
 use super::{PackedPage, Step};
 use crate::plan::Expr;
 use serde::{Deserialize, Serialize};
-use trandb_sql_catalog::encoding::SEPARATOR;
+use trandb_sql_catalog::encoding::{Part, decode_key, token_prefix};
 use trandb_sql_catalog::stored::{Entry, RowReader};
 use trandb_sql_types::value::{Row, Value};
 
@@ -23,21 +23,33 @@ pub struct Parent {
     pub is_optional: bool,
     /// A further condition on the joined row.
     pub on: Option<Expr>,
+    /// The columns of its key, if there are several. An older node cannot decode the field, and leaves the fragment to its sender.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key: Vec<Part>,
 }
 
-/// Returns the key that a child's parent has.
-pub(super) fn parent_key(child: &[u8]) -> &[u8] {
-    child.split_inclusive(|byte| *byte == SEPARATOR).next().unwrap_or_default()
-}
-
-/// Returns the leading children whose parents are on the page if they exist.
-pub(super) fn covered<'a>(children: &'a [Entry<'a>], parents: &PackedPage) -> &'a [Entry<'a>] {
-    let is_covered =
-        |(key, _): &Entry<'_>| parents.next.as_ref().is_none_or(|next| parent_key(key) < &next[..]);
-    &children[..children.partition_point(is_covered)]
+/// Whether a parent's key sorts before that of a child's parent. No encoded column is a prefix of another, so a key is the parent's if the
+/// child's begins with it.
+pub(super) fn precedes_parent(parent: &[u8], child: &[u8]) -> bool {
+    parent < &child[..child.len().min(parent.len())]
 }
 
 impl Parent {
+    /// Returns the key that a child's parent has. A damaged key is reported when its row is read.
+    pub(super) fn key_of<'a>(&self, child: &'a [u8]) -> &'a [u8] {
+        if self.key.is_empty() {
+            return token_prefix(child);
+        }
+        decode_key(child, &self.key).map_or(child, |(_, rest)| &child[..child.len() - rest.len()])
+    }
+
+    /// Returns the leading children whose parents are on the page if they exist.
+    pub(super) fn covered<'a>(&self, children: &'a [Entry<'a>], parents: &PackedPage) -> &'a [Entry<'a>] {
+        let is_covered =
+            |(key, _): &Entry<'_>| parents.next.as_ref().is_none_or(|next| self.key_of(key) < &next[..]);
+        &children[..children.partition_point(is_covered)]
+    }
+
     /// Writes the joined row. Without a parent, its columns are NULL.
     pub(super) fn combine(&self, child: &[Value], parent: Option<&[Value]>, joined: &mut Row) {
         joined.clear();
@@ -64,12 +76,11 @@ pub(super) struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     /// Advances to a child's parent, and returns its entry if it exists.
     pub(super) fn seek(&mut self, child: &[u8]) -> Option<&'a Entry<'a>> {
-        let key = parent_key(child);
         while let [(first, _), rest @ ..] = self.rest
-            && *first < key
+            && precedes_parent(first, child)
         {
             (self.rest, self.decoded) = (rest, None);
         }
-        self.rest.first().filter(|(first, _)| *first == key)
+        self.rest.first().filter(|(first, _)| child.starts_with(first))
     }
 }

@@ -5,6 +5,7 @@
 
 mod batches;
 mod count;
+mod distinct;
 mod hash_join;
 mod join;
 mod large;
@@ -97,6 +98,16 @@ impl Fragment {
     /// Whether it filters or aggregates rows, instead of returning all of them.
     pub fn reduces_rows(&self) -> bool {
         self.groups.is_some() || self.steps.iter().any(|step| !matches!(step, Step::Make(_)))
+    }
+
+    /// Whether it has a `DISTINCT` aggregate, so that one run must read all rows of a token. Needs cluster version 12.
+    pub fn needs_whole_tokens(&self) -> bool {
+        self.groups.iter().flat_map(|(_, aggregates)| aggregates).any(|aggregate| aggregate.distinct)
+    }
+
+    /// Whether it carries the hash table of a join.
+    pub fn has_broadcast_table(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::HashJoin(_)))
     }
 
     pub fn parent(&self) -> Option<&Parent> {

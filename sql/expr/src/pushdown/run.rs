@@ -1,7 +1,8 @@
 //! Runs a fragment on stored rows: in vectors where its expressions allow that, and row by row for the rest.
 
 use super::batches::{self, Residual};
-use super::join::{Cursor, covered, parent_key};
+use super::distinct::Distinct;
+use super::join::Cursor;
 use super::top::Top;
 use super::{Count, Fragment, HashJoin, Incomplete, PackedPage, Parent, Step};
 use crate::eval::{Accumulator, Context, Slot, eval};
@@ -39,6 +40,7 @@ pub struct Run {
     groups: Vec<Group>,
     by_hash: ByHash<usize>,
     bytes: usize,
+    distinct: Distinct,
     top: Top,
     count: Count,
     /// The key at which the scan of the current page began, if parents are counted.
@@ -58,6 +60,7 @@ impl Run {
             groups: Vec::new(),
             by_hash: ByHash::default(),
             bytes: 0,
+            distinct: Distinct::default(),
             top: Top::default(),
             count: Count::default(),
             page_start: Bytes::new(),
@@ -90,18 +93,19 @@ impl Run {
 
     /// For a join, returns the range of the same partition from which [`Self::take`] needs a page. `page` is the first one of `scanned`.
     pub fn parents_of(&mut self, page: &PackedPage, scanned: &Range) -> Option<Range> {
-        let (keyspace, limit) = (self.fragment.joined_keyspace()?.into(), scanned.limit);
+        let join = self.fragment.parent()?;
+        let (keyspace, limit) = (join.keyspace.as_str().into(), scanned.limit);
         if self.fragment.counts_steps {
             // Parents without children are counted too.
             self.page_start = scanned.start.clone();
-            let first = page.entries().next().map(|(key, _)| parent_key(key));
+            let first = page.entries().next().map(|(key, _)| join.key_of(key));
             let start = first.map_or(&scanned.start[..], |first| first.min(&scanned.start[..]));
             let (start, end) =
                 (Bytes::copy_from_slice(start), page.next.clone().or_else(|| scanned.end.clone()));
             return Some(Range { keyspace, start, end, limit, read_mode: ReadMode::Snapshot });
         }
         let ((first, _), (last, _)) = (page.entries().next()?, page.entries().next_back()?);
-        let (start, end) = (Bytes::copy_from_slice(parent_key(first)), [parent_key(last), &[0]].concat());
+        let (start, end) = (Bytes::copy_from_slice(join.key_of(first)), [join.key_of(last), &[0]].concat());
         Some(Range { keyspace, start, end: Some(end.into()), limit, read_mode: ReadMode::Snapshot })
     }
 
@@ -120,7 +124,8 @@ impl Run {
             within(&fragment.zone, || {
                 let (mut ready, turn) = (Vec::new(), Allowance::of(TURN));
                 while turn.is_left()
-                    && let children @ [_, ..] = covered(entries, parents)
+                    && let children @ [_, ..] =
+                        fragment.parent().map_or(entries, |join| join.covered(entries, parents))
                 {
                     let batch = Batch::new(&fragment.reader, children, &environment);
                     let consumed =
@@ -183,10 +188,11 @@ impl Run {
         }
         let residual = batches::apply(&fragment.steps, &mut batch, parents.rest, fragment.counts_steps);
 
-        let mut passed = Vec::new();
+        let (mut passed, needs_whole_tokens) = (Vec::new(), fragment.needs_whole_tokens());
         match (&residual.predicates[..], &fragment.steps[residual.passed..], &fragment.groups) {
             ([], [], Some((keys, aggregates)))
-                if let Some(groups) = vectorized::aggregate(&mut batch, keys, aggregates) =>
+                if !needs_whole_tokens
+                    && let Some(groups) = vectorized::aggregate(&mut batch, keys, aggregates) =>
             {
                 self.count.kept += batch.selection().len() as u64;
                 for (number, key) in groups.keys.iter().enumerate() {
@@ -237,6 +243,9 @@ impl Run {
             }
             if steps_passed == fragment.steps.len() {
                 self.count.kept += 1;
+                if needs_whole_tokens {
+                    self.distinct.begin_row(key);
+                }
                 self.emit(fragment, &mut row, &mut spare, ready)?;
             }
         }
@@ -373,13 +382,17 @@ impl Run {
         eval_into(keys, row, context(&self.environment), spare)?;
         let position = self.find_group(spare, aggregates);
         let (context, args) = (context(&self.environment), spare);
-        for (aggregate, accumulator) in aggregates.iter().zip(&mut self.groups[position].aggregates) {
+        let Group { key, aggregates: accumulators, .. } = &mut self.groups[position];
+        for (number, (aggregate, accumulator)) in aggregates.iter().zip(accumulators).enumerate() {
             if let Some(filter) = &aggregate.filter
                 && !eval(filter, row, context)?.is_true()
             {
                 continue;
             }
             eval_into(&aggregate.args, row, context, args)?;
+            if aggregate.distinct && !self.distinct.insert(number, key, args)? {
+                continue;
+            }
             self.bytes += args.iter().map(|arg| arg.weight() - size_of::<Value>()).sum::<usize>();
             accumulator.add(args)?;
         }

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::{Backend, ForwardedStatement, Leader};
-use trandb_sql::kv::translated;
+use trandb_sql::kv::{Feature, translated};
 use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
 use trandb_sql::session::{Prepared, Receiver, Session, StatementResult};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
-/// How long a session trusts its choice of a leader.
+/// How long a session trusts its view of the leaders.
 const PLACEMENT_AGE_MAX: Duration = Duration::from_millis(200);
 
 /// After this many conflicts at the leader, the remaining retries of a statement run locally.
@@ -28,10 +28,20 @@ const DECLINED_TEXT_BYTES_MAX: usize = 512;
 
 type SettingValues = Arc<BTreeMap<String, String>>;
 
+/// Where the leaders of a session's database are.
+#[derive(Debug, Clone, Copy)]
+enum Placement {
+    /// On this node, or its statements cannot be forwarded now.
+    Local,
+    Sole(Leader),
+    /// Each statement goes to the leader of its token.
+    Spread,
+}
+
 pub(crate) struct Forwarder {
     backend: Arc<dyn Backend>,
     user: User,
-    placement: Option<(Instant, Option<Leader>)>,
+    placement: Option<(Instant, Placement)>,
     /// The encoded [`Identity`], and the settings in it.
     identity: Option<(SettingValues, Bytes)>,
     /// The texts, without constants, of statements that need the client's own session.
@@ -70,16 +80,31 @@ impl Forwarder {
         let mut forwarded = None;
         if !std::mem::take(&mut self.is_handed_back)
             && is_only_statement
-            && let Some(leader) = self.leader(session, prepared)
+            && let placement @ (Placement::Sole(_) | Placement::Spread) = self.placement(session, prepared)
             && let Some(candidate) = session.forwarding_candidate(prepared).await
         {
-            forwarded = Box::pin(self.forward(session, (prepared, params), candidate, leader, until)).await;
+            let leader = match placement {
+                Placement::Sole(leader) => Some(leader),
+                _ => session
+                    .predicted_token(prepared, params)
+                    .and_then(|(keyspace, key)| self.backend.key_leader(&keyspace, &key, self.user.signed)),
+            };
+            match leader {
+                Some(leader) => {
+                    forwarded =
+                        Box::pin(self.forward(session, (prepared, params), candidate, leader, until)).await;
+                }
+                None => session.record_tokens(),
+            }
         }
         let result = match forwarded {
             Some(result) => result,
             None if self.is_handed_back => return None,
             None => session.execute(prepared, params, is_only_statement, receiver).await,
         };
+        if result.is_ok() {
+            session.learn_token(prepared, params);
+        }
         session.end_forwarding();
         Some(result)
     }
@@ -90,20 +115,36 @@ impl Forwarder {
         session.end_forwarding();
     }
 
-    fn leader(&mut self, session: &Session, prepared: &Prepared) -> Option<Leader> {
+    fn placement(&mut self, session: &Session, prepared: &Prepared) -> Placement {
         if !prepared.may_be_forwarded() || !session.can_forward() {
-            return None;
+            return Placement::Local;
         }
         let now = Instant::now();
-        let leader = match self.placement {
-            Some((at, leader)) if now < at + PLACEMENT_AGE_MAX => leader,
+        let placement = match self.placement {
+            Some((at, placement)) if now < at + PLACEMENT_AGE_MAX => placement,
             _ => {
-                let leader =
-                    session.with_keyspaces(|keyspaces| self.backend.sole_leader(keyspaces, self.user.signed));
-                self.placement.insert((now, leader)).1
+                let placement = self.find_placement(session);
+                self.placement.insert((now, placement)).1
             }
         };
-        leader.filter(|_| !self.declined.contains(shape(prepared)))
+        match placement {
+            Placement::Sole(_) | Placement::Spread if self.declined.contains(shape(prepared)) => {
+                Placement::Local
+            }
+            _ => placement,
+        }
+    }
+
+    fn find_placement(&self, session: &Session) -> Placement {
+        let backend = &self.backend;
+        if let Some(leader) =
+            session.with_keyspaces(|keyspaces| backend.sole_leader(keyspaces, self.user.signed))
+        {
+            return Placement::Sole(leader);
+        }
+        let is_spread = backend.cluster_version().number() >= Feature::TokenPlans.since()
+            && session.with_keyspaces(|keyspaces| backend.are_leaders_spread(keyspaces));
+        if is_spread { Placement::Spread } else { Placement::Local }
     }
 
     fn identity(&mut self, session: &Session) -> Bytes {
@@ -154,7 +195,7 @@ impl Forwarder {
                     .map_err(|error| SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message)),
                 Some(Err(error)) => Err(translated(error)),
                 None => {
-                    self.placement = Some((Instant::now(), None));
+                    self.placement = Some((Instant::now(), Placement::Local));
                     session.warn_of_repeat(began.elapsed(), "the node that ran it has failed");
                     return None;
                 }

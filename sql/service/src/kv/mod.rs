@@ -14,4 +14,5 @@ mod scratch;
 pub(crate) mod sessions;
 mod slot_lease;
 pub(crate) mod store;
+mod token_read;
 pub(crate) mod watch;

@@ -1,12 +1,12 @@
 //! Runs plan fragments at the leader of each partition, or for a closed snapshot at its nearest replica, on several processors at once.
 //!
-//! Each request to another node covers a bounded number of a partition's rows, so that node keeps no scan state. If it cannot run a
+//! Each request to another node covers a bounded number of rows of its partitions, so that node keeps no scan state. If it cannot run a
 //! fragment, the rows are fetched and processed locally.
 
-use super::batch_scan;
 use super::reader::scan_of;
 use super::store::{REQUEST_MAX, Source};
 use super::watch::Limits;
+use super::{batch_scan, token_read};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -15,13 +15,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
 use trandb_coordinator::page_of;
+use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::telemetry::{WaitMeter, metered};
-use trandb_sql::encoding::{Loaded, requests};
+use trandb_sql::encoding::{Loaded, after, requests, token_prefix};
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{
     Count, Found, Fragment, FragmentResults, PackedPage, Run, rows_from_bytes, rows_to_bytes,
@@ -36,14 +38,20 @@ const LOG_TARGET: &str = "trandb_gateway::sql_kv::pushdown";
 /// The rows processed without yielding, which bounds how long other tasks wait for a processor.
 const PAGE: usize = 2048;
 
-/// The rows that another node scans for one request.
-const ROWS_PER_REQUEST: u64 = 32 * PAGE as u64;
+/// The rows that another node scans for one request. In a debug build, small tables need several requests too.
+const ROWS_PER_REQUEST: u64 = if cfg!(debug_assertions) { 1 } else { 32 } * PAGE as u64;
 
 /// The size limit of its response, which the last page may exceed.
 const BYTES_PER_REQUEST: usize = 1 << 20;
 
 /// How long a lock request's filter may take. A slower one is left to its session, which can be cancelled.
 const FILTER_MAX: std::time::Duration = std::time::Duration::from_millis(100);
+
+/// A broadcast table is sent to a node as seldom as possible: in one request at a time, which is limited by time instead of rows.
+const BROADCAST_REQUEST_TIME: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// The partitions that one request names.
+const PARTITIONS_PER_REQUEST: usize = 64;
 
 /// The limit on concurrent requests to one node.
 const REQUESTS_PER_NODE: usize = 2;
@@ -66,13 +74,19 @@ struct Request {
     #[serde(rename = "errand")]
     fragment: Bytes,
     rest: Rest,
+    /// The partitions to continue with. An older node ignores them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    others: Vec<Rest>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Done {
     rows: Bytes,
     count: Count,
-    /// The key at which to continue, or `None` at the end.
+    /// How many of [`Request::others`] it has begun. All partitions before the last one begun are finished.
+    #[serde(default)]
+    others: usize,
+    /// The key at which to continue in that one, or `None` at its end.
     next: Option<Bytes>,
 }
 
@@ -209,7 +223,7 @@ pub(crate) async fn filter_rows(
         };
         rows.into_iter().map(passes).collect::<Result<Vec<bool>>>()
     };
-    let limits = Limits { until: Some(tokio::time::Instant::now() + FILTER_MAX), ..Limits::of(&backend) };
+    let limits = Limits { until: Some(Instant::now() + FILTER_MAX), ..Limits::of(&backend) };
     limits.run(Box::pin(results)).await.map_err(|error| Error::invalid(error.to_string()))
 }
 
@@ -217,40 +231,61 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     if let Some(request) = request.strip_prefix(batch_scan::MARKER) {
         return batch_scan::serve(backend, request, context).await;
     }
+    if let Some(request) = request.strip_prefix(token_read::MARKER) {
+        return token_read::serve(backend, request, context).await;
+    }
     let failed = |error: SqlError| Error::invalid(error.to_string());
-    let Request { fragment, mut rest } = wire::generic::decode(request)?;
+    let Request { fragment, mut rest, others } = wire::generic::decode(request)?;
     backend.note_past(rest.at);
-    let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
-    let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
-    while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {
-        let (found, more) = rest
-            .step(
-                &mut run,
-                (|scan| read(backend, scan, context), |values| read_values(backend, values, context)),
-                failed,
-            )
-            .await?;
-        has_more = more;
+    let fragment = Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?);
+    let until = fragment.has_broadcast_table().then(|| Instant::now() + BROADCAST_REQUEST_TIME);
+    let needs_whole_tokens = fragment.needs_whole_tokens() && !is_planted(Planted::FragmentSplitsToken);
+    let (mut run, mut rows, mut count) = (Run::new(fragment), Vec::new(), Count::default());
+    let io = (|scan| read(backend, scan, context), |values| read_values(backend, values, context));
+
+    // Once the request has done enough, `rest` is cut at the end of the current token if that has to be finished.
+    let (mut begun, mut cut) = (0, None);
+    let next = loop {
+        let (found, has_more) = rest.step(&mut run, io, failed).await?;
         rows.extend(rows_to_bytes(&found));
         count += run.count();
         tokio::task::yield_now().await;
-    }
+
+        let is_enough = rows.len() >= BYTES_PER_REQUEST
+            || until.map_or(count.read >= ROWS_PER_REQUEST, |until| Instant::now() >= until);
+        match others.get(begun) {
+            Some(other) if !has_more && !is_enough => (rest, begun) = (other.clone(), begun + 1),
+            _ if !has_more => break cut,
+            _ if !is_enough => {}
+            _ if !needs_whole_tokens => break Some(rest.start),
+            _ => {
+                let end = after(token_prefix(&rest.start));
+                if let Some(end) = end.filter(|end| rest.end.as_ref().is_none_or(|last| end < last)) {
+                    (rest.end, cut) = (Some(end.clone()), Some(end));
+                }
+            }
+        }
+    };
     rows.extend(rows_to_bytes(&run.groups()));
     metrics::counter!("trandb_sql_errands_total").increment(1);
-    Ok(wire::generic::encode(&Done { rows: rows.into(), count, next: has_more.then_some(rest.start) }).into())
+    Ok(wire::generic::encode(&Done { rows: rows.into(), count, others: begun, next }).into())
 }
 
-/// The state shared by the workers for one node's partitions.
+/// The state shared by the workers of one node's partitions.
 struct Work {
     source: Source,
     fragment: Arc<Fragment>,
     partitions: Mutex<VecDeque<Rest>>,
+    /// The partitions that a worker takes at once.
+    share: usize,
     answers: mpsc::Sender<Result<Found>>,
 }
 
 impl Work {
-    fn next(&self) -> Option<Rest> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+    fn take(&self) -> VecDeque<Rest> {
+        let mut unread = self.partitions.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = self.share.min(unread.len());
+        unread.drain(..count).collect()
     }
 
     /// Sends results to the query. Returns false if the receiver was dropped.
@@ -269,22 +304,28 @@ impl Work {
 
     async fn try_work(&self, node: Option<NodeId>) -> Result<()> {
         let mut run = Run::new(self.fragment.clone());
-        while let Some(mut rest) = self.next() {
-            let mut has_more = true;
-            if let Some(node) = node {
-                has_more = self.run_remote(node, &mut rest).await?;
+        let mut taken = self.take();
+        while !taken.is_empty() {
+            if let Some(node) = node
+                && !self.run_remote(node, &mut taken).await?
+            {
+                return Ok(());
             }
-            while has_more {
+            let mut unread = taken.pop_front();
+            while let Some(rest) = &mut unread {
                 let (rows, more) = rest
                     .step(&mut run, (|scan| self.read(scan), |values| self.read_values(values)), |error| {
                         error
                     })
                     .await?;
-                has_more = more;
+                unread = unread.filter(|_| more);
                 if !self.answer(rows, run.count()).await {
                     return Ok(());
                 }
                 tokio::task::yield_now().await;
+            }
+            if taken.is_empty() {
+                taken = self.take();
             }
         }
         self.answer(run.groups(), run.count()).await;
@@ -301,29 +342,36 @@ impl Work {
         self.source.with_retries(REQUEST_MAX, read).await.map_err(translated)
     }
 
-    /// Runs the fragment on another node. Returns true if that failed and rows remain.
-    async fn run_remote(&self, node: NodeId, rest: &mut Rest) -> Result<bool> {
+    /// Runs the fragment on another node, and removes the partitions that are finished. It stops at the first failure. Returns false if the
+    /// query has ended.
+    async fn run_remote(&self, node: NodeId, unread: &mut VecDeque<Rest>) -> Result<bool> {
         let fragment = self.fragment.to_bytes()?;
-        loop {
-            let request = Request { fragment: fragment.clone(), rest: rest.clone() };
+        while let Some(rest) = unread.front().cloned() {
+            let request = Request {
+                fragment: fragment.clone(),
+                rest,
+                others: unread.iter().skip(1).cloned().collect(),
+            };
             let context = self.source.user.context(REQUEST_MAX);
             let done =
                 self.source.backend.fragment(node, wire::generic::encode(&request).into(), context).await;
-            let Done { rows, count, next } = match done.and_then(|done| wire::generic::decode(&done)) {
+            let Done { rows, count, others, next } = match done.and_then(|done| wire::generic::decode(&done))
+            {
                 Ok(done) => done,
                 Err(error) => {
                     tracing::debug!(target: LOG_TARGET, %node, %error, "another node did not execute a plan fragment");
-                    return Ok(true);
+                    break;
                 }
             };
             if !self.answer(rows_from_bytes(&rows)?, count).await {
                 return Ok(false);
             }
-            match next {
-                Some(next) => rest.start = next,
-                None => return Ok(false),
+            let last = unread.drain(..=others).next_back();
+            if let Some((last, start)) = last.zip(next) {
+                unread.push_front(Rest { start, ..last });
             }
         }
+        Ok(true)
     }
 }
 
@@ -365,6 +413,10 @@ impl FragmentResults for RunningFragment {
     }
 }
 
+fn is_by_column(source: &Source, keyspace: &str) -> bool {
+    source.backend.keyspace(Some(keyspace)).is_ok_and(|id| id.placement() == Placement::Column)
+}
+
 /// Whether each of these partitions of a keyspace also holds the rows of `joined` that have the same first key column. They are not
 /// in the same ring while only a part of their database is gathered.
 fn is_colocated(
@@ -373,8 +425,6 @@ fn is_colocated(
     joined: &str,
     placed: &[(PartitionId, Option<NodeId>)],
 ) -> bool {
-    let is_by_column =
-        |name| source.backend.keyspace(Some(name)).is_ok_and(|id| id.placement() == Placement::Column);
     let whole = ScanRequest { keyspace: Some(joined.to_owned()), limit: 1, ..ScanRequest::default() };
     let holders: BTreeSet<PartitionId> = source
         .backend
@@ -383,12 +433,12 @@ fn is_colocated(
         .into_iter()
         .map(|(partition, _)| partition)
         .collect();
-    is_by_column(keyspace)
-        && is_by_column(joined)
+    is_by_column(source, keyspace)
+        && is_by_column(source, joined)
         && placed.iter().all(|(partition, _)| holders.contains(partition))
 }
 
-/// Sends a fragment to all partitions that have keys of a range. None if it joins keyspaces that are not co-located.
+/// Sends a fragment to all partitions that have keys of a range. None if it needs rows together that may be in different partitions.
 ///
 /// # Errors
 /// Database errors.
@@ -401,7 +451,9 @@ pub(crate) fn push_down(
     let Range { keyspace, start, end, .. } = range.clone();
     let placed =
         source.backend.placed(&ScanRequest { at: Some(at), ..scan_of(range) }).map_err(translated)?;
-    if fragment.joined_keyspace().is_some_and(|joined| !is_colocated(source, &keyspace, joined, &placed)) {
+    if fragment.joined_keyspace().is_some_and(|joined| !is_colocated(source, &keyspace, joined, &placed))
+        || fragment.needs_whole_tokens() && !is_by_column(source, &keyspace)
+    {
         return Ok(None);
     }
     let own = source.backend.node();
@@ -416,9 +468,12 @@ pub(crate) fn push_down(
     for (node, partitions) in by_node {
         // Of more than two worker threads, some are left to other statements.
         let processors = tokio::runtime::Handle::current().metrics().num_workers() / 2 + 1;
-        let count = if node.is_some() { REQUESTS_PER_NODE } else { processors }.min(partitions.len());
+        let requests = if fragment.has_broadcast_table() { 1 } else { REQUESTS_PER_NODE };
+        let count = if node.is_some() { requests } else { processors }.min(partitions.len());
+        let share =
+            if node.is_some() { partitions.len().div_ceil(count).min(PARTITIONS_PER_REQUEST) } else { 1 };
         let (source, fragment, answers) = (source.clone(), fragment.clone(), sender.clone());
-        let work = Arc::new(Work { source, fragment, partitions: Mutex::new(partitions), answers });
+        let work = Arc::new(Work { source, fragment, partitions: Mutex::new(partitions), share, answers });
         for _ in 0..count {
             let limits =
                 Limits { is_cancelled: Some(is_cancelled.clone()), ..Limits::of(&work.source.backend) };

@@ -1,7 +1,8 @@
-//! Reads at a single timestamp, which need no transaction coordinator. Reader queries consist of these.
+//! Reads at a single timestamp, which need no transaction coordinator. Autocommit queries consist of these.
 
 use super::store::{REQUEST_MAX, Source};
-use super::{batch_scan, pushdown};
+use super::token_read::scan_in_direction;
+use super::{batch_scan, pushdown, token_read};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::slice::from_ref;
@@ -15,7 +16,7 @@ use trandb_sql::kv::SnapshotReader;
 use trandb_sql::kv::Transactions;
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{Fragment, FragmentResults};
-use trandb_sql::store::{Page, Range, ReadMode, ReadScope, stored_range};
+use trandb_sql::store::{Page, Range, ReadMode, ReadScope, TokenPrefix, stored_range};
 use trandb_sql::{Result, SqlError};
 
 /// See the [module](self).
@@ -24,6 +25,8 @@ pub(crate) struct Reader {
     read_scope: ReadScope,
     /// The read timestamp, set by the first read.
     at: Option<Timestamp>,
+    /// See [`SnapshotReader::limit_to`]. Empty after the first read.
+    prefixes: Vec<TokenPrefix>,
     ahead: Option<Ahead>,
     /// Retains the versions at that timestamp, however long the query runs.
     lease: Option<Box<dyn Send + Sync>>,
@@ -46,7 +49,7 @@ impl Drop for Ahead {
 
 impl Reader {
     pub(crate) fn new(source: Source, read_scope: ReadScope, at: Option<Timestamp>) -> Self {
-        let mut new = Self { source, read_scope, at: None, ahead: None, lease: None };
+        let mut new = Self { source, read_scope, at: None, prefixes: Vec::new(), ahead: None, lease: None };
         at.into_iter().for_each(|at| _ = new.read_from(at));
         new
     }
@@ -62,7 +65,18 @@ impl Reader {
         source.with_retries(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await
     }
 
+    /// Has the leader of its prefixes choose the timestamp. Returns the page of `scan` if the leader has read it too.
+    async fn begin_token_read(&mut self, scan: Option<ScanRequest>) -> Option<wire::Page> {
+        let prefixes = std::mem::take(&mut self.prefixes);
+        let (at, page) = token_read::begin(&self.source, &prefixes, scan).await?;
+        self.read_from(at);
+        page
+    }
+
     async fn read_timestamp(&mut self) -> Result<Option<Timestamp>> {
+        if !self.prefixes.is_empty() {
+            Box::pin(self.begin_token_read(None)).await;
+        }
         if self.at.is_none() && self.read_scope == ReadScope::More {
             self.read_from(self.source.fresh_timestamp().await?);
         }
@@ -115,6 +129,12 @@ impl SnapshotReader for Reader {
         self.at
     }
 
+    fn limit_to(&mut self, prefixes: Vec<TokenPrefix>) {
+        if self.at.is_none() {
+            self.prefixes = prefixes;
+        }
+    }
+
     /// A single-key query has no snapshot before this call.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>> {
         Box::pin(async move {
@@ -148,6 +168,12 @@ impl SnapshotReader for Reader {
 
     fn scan(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
+            if !self.prefixes.is_empty()
+                && let Some(page) =
+                    Box::pin(self.begin_token_read(Some(scan_in_direction(range.clone(), is_reverse)))).await
+            {
+                return Ok(page_of(page, is_reverse));
+            }
             if is_reverse {
                 let scan = ScanRequest { at: self.at, ..scan_of(range) }.reversed();
                 let page = Self::read(self.source.clone(), scan).await.map_err(translated)?;
@@ -188,7 +214,7 @@ impl SnapshotReader for Reader {
 
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
         Box::pin(async move {
-            let at = match self.at {
+            let at = match self.read_timestamp().await? {
                 Some(at) => at,
                 None => self.read_from(self.source.fresh_timestamp().await?),
             };

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_backend::{Backend, COPY_AGE_MS_MAX, RequestContext};
 pub(crate) use trandb_backend::{REQUEST_MAX, RETRY_PAUSE};
+use trandb_cluster::NodeId;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::change::Change;
 use trandb_cluster::colocation::TableHome;
@@ -38,7 +39,7 @@ use trandb_sql::store::{
     Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, PolicyOptions,
     Signal, Snapshot, TransactionSize, WeakLock,
 };
-use trandb_sql::store::{ReadScope, TO_2000};
+use trandb_sql::store::{KeyFilter, ReadScope, TO_2000};
 use trandb_sql::{Result, SqlError, state};
 
 /// How long `VACUUM` waits for the nodes to start their compactions.
@@ -105,11 +106,17 @@ impl Source {
     }
 
     /// Starts a forwarded statement, which its origin has sent at this time.
-    pub(crate) fn begin_forwarded(&self, commit: Option<Arc<ForwardedCommit>>, now: i64) {
+    pub(crate) fn begin_forwarded(&self, origin: NodeId, commit: Option<Arc<ForwardedCommit>>, now: i64) {
         let Some(worker) = &self.worker else { return };
         worker.replace_commit(commit);
+        worker.origin.store(origin.0, Ordering::Relaxed);
         worker.clock_offset.store(now - self.clock(), Ordering::Relaxed);
         self.last.store(now, Ordering::Relaxed);
+    }
+
+    /// The node that has forwarded the running statement.
+    pub(super) fn origin(&self) -> Option<NodeId> {
+        self.worker.as_ref().map(|worker| NodeId(worker.origin.load(Ordering::Relaxed)))
     }
 
     /// This node's clock, in microseconds since 2000.
@@ -304,6 +311,14 @@ impl Transactions for Source {
 
     fn are_leaders_spread(&self, keyspaces: &mut dyn Iterator<Item = &str>) -> bool {
         self.backend.are_leaders_spread(keyspaces)
+    }
+
+    fn partition_count(&self, keyspace: &str) -> usize {
+        self.backend.partition_count(keyspace)
+    }
+
+    fn keys_beside(&self, keyspace: &str, neighbor: (&str, &[u8])) -> Option<KeyFilter> {
+        self.backend.keys_beside(keyspace, neighbor)
     }
 
     fn latency(&self, keyspace: &str) -> Duration {

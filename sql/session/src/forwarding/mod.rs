@@ -5,6 +5,7 @@
 //! other state of the origin or that a rollback would not undo.
 
 mod origin;
+mod prediction;
 mod worker;
 
 pub use origin::{Candidate, Received};

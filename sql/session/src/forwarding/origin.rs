@@ -7,9 +7,9 @@ use crate::planning::{Planned, Plans};
 use crate::{Prepared, Session, Settings, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, Volatility};
+use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::store::ReadScope;
-use trandb_sql_expr::plan::{Expr, Kind, Plan, RowsSource, SubplanKind};
+use trandb_sql_expr::plan::Plan;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
@@ -43,14 +43,6 @@ pub enum Received {
         /// The same holds for its later executions.
         is_permanent: bool,
     },
-}
-
-/// Whether an expression calls a user's routine that may access tables.
-fn calls_routine(expr: &Expr) -> bool {
-    expr.any(&mut |part| {
-        matches!(&part.kind, Kind::Subplan(subplan)
-            if matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility != Volatility::Immutable))
-    })
 }
 
 impl Prepared {
@@ -218,6 +210,7 @@ impl Session {
     /// Ends a statement that was forwarded, wherever it has run in the end.
     pub fn end_forwarding(&mut self) {
         self.sequence_values.discard_spares();
+        self.used_tokens = None;
     }
 }
 
@@ -233,12 +226,10 @@ fn is_worth_forwarding(session: &Session, plans: &Plans, catalog: &Arc<Catalog>)
     let mut is_local = plans.calls_native;
     plans.generic.each_node(&mut |node| {
         is_local |= matches!(node, Plan::System(_));
-        uses_data = uses_data
-            || matches!(node, Plan::Scan(_) | Plan::Partitioned(_) | Plan::Change(_) | Plan::Traverse(_))
-            || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
-            || node.parts().0.into_iter().any(calls_routine);
+        uses_data |=
+            matches!(node, Plan::Scan(_) | Plan::Partitioned(_) | Plan::Change(_) | Plan::Traverse(_));
     });
-    if is_local || !uses_data {
+    if is_local || !(uses_data || plans.generic.calls_routine()) {
         return false;
     }
 

@@ -12,6 +12,7 @@ pub(crate) struct Options {
     pub(crate) is_json: bool,
     pub(crate) hides_times: bool,
     pub(crate) hides_summary: bool,
+    pub(crate) shows_tokens: bool,
 }
 
 impl Options {
@@ -29,6 +30,7 @@ impl Options {
                 ("generic_plan", is_on, _) => options.is_generic = is_on.ok_or_else(invalid)?,
                 ("timing", is_on, _) => options.hides_times = !is_on.ok_or_else(invalid)?,
                 ("summary", is_on, _) => options.hides_summary = !is_on.ok_or_else(invalid)?,
+                ("tokens", is_on, _) => options.shows_tokens = is_on.ok_or_else(invalid)?,
                 // These select the amount of detail, which is always the same.
                 ("buffers" | "costs" | "settings" | "verbose" | "wal", is_on, _) => {
                     is_on.map(drop).ok_or_else(invalid)?

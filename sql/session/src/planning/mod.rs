@@ -11,6 +11,7 @@ pub(crate) mod prepared;
 pub(crate) mod statement_cache;
 mod summary;
 pub(crate) mod table_uses;
+pub(crate) mod tokens;
 
 pub(super) use summary::Summary;
 
@@ -18,9 +19,12 @@ use crate::Session;
 use automatic_indexes::Watch;
 use demand::Demand;
 use std::sync::{Arc, OnceLock};
+use trandb_sql_catalog::definitions::Volatility;
 use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{AggregateKind, Change, Expr, Kind, Plan, Scan, TargetKind};
+use trandb_sql_expr::plan::{
+    AggregateKind, Change, Expr, Kind, Plan, RowsSource, Scan, SubplanKind, TargetKind,
+};
 use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
 use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
@@ -107,6 +111,23 @@ impl Planned {
             Self::Change(change, _) => each_node_of_change(change, visit),
             Self::Other => {}
         }
+    }
+
+    /// Whether it calls a user's routine that may access tables.
+    pub(crate) fn calls_routine(&self) -> bool {
+        let is_call = |expr: &Expr| {
+            expr.any(&mut |part| {
+                matches!(&part.kind, Kind::Subplan(subplan)
+                    if matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility != Volatility::Immutable))
+            })
+        };
+        let mut has_call = matches!(self, Self::Change(change, _) if change.exprs().into_iter().any(is_call));
+        self.each_node(&mut |node| {
+            has_call = has_call
+                || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
+                || node.parts().0.into_iter().any(is_call);
+        });
+        has_call
     }
 
     pub(crate) fn rows_mut(&mut self) -> Option<&mut Plan> {

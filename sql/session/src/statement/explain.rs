@@ -4,6 +4,7 @@ use crate::jobs::advisor::hypopg::hypothetical_catalog;
 use crate::planning::Planned;
 use crate::planning::automatic_indexes::{Execution, begin_watched, may_read_automatic, note_writes};
 use crate::planning::explain_options::{Options, fields};
+use crate::planning::tokens::{begin_token_read, check_one_token};
 use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -39,7 +40,8 @@ pub(super) async fn run_explain(
     let Statement::Explain { statement: shown, options } = statement else {
         return Err(SqlError::internal("there is no statement to explain"));
     };
-    let Options { is_run, is_generic, is_json, hides_times, hides_summary } = Options::parse(options)?;
+    let Options { is_run, is_generic, is_json, hides_times, hides_summary, shows_tokens } =
+        Options::parse(options)?;
     let is_hypothetical = !is_run && !environment.hypothetical.all().is_empty();
     let is_new = is_hypothetical
         || session.open.as_ref().is_some_and(|open| open.has_new_catalog || open.first_catalog.is_some());
@@ -83,7 +85,11 @@ pub(super) async fn run_explain(
                 plans.calls_stable,
             );
         }
+        let has_own_snapshot = !session.nesting.is_read_only;
         let mut exec = session.exec(environment, &values);
+        if has_own_snapshot {
+            begin_token_read(&plans, &planned, &mut exec)?;
+        }
         exec.measure();
         let rows = match &*planned {
             Planned::Change(change, _) => run(change, &mut exec).await.map(|changed| changed.count),
@@ -117,6 +123,11 @@ pub(super) async fn run_explain(
         root.write_text(0, &mut lines);
     }
     let mut rows: Vec<Row> = lines.into_iter().map(|line| vec![Value::text(line)]).collect();
+    if shows_tokens {
+        let tokens = check_one_token(&planned, &session.exec(environment, &values))
+            .map_or_else(|why| why.to_string(), |()| "one".to_owned());
+        append_summary(&mut rows, is_json, [("Tokens", Figure::Text(tokens))]);
+    }
     if let Some((count, micros)) = done.filter(|_| !hides_summary) {
         append_summary(
             &mut rows,
@@ -135,7 +146,7 @@ const JSON_END: &str = "\n  }\n]";
 enum Figure {
     Count(u64),
     Micros(i64),
-    Node(u64),
+    Text(String),
 }
 
 /// Appends lines to the text format, or members to the JSON format.
@@ -148,8 +159,8 @@ fn append_summary(
         let (value, unit) = match figure {
             Figure::Count(count) => (count.to_string(), ""),
             Figure::Micros(micros) => (milliseconds(micros), " ms"),
-            Figure::Node(node) if is_json => (format!("\"n{node}\""), ""),
-            Figure::Node(node) => (format!("n{node}"), ""),
+            Figure::Text(text) if is_json => (serde_json::Value::from(text).to_string(), ""),
+            Figure::Text(text) => (text, ""),
         };
         if !is_json {
             rows.push(vec![Value::text(format!("{label}: {value}{unit}"))]);
@@ -180,7 +191,7 @@ pub(super) fn with_waits<'a>(
                 append_summary(
                     rows,
                     options.is_json,
-                    forwarded_to.map(|node| ("Executed On", Figure::Node(node))),
+                    forwarded_to.map(|node| ("Executed On", Figure::Text(format!("n{node}")))),
                 );
                 append_summary(rows, options.is_json, wait_figures(waits, !options.hides_times));
             }

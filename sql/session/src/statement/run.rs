@@ -4,6 +4,7 @@ use super::cursors::CursorQuery;
 use crate::errors::{read_only_transaction, without_transaction};
 use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, note_writes};
 use crate::planning::demand::{Demand, Prefix};
+use crate::planning::tokens::begin_token_read;
 use crate::planning::{Planned, Plans, Summary};
 use crate::schema::table_locks::weak::use_planned;
 use crate::statement_result::Outcome;
@@ -272,6 +273,7 @@ impl Session {
     pub(crate) fn end_statement(&mut self) {
         self.nesting.targets = None;
         if !self.nesting.is_read_only {
+            self.transaction().store.end_token_read();
             self.transaction().store.views.reset();
         }
     }
@@ -307,7 +309,11 @@ impl Session {
             return Ok(Executed { count: rows.len() as u64, rows: Some(rows), taken: 0, suspended });
         }
 
+        let has_own_snapshot = !self.nesting.is_read_only;
         let mut exec = self.exec(environment, params);
+        if has_own_snapshot {
+            begin_token_read(plans, planned, &mut exec)?;
+        }
         let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
         let locked = match summary.locks_rows {
             true => Box::pin(lock_single_row(&query.plan, &mut exec)).await?,

@@ -93,7 +93,8 @@ impl Session {
 
     /// Begins a transaction with the session's locks, memory account and temporary tables.
     pub(crate) async fn begin_store(&self, begin: Begin) -> Result<Box<SqlTransaction>> {
-        let kv = KvTransaction::begin(self.shared.database.clone(), begin).await?;
+        let mut kv = KvTransaction::begin(self.shared.database.clone(), begin).await?;
+        kv.record_tokens(self.used_tokens.clone());
         Ok(self.store_on(kv, begin.read_scope.is_none() || !self.temporary.is_empty()))
     }
 

@@ -1,19 +1,23 @@
 //! A key-value transaction. It chooses where each read runs, and passes locks and writes to its coordinator.
 //!
 //! The coordinator begins with the first operation that needs it. An autocommit query has none, and reads from the leaders at one timestamp.
-//! So do the reads of an earlier statement's [snapshot](snapshots), and the [batches of ranges](ranges).
+//! So do the reads of an earlier statement's [snapshot](snapshots), the [batches of ranges](ranges), and the queries of a few [tokens].
 
 mod commit;
 mod locks;
 mod ranges;
 mod reads;
 mod snapshots;
+mod tokens;
+
+pub use tokens::UsedTokens;
 
 use super::{Database, Feature, ForwardedCommit, SnapshotReader, translated};
 use crate::lazy::LazyMap;
 use bytes::Bytes;
 use snapshots::{Snapshots, StatementSnapshot};
 use std::sync::Arc;
+use tokens::TokenRead;
 use trandb_api::txn::{self, BeginOptions, CommitCondition, Control, Transaction};
 use trandb_api::{Timestamp, TxnId};
 use trandb_memory::Account;
@@ -21,7 +25,7 @@ use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql_catalog::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Mutation, ReadAt, Snapshot,
-    TransactionId, TransactionList,
+    TokenPrefix, TransactionId, TransactionList,
 };
 use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -49,6 +53,10 @@ pub struct KvTransaction {
     keyspaces: LazyMap<Arc<str>, u32>,
     /// The timestamp of the first snapshot scan of each keyspace.
     first_scans: LazyMap<Arc<str>, Timestamp>,
+    token_read: Option<Box<TokenRead>>,
+    /// What the finished ones have read, and at which timestamp.
+    token_scans: Vec<(TokenPrefix, Timestamp)>,
+    used_tokens: Option<UsedTokens>,
     /// See [`Self::read_latest`].
     latest: Option<Timestamp>,
     lease: Option<Lease>,
@@ -85,6 +93,9 @@ impl KvTransaction {
             has_doubled_limits: false,
             keyspaces: LazyMap::default(),
             first_scans: LazyMap::default(),
+            token_read: None,
+            token_scans: Vec::new(),
+            used_tokens: None,
             latest: None,
             lease: None,
             early_savepoints: 0,
@@ -221,6 +232,7 @@ impl KvTransaction {
 
     /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
     pub(crate) fn begin_statement(&mut self) {
+        self.end_token_read();
         self.snapshots.begin_statement();
     }
 
@@ -337,7 +349,12 @@ impl KvTransaction {
     }
 
     fn note_scan(&mut self, keyspace: &Arc<str>, at: Timestamp) {
-        self.first_scans.entry(keyspace.clone()).and_modify(|first| *first = at.min(*first)).or_insert(at);
+        if self.token_read.is_none() {
+            self.first_scans
+                .entry(keyspace.clone())
+                .and_modify(|first| *first = at.min(*first))
+                .or_insert(at);
+        }
     }
 
     /// Counts a keyspace as scanned at the statement's snapshot, for [`Self::forbid_writes`].
@@ -352,15 +369,17 @@ impl KvTransaction {
     /// Fails if it has scanned a table's rows or indexes, and another transaction has written to the table since.
     pub(crate) async fn forbid_writes(&mut self, rows: &Arc<str>, indexes: &[Arc<str>]) -> Result<()> {
         let scans = indexes.iter().chain([rows]).filter_map(|keyspace| self.first_scans.get(keyspace));
-        let Some(&since) = scans.min() else { return Ok(()) };
-
-        let mut next = Some(Bytes::new());
-        while let Some(start) = next {
-            let page = self.database.changed_keys(rows, start, Snapshot(since.0)).await?;
-            if !page.entries.is_empty() {
-                return Err(SqlError::new(state::SERIALIZATION_FAILURE, "the table was written"));
+        let whole = scans.min().map(|&since| (Bytes::new(), since));
+        let tokens = self.token_scans_of(|keyspace| keyspace == rows || indexes.contains(keyspace));
+        for (prefix, since) in whole.into_iter().chain(tokens) {
+            let mut next = Some(prefix.clone());
+            while let Some(start) = next.filter(|start| start.starts_with(&prefix)) {
+                let page = self.database.changed_keys(rows, start, Snapshot(since.0)).await?;
+                if page.entries.first().is_some_and(|(key, _)| key.starts_with(&prefix)) {
+                    return Err(SqlError::new(state::SERIALIZATION_FAILURE, "the table was written"));
+                }
+                next = page.next;
             }
-            next = page.next;
         }
         Ok(())
     }

@@ -30,9 +30,11 @@ fn listed_in(range: &Range, list: &Page) -> Option<Vec<Bytes>> {
 impl KvTransaction {
     /// The first page of each range. A page may exceed its limit by a few entries.
     pub(crate) async fn scan_all(&mut self, mut ranges: Vec<Range>) -> Result<Vec<Page>> {
+        ranges.iter().for_each(|range| self.note_range(range));
         if let Some(query) = &mut self.query {
             return query.scan_all(ranges).await;
         }
+        self.take_token_snapshot().await?;
         let Some(read_mode) = ranges.first().map(|range| range.read_mode) else { return Ok(Vec::new()) };
         let mut pages = Vec::with_capacity(ranges.len());
         if ranges.iter().any(|range| range.read_mode != read_mode) {

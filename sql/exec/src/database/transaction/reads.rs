@@ -4,6 +4,7 @@ use super::KvTransaction;
 use super::snapshots::StatementSnapshot;
 use crate::database::{SnapshotReader, translated};
 use bytes::Bytes;
+use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::ScanKind;
@@ -21,6 +22,9 @@ impl KvTransaction {
     /// The timestamp of a read, unless it is one of the coordinator's.
     pub(crate) fn past_of(&self, mode: ReadMode) -> Option<Timestamp> {
         match (self.snapshots.get(), mode) {
+            (_, ReadMode::Snapshot | ReadMode::Latest) if let Some(read) = &self.token_read => {
+                read.reader.read_at()
+            }
             (StatementSnapshot::Past(at), ReadMode::Snapshot | ReadMode::Latest) => Some(at),
             (_, ReadMode::Current) => self.latest,
             _ => None,
@@ -39,6 +43,9 @@ impl KvTransaction {
         key: Bytes,
         mode: ReadMode,
     ) -> Result<Option<Bytes>> {
+        if self.query.is_some() {
+            self.note_keys(keyspace, from_ref(&key));
+        }
         match &mut self.query {
             Some(query) if mode == ReadMode::Snapshot => query.get(keyspace, key).await,
             _ => Ok(self.get_all(keyspace, &[key], mode).await?.pop().flatten()),
@@ -52,9 +59,11 @@ impl KvTransaction {
         keys: &[Bytes],
         mode: ReadMode,
     ) -> Result<Values> {
+        self.note_keys(keyspace, keys);
         if let Some(query) = self.query.as_mut().filter(|_| mode == ReadMode::Snapshot) {
             return query.get_all(keyspace, keys).await;
         }
+        self.take_token_snapshot().await?;
         match self.past_of(mode) {
             Some(at) => Box::pin(self.get_past(keyspace, keys, at)).await,
             None => self.at_snapshot().await?.read(keyspace, keys, mode).await.map_err(translated),
@@ -74,8 +83,13 @@ impl KvTransaction {
 
     /// The first page of a range, or its last one. A reverse scan reads at the statement's snapshot.
     pub(crate) async fn scan(&mut self, range: Range, is_reverse: bool) -> Result<Page> {
+        self.note_range(&range);
         if let Some(query) = &mut self.query {
             return query.scan(range, is_reverse).await;
+        }
+        if let Some(read) = self.token_read.as_mut().filter(|_| range.read_mode.is_at_snapshot()) {
+            let page = read.reader.scan(range.clone(), is_reverse).await?;
+            return Box::pin(self.with_own_writes(page, &range, is_reverse)).await;
         }
         if let Some(at) = self.past_of(range.read_mode) {
             return Box::pin(self.scan_past(range, at, is_reverse)).await;
@@ -101,7 +115,11 @@ impl KvTransaction {
     async fn scan_past(&mut self, range: Range, at: Timestamp, is_reverse: bool) -> Result<Page> {
         self.note_scan(&range.keyspace, at);
         let page = self.committed(at)?.scan(range.clone(), is_reverse).await?;
-        let writes = self.writes_in(&range.keyspace, page_bounds(&page, &range, is_reverse)).await?;
+        self.with_own_writes(page, &range, is_reverse).await
+    }
+
+    async fn with_own_writes(&mut self, page: Page, range: &Range, is_reverse: bool) -> Result<Page> {
+        let writes = self.writes_in(&range.keyspace, page_bounds(&page, range, is_reverse)).await?;
         Ok(page.overlaid(writes.into_iter(), is_reverse))
     }
 
@@ -150,6 +168,7 @@ impl KvTransaction {
         if self.validates_reads() || has_written || !fragment.reduces_rows() {
             return Ok(None);
         }
+        self.take_token_snapshot().await?;
         let (is_large, at) = match self.past_of(range.read_mode) {
             Some(at) => (true, at),
             None => {

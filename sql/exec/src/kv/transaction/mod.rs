@@ -38,14 +38,17 @@ use std::sync::atomic::AtomicBool;
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::{
-    AutomaticWrites, Begin, DuplicateError, Lease, LockTimeout, Mutation, TransactionList, is_temporary,
-    table_of_keyspace,
+    AutomaticWrites, Begin, DuplicateError, KeyFilter, Lease, LockTimeout, Mutation, TokenPrefix,
+    TransactionList, is_temporary, table_of_keyspace,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 use views::Views;
 
 /// A keyspace, and a key in it.
 pub type Key = (Arc<str>, Bytes);
+
+/// A transaction with more hidden keys is a bulk load, and spreads the rest.
+const NEIGHBORS_MAX: usize = 256;
 
 /// The node's resources that a session's transactions use.
 pub trait SessionResources: Send + Sync {
@@ -85,6 +88,10 @@ pub struct SqlTransaction {
     has_one_statement: bool,
     /// The keyspaces that it has written to.
     written: LazySet<Arc<str>>,
+    /// The first row that it has written in the cluster.
+    first_row: Option<Key>,
+    /// The hidden keys that were chosen to be beside that row.
+    neighbors: usize,
     /// Keyspaces that were read from their first key on, and must not have changed.
     read_whole: LazySet<Arc<str>>,
     /// Keyspaces that are newer than the snapshot, with the name of their table.
@@ -126,6 +133,8 @@ impl SqlTransaction {
             new: Vec::new(),
             has_one_statement: false,
             written: LazySet::default(),
+            first_row: None,
+            neighbors: 0,
             read_whole: LazySet::default(),
             refused: LazyMap::default(),
             catalog: None,
@@ -195,6 +204,35 @@ impl SqlTransaction {
             }
         }
         if self.has_one_statement { Ok(()) } else { self.flush().await }
+    }
+
+    /// See [`KvTransaction::begin_token_read`].
+    pub fn begin_token_read(&mut self, prefixes: Vec<TokenPrefix>) -> Result<()> {
+        self.destinations.kv.begin_token_read(prefixes)
+    }
+
+    /// Ends that query.
+    pub fn end_token_read(&mut self) {
+        self.destinations.kv.end_token_read();
+    }
+
+    /// Finds the keys of a keyspace that add no partition to the commit. Before the first write, those are the keys beside `entry`, an index
+    /// entry that is about to be written. None if the caller should choose any key, as in a bulk load.
+    pub fn keys_beside_writes(
+        &mut self,
+        keyspace: &str,
+        entry: impl FnOnce() -> Option<Key>,
+    ) -> Option<KeyFilter> {
+        let database = self.destinations.kv.database();
+        if self.neighbors >= NEIGHBORS_MAX
+            || self.destinations.is_private(keyspace)
+            || database.partition_count(keyspace) < 2
+        {
+            return None;
+        }
+        self.neighbors += 1;
+        let (other, key) = self.first_row.clone().or_else(entry)?;
+        database.keys_beside(keyspace, (&other, &key))
     }
 
     /// Whether it has written to a keyspace.

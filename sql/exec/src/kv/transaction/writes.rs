@@ -6,7 +6,8 @@ use super::{Key, SqlTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{DuplicateError, Mutation};
+use trandb_sql_catalog::encoding::LARGE_VALUES;
+use trandb_sql_catalog::store::{DuplicateError, Mutation, table_of_keyspace};
 use trandb_sql_types::error::Result;
 
 /// The limit on buffered writes.
@@ -72,6 +73,13 @@ impl SqlTransaction {
             if !self.written.contains(keyspace) {
                 self.written.insert(keyspace.clone());
             }
+            if self.first_row.is_none()
+                && !key.starts_with(LARGE_VALUES)
+                && table_of_keyspace(keyspace).is_some()
+            {
+                self.first_row = Some((keyspace.clone(), key.clone()));
+            }
+            self.destinations.kv.note_keys(keyspace, std::slice::from_ref(&key));
             self.locks.note_write(keyspace, &key);
             let known = (keyspace.clone(), key.clone());
             let position = self.buffer_positions.get(&known).copied();

@@ -119,7 +119,8 @@ pub(super) async fn append(
             build_key(table, &table.rows, &row, &mut key_buffer);
             build_value(table, &row, version, &mut value_buffer)?;
             let (key, value) = (arena.copy(key_buffer.as_bytes()), arena.copy(&value_buffer));
-            let (first, encoded) = (puts.len(), split(table, &key, value, &|| Some(exec.database.random()))?);
+            let (first, encoded) =
+                (puts.len(), split(table, &key, value, &|| Some(exec.database.random().into()))?);
             puts.extend(puts_of(table, key, encoded, has_key));
             origins.resize(puts.len(), (written.len(), &table.rows));
             for index in &table.indexes {

@@ -105,7 +105,7 @@ pub fn catch_up<'f>(
                     write::check(table, &rules, &values, exec).await?;
                     write::check_partition(table, &rules, &values, exec).await?;
                     let next = (&key[..], &values[..], row.version);
-                    let encoded = encode_update(table, &row, next, &|| Some(exec.database.random()))?;
+                    let encoded = encode_update(table, &row, next, &|| Some(exec.database.random().into()))?;
                     super::large::write_values(table, encoded.writes, exec).await?;
                     exec.store.write(&table.rows.keyspace, key.clone(), Some(encoded.row)).await?;
                 }

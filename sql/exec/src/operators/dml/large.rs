@@ -10,6 +10,7 @@ use crate::operators::Exec;
 use bytes::Bytes;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::encoding::{Pointer, decode_value, has_pointers};
+use trandb_sql_catalog::large::Salt;
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::Expr;
@@ -101,6 +102,15 @@ pub(super) async fn complete_for_rules(
         places.extend(rules.generated.iter().map(|(place, _)| *place));
     }
     complete(table, (old, new), move |place| has_triggers || places.contains(&place), exec).await
+}
+
+/// Places the new values of a row in its partition, so that they add none to the commit.
+pub(super) fn salt(table: &Table, row_key: &[u8], exec: &Exec<'_>) -> Salt {
+    let keyspace = &table.rows.keyspace;
+    Salt {
+        number: exec.database.random(),
+        is_beside_row: exec.database.keys_beside(keyspace, (keyspace, row_key)),
+    }
 }
 
 /// Writes and deletes large values.

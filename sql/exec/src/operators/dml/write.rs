@@ -225,7 +225,7 @@ pub(in crate::operators) async fn insert_version(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
-    let Encoded { row: value, writes } = split(table, &key, value, &|| Some(exec.database.random()))?;
+    let Encoded { row: value, writes } = split(table, &key, value, &|| Some(large::salt(table, &key, exec)))?;
     large::write_values(table, writes, exec).await?;
     // A generated row ID is always unique.
     if !table.has_primary_key() && table.indexes.is_empty() {
@@ -272,7 +272,7 @@ pub(in crate::operators) async fn update(
     let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
     let version = before.version.updated_by(own_version(exec), &before.key);
     let Encoded { row: value, mut writes } =
-        encode_update(table, before, (&key[..], row, version), &|| Some(exec.database.random()))?;
+        encode_update(table, before, (&key[..], row, version), &|| Some(large::salt(table, &key, exec)))?;
     writes.append(&mut large::planted_deletions(before, exec));
     large::write_values(table, writes, exec).await?;
     let is_moved = key != before.key;

@@ -5,6 +5,7 @@ use super::triggers::{self, Firing};
 use super::{change_log, exclusion, large, legacy_records, movement, references, unique, write};
 use crate::operators::key_set::row_key_in;
 use crate::operators::{Exec, WRITE_OBSERVERS, table_access};
+use crate::row_ids::place_beside_writes;
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::definitions::publications::Operation;
@@ -94,6 +95,7 @@ impl<'a> Writer<'a> {
         }
         let (table, rules) = (member.table(), &*member.rules);
         exec.sequences.row_ids.assign(table, &mut row, exec.environment);
+        place_beside_writes(table, &mut row, &mut exec.store);
         write::generate(rules, &mut row, exec).await?;
         self.check_new(CheckedRow::New(command), &member, &row, exec).await?;
         write::check(table, rules, &row, exec).await?;

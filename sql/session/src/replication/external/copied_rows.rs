@@ -170,7 +170,7 @@ impl Rewriter<'_> {
             }
         }
         // With a constant salt, a page that is repeated writes the same keys.
-        let Encoded { row, writes: values } = split(&table, &key, row.value(&table)?, &|| Some(0))?;
+        let Encoded { row, writes: values } = split(&table, &key, row.value(&table)?, &|| Some(0.into()))?;
         put(&table.rows, key, row, true);
         for (key, value) in values {
             put(&table.rows, key, value.unwrap_or_default(), false);
