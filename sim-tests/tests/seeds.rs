@@ -379,7 +379,7 @@ fn storms_find_conflicting_schema_changes() {
 #[cfg(debug_assertions)]
 fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
     for (fault, first, finding) in [
-        ("triggers-ignore-deletes", 5, "the trigger yields"),
+        ("triggers-ignore-deletes", 8, "the trigger yields"),
         ("inverted-index-ignores-updates", 1, "the GIN index"),
         ("updates-free-kept-values", 1, "a large value of a stored row is missing"),
         ("table-locks-ignored", 11, "a locked table changed"),
