@@ -138,7 +138,7 @@ fn a_full_disk_is_survived_with_nothing_lost() {
     mount.resize(1000);
     eventually("a write after there is room", || put(&client, &mut acknowledged, VALUE_BYTES));
     node.wait_ready();
-    println!("started anew {} times", node.log().matches(RESTART_MESSAGE).count());
+    println!("restarted {} times", node.log().matches(RESTART_MESSAGE).count());
     for _ in 0..MORE {
         eventually("a write after there is room", || put(&client, &mut acknowledged, VALUE_BYTES));
     }

@@ -32,8 +32,9 @@ const CHACHA: &str = "chacha20-poly1305";
 const KEY: &str = "0123456789abcdef0123456789abcdef";
 
 fn record(engine: EngineKind, cipher: &str, seed: u64, fault: Option<&str>) -> Run {
-    let attempt =
-        |_| record_once(engine, cipher, seed, fault).inspect_err(|why| println!("recorded anew: {why}")).ok();
+    let attempt = |_| {
+        record_once(engine, cipher, seed, fault).inspect_err(|why| println!("recording again: {why}")).ok()
+    };
     (0..ATTEMPTS).find_map(attempt).expect("a trace of what was done")
 }
 

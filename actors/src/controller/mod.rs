@@ -285,10 +285,10 @@ impl Controller {
             match context.call_control(leader, call, CONTROL_DEADLINE, 1024).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(why)) => {
-                    tracing::debug!(partition = %group, %leader, why, "the controller's wish was not met")
+                    tracing::debug!(partition = %group, %leader, why, "the controller's request failed")
                 }
                 Err(error) => {
-                    tracing::debug!(partition = %group, %leader, %error, "the controller's wish was not met")
+                    tracing::debug!(partition = %group, %leader, %error, "the controller's request failed")
                 }
             }
 

@@ -1,7 +1,7 @@
-//! Statements drawn by chance from the grammars in `generated/`, with the answers of PostgreSQL 15.
+//! Random statements from the grammars in `generated/`, with the results of PostgreSQL 15.
 //!
-//! Which ones are drawn hangs on a seed alone, so only the answers are kept. To make them anew after a change of the grammar, or to look for
-//! differences among other statements, with a PostgreSQL at hand:
+//! The statements depend only on a seed, so only the results are stored. These commands need a PostgreSQL server. They regenerate the results
+//! after a grammar changes, and compare the statements of another seed:
 //!
 //! ```sh
 //! sql/tests/ask-postgres --drawn          # the answers that are kept
