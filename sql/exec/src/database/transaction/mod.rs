@@ -54,7 +54,7 @@ pub struct KvTransaction {
     /// The timestamp of the first snapshot scan of each keyspace.
     first_scans: LazyMap<Arc<str>, Timestamp>,
     token_read: Option<Box<TokenRead>>,
-    /// What the finished ones have read, and at which timestamp.
+    /// The token and the timestamp of each finished token read.
     token_scans: Vec<(TokenPrefix, Timestamp)>,
     used_tokens: Option<UsedTokens>,
     /// See [`Self::read_latest`].
