@@ -92,8 +92,8 @@ fn a_commit_is_one_entry_and_leaders_follow_the_oracle() {
 
 #[test]
 #[ignore = "ci"]
-fn a_large_database_spreads_and_a_small_one_does_not() {
-    let cluster = Cluster::start(3, &[]);
+fn a_large_database_splits_and_its_leaders_spread_once_a_node_lacks_some_data() {
+    let mut cluster = Cluster::start(3, &[]);
     let node = &cluster.nodes[0];
     let mut client = connect(&node.ports.postgres);
     run(&mut client, "CREATE DATABASE small");
@@ -113,13 +113,17 @@ fn a_large_database_spreads_and_a_small_one_does_not() {
         if ranges > 1 { Ok(()) } else { Err(ranges) }
     });
     wait_partitions(node, "trandb", 4);
-    wait_spread_leaders(node);
+    wait_gathered(node, None);
     assert_eq!(ask(&mut client, AUDIT), "1000");
     assert_eq!(placement(node, "small").partitions.len(), 1);
     eventually("the refusal to gather it", || {
         let refusal = try_cli(&cluster.addrs(), "cluster gather trandb").expect_err("it is too large");
         if refusal.contains("raise split.size") { Ok(()) } else { Err(refusal) }
     });
+
+    cluster.join();
+    wait_spread_leaders(&cluster.nodes[0]);
+    assert_eq!(ask(&mut client, AUDIT), "1000");
 }
 
 #[test]
