@@ -1,12 +1,14 @@
 //! `ClusterService`, and the standard health service.
 
 use super::call::Call;
+use super::methods::{Reply, methods};
 use super::quota::StreamKind;
 use super::status::status;
 use super::stream::{self, Responder, Responses};
 use crate::metrics::{Kind, Outcome};
+use std::sync::Arc;
 use std::time::Duration;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
@@ -27,55 +29,50 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Cluster;
 
-#[tonic::async_trait]
 impl ClusterService for Cluster {
-    async fn get_topology(
-        &self,
-        request: Request<GetTopologyRequest>,
-    ) -> Result<Response<GetTopologyResponse>, Status> {
-        let (call, _) = Call::of(request);
-        let backend = call.backend();
-        backend.authorize_monitoring(call.user).map_err(status)?;
-        call.client.shared.metrics.count(Kind::Topology, Outcome::Ok);
-
-        let nodes = backend.endpoints().into_iter().map(|node| Node {
-            id: node.id.0 as u32,
-            grpc_address: node.grpc,
-            zone: node.zone,
-            region: node.region,
-            up: node.is_up,
-        });
-        Ok(Response::new(GetTopologyResponse {
-            cluster_id: backend.cluster_id().map(|id| id.to_string()).unwrap_or_default(),
-            node_id: backend.node().0 as u32,
-            ready: backend.health().ready,
-            nodes: nodes.collect(),
-        }))
+    methods! {
+        get_topology(GetTopologyRequest) -> GetTopologyResponse;
     }
 }
 
-#[tonic::async_trait]
+async fn get_topology(call: Arc<Call>, _: GetTopologyRequest) -> Reply<GetTopologyResponse> {
+    let backend = call.backend();
+    backend.authorize_monitoring(call.user).map_err(status)?;
+    call.client.shared.metrics.count(Kind::Topology, Outcome::Ok);
+
+    let nodes = backend.endpoints().into_iter().map(|node| Node {
+        id: node.id.0 as u32,
+        grpc_address: node.grpc,
+        zone: node.zone,
+        region: node.region,
+        up: node.is_up,
+    });
+    Ok(Response::new(GetTopologyResponse {
+        cluster_id: backend.cluster_id().map(|id| id.to_string()).unwrap_or_default(),
+        node_id: backend.node().0 as u32,
+        ready: backend.health().ready,
+        nodes: nodes.collect(),
+    }))
+}
+
 impl Health for Cluster {
     type WatchStream = Responses<HealthCheckResponse>;
 
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
-        let (call, request) = Call::of(request);
-        match health(&call, &request.service) {
-            ServingStatus::ServiceUnknown => Err(status(Error::not_found("no such service"))),
-            health => Ok(Response::new(HealthCheckResponse { status: health.into() })),
-        }
+    methods! {
+        check(HealthCheckRequest) -> HealthCheckResponse;
+        watch(HealthCheckRequest) -> Responses<HealthCheckResponse>;
     }
+}
 
-    async fn watch(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
-        let (call, request) = Call::of(request);
-        stream::spawn(call, StreamKind::Feed, |responder| watch_health(responder, request.service))
+async fn check(call: Arc<Call>, request: HealthCheckRequest) -> Reply<HealthCheckResponse> {
+    match health(&call, &request.service) {
+        ServingStatus::ServiceUnknown => Err(status(Error::not_found("no such service"))),
+        health => Ok(Response::new(HealthCheckResponse { status: health.into() })),
     }
+}
+
+async fn watch(call: Arc<Call>, request: HealthCheckRequest) -> Reply<Responses<HealthCheckResponse>> {
+    stream::spawn(call, StreamKind::Feed, |responder| watch_health(responder, request.service))
 }
 
 /// A node is serving when `/readyz` says so.

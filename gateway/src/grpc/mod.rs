@@ -13,6 +13,7 @@ mod call;
 mod cluster;
 mod convert;
 mod kv;
+mod methods;
 mod quota;
 mod server;
 mod sql;

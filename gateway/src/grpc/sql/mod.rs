@@ -9,23 +9,24 @@ mod values;
 mod worker;
 
 use super::call::Call;
+use super::methods::{Reply, methods};
 use super::quota::StreamKind;
 use super::stream::{self, Responses};
-use tonic::{Request, Response, Status, Streaming};
+use std::sync::Arc;
+use tonic::Streaming;
 use trandb_proto::sql_service_server::SqlService;
 use trandb_proto::{SessionRequest, SessionResponse};
 
 pub(super) struct Sql;
 
-#[tonic::async_trait]
 impl SqlService for Sql {
     type SessionStream = Responses<SessionResponse>;
 
-    async fn session(
-        &self,
-        request: Request<Streaming<SessionRequest>>,
-    ) -> Result<Response<Self::SessionStream>, Status> {
-        let (call, requests) = Call::of(request);
-        stream::spawn(call, StreamKind::Session, |responder| session::serve(responder, requests))
+    methods! {
+        session(Streaming<SessionRequest>) -> Responses<SessionResponse>;
     }
+}
+
+async fn session(call: Arc<Call>, requests: Streaming<SessionRequest>) -> Reply<Responses<SessionResponse>> {
+    stream::spawn(call, StreamKind::Session, |responder| session::serve(responder, requests))
 }

@@ -34,12 +34,12 @@ impl Session {
     ///
     /// # Errors
     /// The statement's error. An open transaction block has then failed.
-    pub fn execute<'f, 'r: 'f>(
+    pub fn execute<'f>(
         &'f mut self,
         prepared: &'f Prepared,
         params: &'f [Value],
         is_autocommit: bool,
-        receiver: Option<&'f mut (dyn Receiver + 'r)>,
+        receiver: Option<&'f mut (dyn Receiver + '_)>,
     ) -> BoxFuture<'f, Result<StatementResult>> {
         let mut receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
         Box::pin(async move {
