@@ -1,4 +1,4 @@
-//! SQL requests.
+//! Runs the SQL requests of the SDKs' conformance suite with the Rust client, and converts values to and from the suite's JSON.
 
 use crate::json::{Outcome, end_closure, from_hex, hex, list, number, text};
 use bytes::{Buf, BufMut, BytesMut};

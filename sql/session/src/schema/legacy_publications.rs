@@ -1,4 +1,7 @@
-//! Schema changes that publish or unpublish a table which their transaction has written. Decoding sees only the catalog of the commit.
+//! Schema changes that publish or unpublish a table which their transaction has written.
+//!
+//! These checks apply while slots reconstruct changes from the committed rows, as before cluster version 12. That decoding sees only the
+//! catalog of the commit.
 
 use crate::Open;
 use std::collections::BTreeSet;

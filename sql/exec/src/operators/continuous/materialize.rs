@@ -1,4 +1,4 @@
-//! Replaces the stored rows of a range of buckets.
+//! Refreshes a continuous aggregate: replaces its stored rows for a range of time buckets by the result of its query.
 
 use super::changes::{log_changes, note_row};
 use super::ranges::Times;
@@ -134,7 +134,7 @@ impl Batch<'_> {
 pub fn materialize<'f>(
     table: &'f Arc<Table>,
     times: Times,
-    plan: impl FnOnce(&Times) -> Result<Plan> + Send + 'f,
+    plan: Box<dyn FnOnce(&Times) -> Result<Plan> + Send + 'f>,
     state: &'f mut LockedState,
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<(Times, u64)>> {
