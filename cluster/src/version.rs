@@ -64,6 +64,8 @@ pub enum Feature {
     WideKeyspaceIds,
     /// Slots record what their consumers have confirmed, and are lost with the cluster's history.
     SlotLineage,
+    /// A scan reads all partitions of a node with one request.
+    NodeScans,
 }
 
 impl Feature {

@@ -68,6 +68,7 @@ impl TestBackend {
             clock: options.clock.clone(),
             net: options.net.clone(),
             random: options.random.clone(),
+            reference_copies: Arc::default(),
         };
         let (opened, _listeners) = node::open(options).await.expect("the node opens");
         let mut node = opened.start(sql_service(Arc::default(), sql)).await.expect("the node starts");

@@ -67,6 +67,8 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::ClosingIgnoresIntents, "stale_reads"),
     (Planted::TokenSnapshotIgnoresIntents, "tokens"),
     (Planted::FragmentSplitsToken, "tokens"),
+    (Planted::ReferenceWritesUnannounced, "placements"),
+    (Planted::NodeScanIgnoresSplits, "placements"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

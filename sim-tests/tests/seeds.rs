@@ -457,6 +457,21 @@ fn work_with_one_token_holds_under_splits_and_a_crash() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn reference_tables_and_local_indexes_hold_under_splits_and_failures() {
+    let flags = ["--scenario", "placements", "--seed", "6"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    for (fault, symptom) in
+        [("reference-writes-unannounced", "a stale read"), ("node-scan-ignores-splits", "a wrong scan")]
+    {
+        let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
+        assert!(code == Some(1) && report.contains(symptom), "{fault}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn storms_find_undetected_deadlocks_of_sessions() {
     let flags = ["--scenario", "deadlocks", "--seed", "1"];
     let (ok, report) = simulate(&flags);

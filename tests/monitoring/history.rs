@@ -26,10 +26,11 @@ fn history_and_statements_cover_all_nodes() {
         // The planner assumes that the two conditions are independent.
         session.batch_execute("SELECT n FROM t WHERE digit = 3 AND digit + 0 = 3").expect("runs");
     }
-    let sums = "SELECT calls, rows, estimated_rows FROM trandb_cluster_statements WHERE query LIKE 'SELECT n FROM t%'";
+    let sums = "SELECT calls, rows, estimated_rows, tokens FROM trandb_cluster_statements WHERE query LIKE 'SELECT n FROM t%'";
     let row = sessions[1].query_one(sums, &[]).expect("is summed");
     assert_eq!((row.get::<_, i64>(0), row.get::<_, i64>(1)), (3, 120));
     assert!((3.0..120.0).contains(&row.get::<_, f64>(2)), "{}", row.get::<_, f64>(2));
+    assert_eq!(row.get::<_, &str>(3), "several (no condition fixes the first key column of t)");
 
     // A value passes through the sockets of its client and of both followers.
     let node = &cluster.nodes[0];

@@ -101,6 +101,56 @@ fn transactions_push_down_what_their_snapshot_allows() {
 
 #[test]
 #[ignore = "ci"]
+fn leaders_return_only_what_a_report_by_token_needs() {
+    use crate::sql::row_locks::{ask, run};
+    use crate::sql::tokens::increase;
+
+    let cluster = Cluster::start(3, &["--partitions", "6"]);
+    cluster.wait_spread();
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    run(
+        &mut client,
+        "CREATE TABLE sales (shop int, id int, cents int, note text, PRIMARY KEY (shop, id));
+         CREATE TABLE refunds (shop int, sale int, cents int, PRIMARY KEY (shop, sale));
+         INSERT INTO sales SELECT n % 12, n, nullif(n * 37 % 500, 499), repeat('x', 100) FROM generate_series(1, 12000) n;
+         CREATE TABLE rates (cents int PRIMARY KEY, rate int);
+         INSERT INTO rates SELECT n, n % 7 FROM generate_series(0, 99) n;
+         INSERT INTO refunds SELECT shop, id, id % 500 FROM sales WHERE id % 5 > 0",
+    );
+    run(&mut client, "ANALYZE");
+    let ranked = |function: &str, order: &str, bound: &str| {
+        format!("SELECT count(note) || ' ' || sum(cents * r) FROM
+            (SELECT *, {function} OVER (PARTITION BY shop ORDER BY {order}) AS r FROM sales) ranked WHERE {bound}")
+    };
+    let refunded = |test: &str, also: &str| {
+        format!(
+            "SELECT max(note) || sum(id) FROM sales s WHERE {test} (SELECT FROM refunds r WHERE r.shop = s.shop AND r.sale = s.id {also})"
+        )
+    };
+    let reports = [
+        ranked("row_number()", "cents", "r <= 3"),
+        ranked("rank()", "cents DESC", "r < 20"),
+        ranked("dense_rank()", "cents", "2 = r"),
+        "SELECT sum(id) || max(note) FROM (SELECT DISTINCT ON (shop) * FROM sales ORDER BY shop, cents, id DESC) cheapest".to_owned(),
+        "SELECT count(*) FROM (SELECT DISTINCT shop, note FROM sales) notes".to_owned(),
+        "SELECT sum(id) || max(note) FROM (SELECT *, row_number() OVER () AS r FROM (SELECT * FROM sales ORDER BY id) s) n WHERE r < 6".to_owned(),
+        "SELECT max(note) || sum(rate) FROM sales JOIN rates USING (cents)".to_owned(),
+        refunded("EXISTS", ""),
+        refunded("NOT EXISTS", ""),
+        refunded("NOT EXISTS", "AND r.cents < s.cents"),
+    ];
+    for report in reports {
+        // A serializable transaction pushes nothing down.
+        let expected = ask(&mut client, &format!("BEGIN ISOLATION LEVEL SERIALIZABLE; {report}; ROLLBACK"));
+        let bytes = increase(&cluster, "trandb_peer_sent_bytes_total", || {
+            assert_eq!(ask(&mut client, &report), expected)
+        });
+        assert!(expected.len() != 5 && bytes < 100_000.0, "{bytes} bytes for {expected} from {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn leaders_join_colocated_tables() {
     use crate::sql::row_locks::{ask, run};
 

@@ -10,13 +10,13 @@ fn total(cluster: &Cluster, metric: &str) -> f64 {
 }
 
 /// How much a metric of the cluster rises during some work.
-fn increase(cluster: &Cluster, metric: &str, work: impl FnOnce()) -> f64 {
+pub(super) fn increase(cluster: &Cluster, metric: &str, work: impl FnOnce()) -> f64 {
     let before = total(cluster, metric);
     work();
     total(cluster, metric) - before
 }
 
-const TWO_PHASE_COMMITS: &str = "trandb_txn_prepare_seconds_count";
+pub(super) const TWO_PHASE_COMMITS: &str = "trandb_txn_prepare_seconds_count";
 
 #[test]
 #[ignore = "ci"]

@@ -12,6 +12,7 @@ mod leaders;
 mod local_reads;
 mod lost_partitions;
 mod memory;
+mod node_scans;
 mod quota;
 mod reroute;
 mod round_trips;

@@ -8,7 +8,6 @@ use super::KvClient;
 use super::leaders::Call;
 use crate::mailboxes::{PartitionMessage, ScanCall};
 use bytes::Bytes;
-use futures_util::future::try_join_all;
 use trandb_backend::RequestContext;
 use trandb_cluster::compression::Compression;
 use trandb_cluster::cursor::Position;
@@ -171,9 +170,11 @@ impl KvClient {
         };
         if !is_ordered {
             self.context.stats.gauges.scanned(count);
-            let calls =
-                partitions.into_iter().map(|partition| self.scan_partition(partition, epoch, &part, context));
-            return merge(try_join_all(calls).await?, limit, at, range.is_reverse);
+            let pages = match partitions[..] {
+                [only] => vec![self.scan_partition(only, epoch, &part, context).await?],
+                _ => Box::pin(self.scan_by_node(partitions, epoch, &part, context)).await?,
+            };
+            return merge(pages, limit, at, range.is_reverse);
         }
         let mut pages = Vec::new();
         for partition in partitions {

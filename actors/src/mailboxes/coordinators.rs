@@ -5,7 +5,7 @@ use trandb_backend::RequestContext;
 use trandb_cluster::access::UserId;
 use trandb_cluster::calls::{
     ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, ForwardedTxnRequest, HoldersAnswer,
-    HoldersCall, LockAndReadCall, ProgressCall, SnapshotRead, SnapshotReadCall,
+    HoldersCall, LockAndReadCall, NodeScanCall, NodeScanPages, ProgressCall, SnapshotRead, SnapshotReadCall,
 };
 use trandb_cluster::txn::{Claim, LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
@@ -25,6 +25,8 @@ pub(crate) enum CoordinatorsMessage {
     LockAndRead(LockAndReadCall, Reply<Result<LockReply, Error>>),
     /// Takes a snapshot, and reads keys that this node leads. Needs cluster version 9.
     SnapshotRead(SnapshotReadCall, Reply<Result<SnapshotRead, Error>>),
+    /// Scans several partitions of this node. Needs cluster version 12.
+    NodeScan(NodeScanCall, Reply<Result<NodeScanPages, Error>>),
     /// Another node reports that the client of these transactions has disconnected.
     Left((Vec<TxnId>, Option<UserId>), Reply<()>),
     /// A deadlock detection message from another node.
@@ -56,6 +58,7 @@ trandb_runtime::wire_message! {
         call Ask(ForwardedTxnRequest) as forwarded;
         call LockAndRead(LockAndReadCall) as forwarded;
         call SnapshotRead(SnapshotReadCall) as forwarded;
+        call NodeScan(NodeScanCall) as forwarded;
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
         call LockClaims((PartitionId, u64));

@@ -12,7 +12,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
 use trandb_cluster::Error;
-use trandb_cluster::calls::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
+use trandb_cluster::calls::{
+    LockAndReadCall, NodeScanCall, NodeScanPages, ReadTarget, SnapshotRead, SnapshotReadCall,
+};
 use trandb_cluster::txn::LockReply;
 use trandb_cluster::wire::{Message, TraceContext};
 use trandb_runtime::rpc::Reply;
@@ -40,6 +42,7 @@ pub(crate) fn deliver(
     match message {
         CoordinatorsMessage::LockAndRead(call, reply) => lock_and_read(context, call, reply),
         CoordinatorsMessage::SnapshotRead(call, reply) => read_snapshot(context, call, reply),
+        CoordinatorsMessage::NodeScan(call, reply) => scan_partitions(context, call, reply),
         // A supervisor that has just stopped drops the message, and the sender receives an error.
         message => drop(supervisor.cast(message)),
     }
@@ -70,6 +73,14 @@ pub(super) fn read_snapshot(
         kv.context.check_caught_up()?;
         kv.serve_snapshot_read(call.target, &request).await
     });
+}
+
+pub(super) fn scan_partitions(
+    context: &Arc<NodeContext>,
+    call: NodeScanCall,
+    reply: Reply<Result<NodeScanPages, Error>>,
+) {
+    serve_peer(context, reply, Start::InTask, |kv| async move { kv.serve_node_scan(&call) });
 }
 
 pub(super) fn peer_request(within_ms: u64, trace: Option<TraceContext>) -> RequestContext {

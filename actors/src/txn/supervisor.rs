@@ -3,7 +3,7 @@
 use super::forward::serve;
 use super::locks::{Locks, keep_locks};
 use super::peers::peer_request;
-use super::peers::{Start, lock_and_read, read_snapshot, serve_peer};
+use super::peers::{Start, lock_and_read, read_snapshot, scan_partitions, serve_peer};
 use super::{TxnIds, Txns};
 use crate::context::{IDLE_TICK, NodeContext, find_deadlocks};
 use crate::kv::KvClient;
@@ -50,6 +50,7 @@ impl Actor for CoordinatorsActor {
             }
             CoordinatorsMessage::LockAndRead(call, reply) => lock_and_read(context, call, reply),
             CoordinatorsMessage::SnapshotRead(call, reply) => read_snapshot(context, call, reply),
+            CoordinatorsMessage::NodeScan(call, reply) => scan_partitions(context, call, reply),
             CoordinatorsMessage::Left((txns, user), reply) => {
                 context.transactions.mark_disconnected(&txns, user, context.time.uptime_ms());
                 reply.send(());

@@ -225,7 +225,9 @@ pub(crate) async fn run(
     ]);
     for KeyspaceView { name, id, settings, partitions } in keyspaces {
         let separator = match id.placement() {
-            Placement::Prefix(separator) => json!(char::from(separator).to_string()),
+            Placement::Prefix(separator) if id.placement() != Placement::LOCAL => {
+                json!(char::from(separator).to_string())
+            }
             _ => Value::Null,
         };
         rows.push(vec![

@@ -34,7 +34,15 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let sessions = Arc::<Sessions>::default();
     let live = http_options.gateway.config.clone();
     let bulk_rows = config.postgres.bulk_rows as usize;
-    let options = SqlOptions { config: live, bulk_rows, scratch: None, clock, net, random: random.clone() };
+    let options = SqlOptions {
+        config: live,
+        bulk_rows,
+        scratch: None,
+        clock,
+        net,
+        random: random.clone(),
+        reference_copies: Arc::default(),
+    };
     let mut node = match opened.start(sql_service(sessions.clone(), options.clone())).await {
         Ok(node) => node,
         Err(error) => {

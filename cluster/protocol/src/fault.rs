@@ -192,6 +192,10 @@ pub enum Planted {
     TokenSnapshotIgnoresIntents,
     /// A node that stops within a token of a `DISTINCT` aggregate lets the next request continue there.
     FragmentSplitsToken,
+    /// A write to a reference table does not expire the nodes' copies.
+    ReferenceWritesUnannounced,
+    /// A node scans its partitions for another node whose partition map is older, and takes those that it lacks as empty.
+    NodeScanIgnoresSplits,
 }
 
 /// All faults, by name.
@@ -287,6 +291,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("records-stay-behind", Planted::RecordsStayBehind),
     ("token-snapshot-ignores-intents", Planted::TokenSnapshotIgnoresIntents),
     ("fragment-splits-token", Planted::FragmentSplitsToken),
+    ("reference-writes-unannounced", Planted::ReferenceWritesUnannounced),
+    ("node-scan-ignores-splits", Planted::NodeScanIgnoresSplits),
 ];
 
 #[cfg(debug_assertions)]

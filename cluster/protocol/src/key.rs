@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::ids::KeyspaceId;
-use crate::keyspace::{KeyKind, Placement};
+use crate::keyspace::{KeyKind, Placement, row_of_local};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -151,6 +151,10 @@ fn token_of(encoded: &[u8]) -> Token {
     let keyspace = keyspace_of(encoded);
     match keyspace.placement() {
         Placement::Whole => Token(xxh3_64(encoded)),
+        Placement::LOCAL => match row_of_local(encoded) {
+            Some(row) => Token::of_column(Placement::Column.shared_part(row).unwrap_or(row)),
+            None => Token(xxh3_64(encoded)),
+        },
         placement => {
             let key = encoded.get(EncodedKey::KEYSPACE_BYTES..).unwrap_or_default();
             Token::of_part(keyspace, placement.shared_part(key).unwrap_or(key))
@@ -162,7 +166,7 @@ fn token_of(encoded: &[u8]) -> Token {
 pub fn same_token_prefix(encoded: &[u8]) -> Option<&[u8]> {
     let (keyspace, key) = encoded.split_at_checked(EncodedKey::KEYSPACE_BYTES)?;
     match keyspace_of(encoded).placement() {
-        Placement::Whole | Placement::Hash => None,
+        Placement::Whole | Placement::Hash | Placement::LOCAL => None,
         Placement::Range | Placement::Directory => Some(keyspace),
         placement @ (Placement::Prefix(_) | Placement::Column) => {
             // It includes the separator.
@@ -206,8 +210,14 @@ impl Token {
     /// The token of all keys of a keyspace whose placement is determined by `part`.
     pub(crate) fn of_part(keyspace: KeyspaceId, part: &[u8]) -> Self {
         // Other placements seed the hash with the keyspace, so that equal components of different keyspaces spread the load.
-        let seed = if keyspace.placement() == Placement::Column { 0 } else { keyspace.0.into() };
-        Self(xxh3_64_with_seed(part, seed))
+        match keyspace.placement() {
+            Placement::Column => Self::of_column(part),
+            _ => Self(xxh3_64_with_seed(part, keyspace.0.into())),
+        }
+    }
+
+    fn of_column(part: &[u8]) -> Self {
+        Self(xxh3_64_with_seed(part, 0))
     }
 }
 
@@ -227,6 +237,15 @@ mod tests {
         assert!(encode("a\0") < encode("ab"));
         assert!(encode("zz") < EncodedKey::from_parts(KeyspaceId(2), b""));
         assert_eq!(encode("abc").user_key(), "abc");
+    }
+
+    #[test]
+    fn a_local_entry_has_the_token_of_its_row() {
+        let [rows, index] = [(7, Placement::Column), (8, Placement::LOCAL)]
+            .map(|(number, placement)| KeyspaceId::new(number, placement, KeyKind::Bytes));
+        let entry = EncodedKey::from_parts(index, b"noon/tenant/42\0\x09");
+        assert_eq!(entry.token(), EncodedKey::from_parts(rows, b"tenant/42").token());
+        assert_eq!(same_token_prefix(entry.as_bytes()), None);
     }
 
     #[test]

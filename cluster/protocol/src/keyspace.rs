@@ -19,6 +19,7 @@
 //! | `range` | an interval of keys; all keys are ordered |
 //! | `directory` | as `range`; named prefixes are also assigned to named node groups |
 //! | `column` | their first component up to `/`, across all keyspaces with this placement: SQL tables and indexes |
+//! | `local` | the first component of the row key that ends them, as with `column`: local SQL indexes |
 
 use crate::compression::Compression;
 use crate::ids::{KeyspaceId, PartitionId};
@@ -64,6 +65,11 @@ pub enum Placement {
 }
 
 impl Placement {
+    /// Each key ends with another key and that key's length in two big-endian bytes, and has the token that [`Self::Column`] gives
+    /// the other key. Needs cluster version 12. It is no variant, because clients match them exhaustively.
+    #[doc(hidden)]
+    pub const LOCAL: Self = Self::Prefix(LOCAL_CODE);
+
     /// The code in a keyspace's ID. `Prefix` uses its separator, so the other codes must not be ASCII punctuation.
     fn code(self) -> u8 {
         match self {
@@ -83,6 +89,7 @@ impl Placement {
             2 => Self::Range,
             3 => Self::Directory,
             4 => Self::Column,
+            LOCAL_CODE => Self::LOCAL,
             separator if separator.is_ascii_punctuation() => Self::Prefix(separator),
             _ => Self::Whole,
         }
@@ -126,7 +133,7 @@ impl Placement {
     /// whole key determines the placement.
     pub fn shared_part(self, key: &[u8]) -> Option<&[u8]> {
         match self {
-            Self::Whole | Self::Range | Self::Directory => None,
+            Self::Whole | Self::Range | Self::Directory | Self::LOCAL => None,
             Self::Hash => {
                 let (_, behind) = split_at(key, b'{')?;
                 split_at(behind, b'}').map(|(tag, _)| tag).filter(|tag| !tag.is_empty())
@@ -137,6 +144,12 @@ impl Placement {
     }
 }
 
+/// The key that ends a key with [`Placement::LOCAL`].
+pub(crate) fn row_of_local(key: &[u8]) -> Option<&[u8]> {
+    let (rest, length) = key.split_last_chunk()?;
+    rest.get(rest.len().checked_sub(u16::from_be_bytes(*length).into())?..)
+}
+
 /// Splits a key around the first occurrence of `byte`.
 fn split_at(key: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
     let at = memchr::memchr(byte, key)?;
@@ -145,7 +158,8 @@ fn split_at(key: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
 
 impl fmt::Display for Placement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+        f.write_str(match *self {
+            Self::LOCAL => "local",
             Self::Whole => "whole",
             Self::Hash => "hash",
             Self::Range => "range",
@@ -198,6 +212,9 @@ const COMPRESSED: u32 = 1 << 22;
 
 /// The placement code of a colocation group's ID. No keyspace has it.
 const GROUP_CODE: u32 = 5;
+
+/// The code of [`Placement::LOCAL`].
+const LOCAL_CODE: u8 = 6;
 
 impl KeyspaceId {
     /// The ID of the [colocation group](crate::colocation) that starts as this partition.
@@ -302,6 +319,9 @@ pub fn is_hidden(name: &str) -> bool {
 
 /// The name prefix of SQL's keyspaces.
 pub const SQL_PREFIX: &str = "sql-";
+
+/// Ends the names of a reference table's keyspaces.
+pub const SQL_REFERENCE_SUFFIX: &str = ".r";
 
 /// The prefix of the keys of a table's large values, from cluster version 10. They follow its rows, and change only with them.
 pub const SQL_LARGE_VALUES: &[u8] = &[u8::MAX];
@@ -520,6 +540,7 @@ mod tests {
             Placement::Directory,
             Placement::Column,
             Placement::Prefix(b'/'),
+            Placement::LOCAL,
         ];
         let values = [Compression::None, Compression::Lz4];
         for placement in placements {

@@ -6,7 +6,7 @@ use crate::command::Write;
 use crate::error::Error;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
-use crate::keyspace::{KeyspaceNames, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
+use crate::keyspace::{KeyspaceNames, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX, SQL_REFERENCE_SUFFIX};
 use crate::version::ClusterVersion;
 use crate::wire::KeyOp;
 use std::collections::BTreeMap;
@@ -31,10 +31,11 @@ pub enum Permission<'a> {
     Administrator,
 }
 
-/// Whether a keyspace name is reserved for SQL: `sql-catalog`, and `sql-TABLE.INDEX` with two numbers.
+/// Whether a keyspace name is reserved for SQL: `sql-catalog`, and `sql-TABLE.INDEX` with two numbers, which a reference table's suffix may follow.
 pub fn is_sql_keyspace(name: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let numbers = name.strip_prefix(SQL_PREFIX).and_then(|rest| rest.split_once('.'));
+    let numbered = name.strip_suffix(SQL_REFERENCE_SUFFIX).unwrap_or(name);
+    let numbers = numbered.strip_prefix(SQL_PREFIX).and_then(|rest| rest.split_once('.'));
     name == SQL_CATALOG || numbers.is_some_and(|(table, index)| is_number(table) && is_number(index))
 }
 

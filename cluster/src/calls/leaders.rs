@@ -1,16 +1,16 @@
 //! Operations of an open transaction that the leader of its keys executes in one round trip. Sent from cluster version 9 on.
 
 use crate::txn::{KeyLockRequest, LockReply};
-use crate::wire::{Page, TraceContext, Versioned};
-use crate::{EncodedKey, Error, PartitionId, Timestamp};
+use crate::wire::{Page, RangePage, RangeScan, TraceContext, Versioned};
+use crate::{EncodedKey, Epoch, Error, PartitionId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 // Requests.
-crate::messages!(LockAndReadCall, SnapshotReadCall);
+crate::messages!(LockAndReadCall, SnapshotReadCall, NodeScanCall);
 
 // Answers.
-crate::messages!(Result<LockReply, Error>, Result<SnapshotRead, Error>);
+crate::messages!(Result<LockReply, Error>, Result<SnapshotRead, Error>, Result<NodeScanPages, Error>);
 
 /// Locks keys and reads them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -64,3 +64,19 @@ pub enum SnapshotRead {
     /// A page, which includes its snapshot's timestamp.
     Page(Page),
 }
+
+/// Reads a page from each of several partitions of one node. Needs cluster version 12.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct NodeScanCall {
+    /// The partitions.
+    pub partitions: Vec<PartitionId>,
+    /// The version of the partition map that names them.
+    pub epoch: Epoch,
+    /// What to read from each.
+    pub scan: RangeScan,
+    /// The caller's trace span.
+    pub trace: Option<TraceContext>,
+}
+
+/// The pages of the first partitions of a [`NodeScanCall`]. None for one that cannot be read at once.
+pub type NodeScanPages = Vec<Option<RangePage>>;

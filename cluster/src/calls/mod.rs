@@ -17,7 +17,7 @@ pub use coordinators::{
 };
 pub use forward::{ForwardCall, Forwarded, ProgressCall, Work};
 pub use gossip::Gossip;
-pub use leaders::{LockAndReadCall, ReadTarget, SnapshotRead, SnapshotReadCall};
+pub use leaders::{LockAndReadCall, NodeScanCall, NodeScanPages, ReadTarget, SnapshotRead, SnapshotReadCall};
 pub use oracle::{GrantAnswer, GrantCall, GrantWithRevocations};
 pub use partition::{
     DigestCall, DigestReply, Execute, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TransferCall,

@@ -28,9 +28,9 @@ pub(super) enum GroupChoice {
 /// Whether a keyspace is that of an SQL table or index, and asks for no partitions of its own.
 fn can_be_colocated(new: &NewKeyspace) -> bool {
     let is_table = match (new.placement, is_hidden(&new.name)) {
-        (Placement::Column, true) => true,
+        (Placement::Column | Placement::LOCAL, true) => true,
         (Placement::Range, true) => new.name.ends_with(STAGED_TABLE_SUFFIX),
-        (Placement::Column | Placement::Range, false) => is_sql_keyspace(&new.name),
+        (Placement::Column | Placement::Range | Placement::LOCAL, false) => is_sql_keyspace(&new.name),
         _ => false,
     };
     is_table

@@ -184,6 +184,7 @@ impl SystemState {
             return Err(format!("the cluster has {keyspaces_max} keyspaces, which is the limit"));
         }
         if let Placement::Prefix(separator) = placement
+            && placement != Placement::LOCAL
             && self.version().has(Feature::WideKeyspaceIds)
         {
             // The code of another separator could be that of a wide ID.

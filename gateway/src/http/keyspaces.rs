@@ -131,7 +131,9 @@ fn view(keyspace: KeyspaceView) -> Value {
     let KeyspaceView { name, id, settings, partitions } = keyspace;
     let placement = id.placement();
     let mut view = json!({ "name": name, "placement": placement.to_string(), "keys": id.keys() });
-    if let Placement::Prefix(separator) = placement {
+    if let Placement::Prefix(separator) = placement
+        && placement != Placement::LOCAL
+    {
         view["separator"] = char::from(separator).to_string().into();
     }
     if id.compression() != Compression::None {

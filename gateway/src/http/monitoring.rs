@@ -21,7 +21,7 @@ use trandb_runtime::monitoring::{
     MonitoringRequest,
 };
 use trandb_runtime::node_request::NodeRequest;
-use trandb_sql::encoding::{Part, decode_key};
+use trandb_sql::encoding::{LOCAL_SUFFIX_BYTES, Part, decode_key};
 use trandb_sql::types::Type;
 use trandb_sql::value::{Value as SqlValue, to_text};
 
@@ -100,7 +100,9 @@ fn hot_key(hot: &HotKey) -> Value {
 
     let is_row = is_sql_keyspace(&hot.keyspace) && hot.keyspace != SQL_CATALOG;
     // The next page of a scan begins at a key with a zero byte appended.
-    let columns = || key_columns(&key).or_else(|| key_columns(key.strip_suffix(&[0])?));
+    let key_of_scan = || key_columns(key.strip_suffix(&[0])?);
+    let local_entry = || key_columns(&key[..key.len().checked_sub(LOCAL_SUFFIX_BYTES)?]);
+    let columns = || key_columns(&key).or_else(key_of_scan).or_else(local_entry);
     match (is_row.then(columns).flatten(), std::str::from_utf8(&key)) {
         (Some(columns), _) => body["columns"] = columns.into(),
         (None, Ok(text)) => body["key"] = text.into(),

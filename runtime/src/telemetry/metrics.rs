@@ -148,6 +148,7 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Snapshots of one partition that its leader chose without the oracle.",
     ),
+    row("trandb_sql_reference_bytes", Gauge, &[], "The size of the node's copies of reference tables."),
     row("trandb_sql_errands_total", Counter, &[], "Plan fragments executed for other nodes' queries."),
     // Users.
     row(

@@ -31,6 +31,7 @@ mod overlapping_address_changes;
 mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
+mod placements;
 mod regions;
 mod replication_slot;
 mod rollback;
@@ -87,6 +88,7 @@ pub const SCENARIOS: &[Scenario] = &[
     hot_rows::SPILLS,
     exclusion::SCENARIO,
     tokens::SCENARIO,
+    placements::SCENARIO,
     lost_locks::SCENARIO,
     ingest::SCENARIO,
     ingest::IMPORTS,

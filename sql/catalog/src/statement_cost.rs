@@ -65,4 +65,7 @@ pub struct Counted {
     pub user: Arc<str>,
     /// The cost so far.
     pub cost: Cost,
+    /// What `EXPLAIN (TOKENS)` says about a recent plan. None if it uses no table.
+    #[serde(default)]
+    pub tokens: Option<Arc<str>>,
 }

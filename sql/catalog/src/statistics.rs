@@ -55,14 +55,18 @@ impl Statements {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a run.
-    pub fn count(&self, text: &Text, user: &str, cost: Cost) {
+    /// Counts a run. `tokens` is called whenever the number of runs has doubled.
+    pub fn count(&self, text: &Text, user: &str, cost: Cost, tokens: &dyn Fn() -> Option<Arc<str>>) {
         let mut hasher = DefaultHasher::new();
         (text.hash, user).hash(&mut hasher);
         let key = hasher.finish();
         let mut all = self.all();
         if let Some(known) = all.get_mut(&key) {
-            return known.cost.merge(cost);
+            known.cost.merge(cost);
+            if known.cost.calls.is_power_of_two() {
+                known.tokens = tokens().or(known.tokens.take());
+            }
+            return;
         }
         if all.len() >= STATEMENTS_MAX {
             let mut calls: Vec<u64> = all.values().map(|known| known.cost.calls).collect();
@@ -70,7 +74,7 @@ impl Statements {
             let few = *middle;
             all.retain(|_, known| known.cost.calls > few);
         }
-        all.insert(key, Counted { text: text.text.clone(), user: user.into(), cost });
+        all.insert(key, Counted { text: text.text.clone(), user: user.into(), cost, tokens: tokens() });
     }
 
     /// All tracked statements, by text.
@@ -140,9 +144,9 @@ mod tests {
         let statements = Statements::default();
         let cost = Cost::of_run(Duration::from_millis(2), 1, Some(3));
         let often = without_constants("often");
-        (0..10).for_each(|_| statements.count(&often, "ada", cost));
+        (0..10).for_each(|_| statements.count(&often, "ada", cost, &|| None));
         for number in 0..3 * STATEMENTS_MAX {
-            statements.count(&without_constants(&format!("t{number}")), "ada", cost);
+            statements.count(&without_constants(&format!("t{number}")), "ada", cost, &|| None);
         }
         let all = statements.list();
         assert!(all.len() <= STATEMENTS_MAX);

@@ -82,8 +82,14 @@ pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) ->
     if must_be_unique(table, index, values) {
         return (key.finish(), row.clone());
     }
-    key.push_row(row);
+    push_row_key(index, row, &mut key);
     (key.finish(), Bytes::new())
+}
+
+/// Ends an entry that may have equals with the key of its row.
+#[inline]
+pub(crate) fn push_row_key(index: &Index, row: &[u8], key: &mut KeyBuilder) {
+    if index.options.is_local { key.push_local_row(row) } else { key.push_row(row) }
 }
 
 /// Whether no other row may have the same entry.

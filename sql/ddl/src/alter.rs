@@ -9,6 +9,7 @@ use super::errors::{missing_constraint, place_of, wrong_object};
 use super::index::index_parameters;
 use super::names::Target;
 use super::placement::is_policy_option;
+use super::reference::is_placement_option;
 use super::storage::{cluster_on, of_table, reset_parameters, set_parameters, set_replica_identity};
 use trandb_sql_catalog::definitions::{Index, Object, ObjectId, Table};
 use trandb_sql_catalog::store::Placement;
@@ -99,7 +100,7 @@ impl Schema<'_> {
             match &target {
                 Target::Relation(other) => self.alter_other(other.id(), action).await?,
                 Target::Index(table, index) => {
-                    self.alter_index(&self.table_copy(table.id)?, index, action)?
+                    self.alter_index(&self.table_copy(table.id)?, index, action).await?
                 }
             }
         }
@@ -150,6 +151,23 @@ impl Schema<'_> {
     async fn alter(&mut self, id: ObjectId, action: &Action, only: bool) -> Result<()> {
         let table = self.table_copy(id)?;
         match action {
+            Action::SetOptions(options) | Action::ResetOptions(options)
+                if table.continuous.is_none() && options.iter().any(is_placement_option) =>
+            {
+                let (own, others): (Vec<_>, Vec<_>) = options.iter().cloned().partition(is_placement_option);
+                let (value, rest) = match action {
+                    Action::SetOptions(_) => (
+                        own.last().map(|option| option.value.as_deref().unwrap_or("true")),
+                        Action::SetOptions(others),
+                    ),
+                    _ => (
+                        reset_parameters(&mut Vec::new(), &own).map(|()| None)?,
+                        Action::ResetOptions(others),
+                    ),
+                };
+                Box::pin(self.alter(id, &rest, only)).await?;
+                self.set_table_placement(self.table_copy(id)?, value).await
+            }
             Action::SetOptions(options) | Action::ResetOptions(options)
                 if options.iter().any(is_policy_option) =>
             {
@@ -245,8 +263,10 @@ impl Schema<'_> {
         }
     }
 
-    fn alter_index(&mut self, table: &Table, index: &Index, action: &Action) -> Result<()> {
-        let index = table.all_indexes().find(|current| current.id == index.id).unwrap_or(index);
+    async fn alter_index(&mut self, table: &Table, index: &Index, action: &Action) -> Result<()> {
+        // An earlier action may have built it again.
+        let is_same = |current: &&Index| current.id == index.id || current.name == index.name;
+        let index = table.all_indexes().find(is_same).unwrap_or(index);
         let mut parameters = index.options.parameters.clone();
         match action {
             Action::Rename(name) => return self.rename_index(table, index, name.name()),
@@ -263,6 +283,6 @@ impl Schema<'_> {
             }
             _ => return wrong_action(&format!("index {}", index.name)),
         }
-        self.edit_index(table.id, index.id, |index| index.options.parameters = parameters)
+        self.set_index_parameters(table, index, parameters).await
     }
 }

@@ -121,9 +121,7 @@ impl Schema<'_> {
 
     fn check_sequence_order(&self, database: &DatabaseAccess) -> Result<()> {
         if database.has_strict_sequences && !self.database.has_feature(Feature::OrderedSequences) {
-            let error =
-                SqlError::new(state::FEATURE_NOT_SUPPORTED, "sequence_order needs cluster version 12");
-            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
+            return Err(crate::errors::needs_finalize("sequence_order"));
         }
         Ok(())
     }

@@ -49,3 +49,17 @@ pub(super) fn place_of(table: &Table, name: &str) -> Result<usize> {
     let found = table.columns.iter().position(|column| column.is_visible() && column.name == name);
     found.ok_or_else(|| column_error(state::UNDEFINED_COLUMN, table, name, "does not exist"))
 }
+
+pub(super) fn invalid_value(name: &str, value: &str) -> SqlError {
+    SqlError::new(state::INVALID_PARAMETER_VALUE, format!("invalid value for option \"{name}\": \"{value}\""))
+}
+
+pub(super) fn invalid_placement(value: &str) -> SqlError {
+    invalid_value("placement", value).hint("It can be column, range or reference.")
+}
+
+/// The error for a feature that the previous release lacks.
+pub(crate) fn needs_finalize(feature: &str) -> SqlError {
+    SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("{feature} needs cluster version 12"))
+        .hint("Upgrade all nodes, and finalize the upgrade.")
+}

@@ -4,7 +4,7 @@
 use super::Schema;
 use super::constraint::deferral;
 use super::errors::{duplicate_constraint, fail, invalid_table, wrong_object};
-use super::index::index_parameters;
+use super::index::{check_global, index_parameters};
 use super::partition_indexes::check_partitioned_key;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::{Deferral, Index, IndexColumn, Table};
@@ -87,6 +87,7 @@ impl Schema<'_> {
         index.options.include = key_columns(table, &options.include)?;
         index.options.nulls_not_distinct = options.nulls_not_distinct;
         index.options.parameters = index_parameters(index.options.method, &options.storage)?;
+        check_global(&index)?;
         index.name = match &constraint.name {
             Some(name) => self.check_key_name(table, &name.name).map(|()| name.name.clone())?,
             None => self.index_name(table, &index, constraint.kind == ConstraintKind::PrimaryKey),

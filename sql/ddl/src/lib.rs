@@ -44,6 +44,7 @@ mod partition_bounds;
 mod partition_indexes;
 mod placement;
 mod publication;
+mod reference;
 mod references;
 mod renames;
 mod rewrite;
@@ -84,7 +85,9 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{KeyspaceHome, Placement, PolicyOptions, temporary_keyspace};
+use trandb_sql_catalog::store::{
+    KeyspaceHome, Placement, PolicyOptions, REFERENCE_SUFFIX, temporary_keyspace,
+};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
 use trandb_sql_types::data_types::{Modifier, Type};
@@ -157,13 +160,14 @@ pub struct Schema<'a> {
 }
 
 /// The common prefix, up to a dot, of the names of a table's keyspaces. A grant on this name covers all of them.
-pub(crate) fn keyspace_of_table(id: ObjectId) -> String {
+pub fn keyspace_of_table(id: ObjectId) -> String {
     format!("sql-{id}")
 }
 
 /// The name of a table's keyspace with this number. The first one of an index has the index's number.
-pub fn keyspace_name(table: ObjectId, number: ObjectId) -> String {
-    format!("{}.{number}", keyspace_of_table(table))
+fn keyspace_name(table: &Table, number: ObjectId) -> String {
+    let suffix = if table.is_reference() { REFERENCE_SUFFIX } else { "" };
+    format!("{}.{number}{suffix}", keyspace_of_table(table.id))
 }
 
 impl Schema<'_> {
@@ -253,7 +257,7 @@ impl Schema<'_> {
         if table.schema == TEMPORARY {
             return Ok(temporary_keyspace(id));
         }
-        let name = keyspace_name(table.id, id);
+        let name = keyspace_name(table, id);
         self.create_keyspace(&name, placement, &self.catalog.table_policy(table)).await?;
         self.keyspaces.made.push(name.clone());
         Ok(name.into())

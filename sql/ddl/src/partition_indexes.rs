@@ -130,6 +130,7 @@ impl Schema<'_> {
     fn can_attach(&self, (parent, index): (&Table, &Index), (child, own): (&Table, &Index)) -> bool {
         self.translate_index(parent, index, &mut child.clone()).is_ok_and(|mut wanted| {
             wanted.options.parameters.clone_from(&own.options.parameters);
+            wanted.options.is_local = own.options.is_local;
             (&wanted.columns, wanted.only_if, &wanted.options) == (&own.columns, own.only_if, &own.options)
                 && (wanted.is_unique, wanted.deferral) == (own.is_unique, own.deferral)
                 && (own.is_constraint || !wanted.is_constraint)

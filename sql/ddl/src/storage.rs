@@ -1,7 +1,7 @@
 //! Storage parameters and other physical properties. Except for `placement`, a placement policy, `toast_tuple_target` and a column's storage, they are hints that are validated, stored and shown.
 
 use super::Schema;
-use super::errors::{fail, invalid_table, wrong_object};
+use super::errors::{fail, invalid_placement, invalid_table, invalid_value, wrong_object};
 use trandb_sql_catalog::definitions::{Column, Index, ReplicaIdentity, TEMPORARY, Table};
 use trandb_sql_catalog::store::{POLICY_OPTIONS, Placement};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -85,10 +85,6 @@ pub(super) fn reset_parameters(stored: &mut Vec<(String, String)>, options: &[Na
     Ok(())
 }
 
-fn invalid_value(name: &str, value: &str) -> SqlError {
-    SqlError::new(state::INVALID_PARAMETER_VALUE, format!("invalid value for option \"{name}\": \"{value}\""))
-}
-
 pub(super) fn set_statistics_target(column: &mut Column, target: i64) -> Result<()> {
     if target < -1 {
         return fail(state::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low"));
@@ -170,11 +166,11 @@ impl Schema<'_> {
             .map_or(Ok(Placement::default()), |parent| self.placement(parent, &parent.rows.keyspace))?;
         for option in options {
             match (&*option.name, &*option.value.as_deref().unwrap_or("true").to_lowercase()) {
-                ("placement", "column") => placement = Placement::Column,
-                ("placement", "range") => placement = Placement::Range,
-                ("placement", other) => {
-                    return Err(invalid_value("placement", other).hint("It can be column or range."));
+                ("placement", value @ ("column" | "range" | "reference")) => {
+                    placement = if value == "range" { Placement::Range } else { Placement::Column };
+                    self.mark_reference(table, value == "reference")?;
                 }
+                ("placement", other) => return Err(invalid_placement(other)),
                 ("oids", _) if option.is_on() == Some(false) => {}
                 ("oids", _) => return Err(SqlError::unsupported("a table declared WITH OIDS")),
                 (name, _) if name.starts_with("tsdb.") || name.starts_with("timescaledb.") => {

@@ -9,7 +9,7 @@ pub(crate) fn to_message(activity: &Activity) -> message::Activity {
     // The encoder asks twice whether these lists are empty, and the session changes them meanwhile.
     transcode(&Activity {
         transactions: activity.transactions.detached(),
-        unlocked_tables: activity.unlocked_tables.detached(),
+        weak_locks: activity.weak_locks.detached(),
         unchanged_rows: activity.unchanged_rows.detached(),
         ..activity.clone()
     })

@@ -6,6 +6,7 @@ use trandb_runtime::config::LiveConfig;
 use trandb_runtime::net::Net;
 use trandb_runtime::random::Random;
 use trandb_runtime::scratch::Scratch;
+use trandb_sql::kv::ReferenceCopies;
 
 /// The settings and resources that all sessions share.
 #[derive(Clone)]
@@ -22,6 +23,8 @@ pub struct SqlOptions {
     pub net: Arc<dyn Net>,
     /// The node's source of random numbers.
     pub random: Random,
+    /// The node's copies of reference tables.
+    pub reference_copies: Arc<ReferenceCopies>,
 }
 
 impl SqlOptions {

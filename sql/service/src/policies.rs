@@ -2,8 +2,8 @@
 
 use crate::engine::SqlEngine;
 use crate::kv::external::from_sql;
+use crate::kv::keyspaces::parse_policy;
 use crate::kv::roles::background_user;
-use crate::kv::store::parse_policy;
 use trandb_backend::SqlPolicy;
 use trandb_cluster::Error;
 use trandb_sql::session::PolicyScope;

@@ -1,11 +1,13 @@
-//! Renews the node's copies of the catalog and of sequence generations in the background, while clients use SQL.
+//! Renews the node's copies of the catalog, of sequence generations and of reference tables in the background, while clients use SQL.
 
 use crate::engine::SqlEngine;
 use crate::kv::roles::background_user;
+use futures_util::future::join;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use trandb_backend::COPY_AGE_MS_MAX;
+use trandb_sql::kv::LoadOutcome;
 use trandb_sql::session::Shared;
 use trandb_sql::store::CATALOG;
 
@@ -45,7 +47,10 @@ pub(crate) async fn run(engine: SqlEngine) {
             biased;
             () = renew_while_used(&engine) => {}
             () = release_sequences(&engine) => {}
+            () = load_reference_tables(&engine) => {}
         }
+        engine.options().reference_copies.clear();
+        metrics::gauge!("trandb_sql_reference_bytes").set(0.0);
     }
 }
 
@@ -56,10 +61,13 @@ async fn renew_while_used(engine: &SqlEngine) {
         if engine.sessions().take_use() {
             used_at = began;
         }
-        if let Some(shared) = shared(engine)
-            && let Ok(Err(error)) = timeout(RENEWAL_MAX, shared.renew()).await
-        {
-            tracing::debug!(%error, "cannot renew the copy of the SQL catalog");
+        if let Some(shared) = shared(engine) {
+            let references = engine.options().reference_copies.verify(&*shared.database);
+            if let Ok((Err(error), _) | (_, Err(error))) =
+                timeout(RENEWAL_MAX, join(shared.renew(), references)).await
+            {
+                tracing::debug!(%error, "cannot renew the copies of the SQL catalog and of reference tables");
+            }
         }
         sleep_until(began + INTERVAL).await;
     }
@@ -72,6 +80,19 @@ async fn release_sequences(engine: &SqlEngine) {
             && let Err(error) = shared.release_idle_sequences().await
         {
             tracing::debug!(%error, "cannot return the unused values of a sequence");
+        }
+    }
+}
+
+async fn load_reference_tables(engine: &SqlEngine) {
+    loop {
+        sleep(INTERVAL).await;
+        let Some(shared) = shared(engine) else { continue };
+        let LoadOutcome { bytes, too_large } =
+            engine.options().reference_copies.load_missing(&*shared.database).await;
+        metrics::gauge!("trandb_sql_reference_bytes").set(bytes as f64);
+        for keyspace in too_large {
+            tracing::warn!(%keyspace, "a reference table does not fit in this node's memory for copies, so it is read from its leaders");
         }
     }
 }

@@ -15,6 +15,7 @@ HERE = Path(__file__).parent
 CLIENTS = 8
 SECONDS = 20
 MIX = {"new_order": 45, "payment": 43, "order_status": 4, "delivery": 4, "stock_level": 4}
+REFERENCE_TABLES = "ALTER TABLE item SET (placement = 'reference')"
 
 # Each query returns the rows that violate its condition.
 CONDITIONS = {
@@ -35,6 +36,7 @@ CONDITIONS = {
 
 def load(pair: Pair, warehouses: int) -> None:
     pair.execute((HERE / "tpcc.sql").read_text())
+    pair.trandb.connection.execute(REFERENCE_TABLES.encode())
     for warehouse in range(1, warehouses + 1):
         pair.execute(f"CALL load_warehouse({warehouse})")
         for district in range(1, 11):

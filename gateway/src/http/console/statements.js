@@ -34,7 +34,7 @@ async function showStatementPlan(text) {
 }
 
 /** @param {(string | null)[]} row @returns {Cell[]} */
-function statementRow([query, user, ...figures]) {
+function statementRow([query, user, tokens, ...figures]) {
   const text = query ?? '';
   const [calls, failures, total, mean, most, rows] = figures.map(Number);
   const successes = Math.max(1, calls - failures);
@@ -45,6 +45,7 @@ function statementRow([query, user, ...figures]) {
     make('code', { className: 'text' }, text), user ?? '', count(calls), count(failures),
     ...[total, mean, most].map((ms) => duration(ms / 1000)),
     make(isOff ? 'strong' : 'span', { className: isOff ? 'bad' : '' }, Number.isNaN(estimate) ? '' : count(estimate)), count(actual),
+    tokens ?? '',
     /^(select|with|update|delete)\b/i.test(text) ? explain : '',
   ];
 }
@@ -63,7 +64,7 @@ async function missingIndexes(database) {
 
 async function loadStatements() {
   const [rows] = await queryRows(`
-    SELECT query, pg_get_userbyid(userid), calls, failures, total_exec_time, mean_exec_time, max_exec_time, rows, estimated_rows
+    SELECT query, pg_get_userbyid(userid), tokens, calls, failures, total_exec_time, mean_exec_time, max_exec_time, rows, estimated_rows
     FROM trandb_cluster_statements AS trandb_console
     WHERE queryid IS NOT NULL AND query !~ 'trandb_console|^EXPLAIN \\(GENERIC_PLAN'
     ORDER BY ${STATEMENT_ORDERS[chosen('statement-order')]} DESC LIMIT ${STATEMENTS_SHOWN}`);
@@ -77,7 +78,7 @@ async function loadStatements() {
   return () => {
     const numbers = ['Calls', 'Failures', 'Total', 'Mean', 'Slowest', 'Estimated rows', 'Actual rows'].map((heading) => NUMBER + heading);
     showFindings('missing-indexes', findings, 'The index advisor has no recommendations.');
-    find('cluster-statements').replaceChildren(dataTable(['Statement', 'User', ...numbers, ''], rows.map(statementRow), 'No statements have run yet.'));
+    find('cluster-statements').replaceChildren(dataTable(['Statement', 'User', ...numbers, 'Tokens', ''], rows.map(statementRow), 'No statements have run yet.'));
   };
 }
 

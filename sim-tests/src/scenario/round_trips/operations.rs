@@ -14,6 +14,8 @@ pub(super) const SCHEMA: [&str; 5] = [
          good int REFERENCES goods, code text UNIQUE, token text UNIQUE);
      CREATE TABLE lines (shop int, sale int, line int, price int, PRIMARY KEY (shop, sale, line));
      CREATE TABLE tills (shop int, id int, cash int, PRIMARY KEY (shop, id));
+     CREATE TABLE alarms (id int PRIMARY KEY, raised timestamptz);
+     CREATE INDEX ON alarms (raised);
      CREATE TABLE visits (page int PRIMARY KEY, n int);
      CREATE TABLE tasks (id int PRIMARY KEY, state text, due int);
      CREATE INDEX ON tasks (state, due);
@@ -25,6 +27,7 @@ pub(super) const SCHEMA: [&str; 5] = [
      INSERT INTO tills SELECT shop, id, 0 FROM generate_series(1, 40) shop, generate_series(1, 5) id;
      INSERT INTO goods SELECT n, n % 9 + 1, n, 100000 FROM generate_series(1, 400) n;
      INSERT INTO tasks SELECT n, 'ready', n FROM generate_series(1, 600) n;
+     INSERT INTO alarms VALUES (0, '2031-01-01');
      INSERT INTO prices SELECT n, 0, 0 FROM generate_series(1, 200) n;
      INSERT INTO files SELECT n, 'clerk', 0 FROM generate_series(1, 200) n",
     "ALTER TABLE files ENABLE ROW LEVEL SECURITY;
@@ -227,6 +230,19 @@ pub(super) const OPERATIONS: &[Operation] = &[
             Work::Sql(&["SELECT * FROM members WHERE id BETWEEN {k} AND {k} + 1"]),
             SNAPSHOT,
         )
+    },
+    // A timestamp, and one request to each other node.
+    Operation {
+        spread_traffic: Some((8, 0)),
+        ..read(
+            "local-index",
+            Work::Sql(&["SELECT id FROM alarms WHERE raised > '2030-01-01' ORDER BY raised LIMIT 1"]),
+            SNAPSHOT,
+        )
+    },
+    Operation {
+        spread_traffic: Some((10, 1)),
+        ..write("local-index-insert", Work::Sql(&["INSERT INTO alarms VALUES ({n}, now())"]), 3.4)
     },
     // Whole transaction blocks.
     // The insert draws its ID at the leader, before it can lock the key.

@@ -15,11 +15,14 @@ pub struct IndexOptions {
     pub include: Vec<u32>,
     /// NULLs are equal for the uniqueness check.
     pub nulls_not_distinct: bool,
-    /// The storage parameters of `WITH`. They are performance hints, which are only shown.
+    /// The storage parameters of `WITH`. Except for `placement`, they are performance hints, which are only shown.
     pub parameters: Vec<(String, String)>,
     /// For an exclusion constraint, the operator of each key column. Needs cluster version 11.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exclusion: Vec<ExclusionOperator>,
+    /// Its entries are stored beside their rows, and end with the length of the row's key. Needs cluster version 12.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_local: bool,
 }
 
 impl IndexOptions {

@@ -1,6 +1,6 @@
 //! The placement policies of databases and tables. A table inherits from the table that it is a partition of, and then from its database.
 
-use super::{AccessData, AccessRecord, Catalog, Object, ObjectId, Table};
+use super::{AccessData, AccessRecord, Catalog, Index, IndexMethod, Object, ObjectId, Table};
 use crate::store::PolicyOptions;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -93,5 +93,21 @@ impl Catalog {
             self.put(Object::Table(Arc::new(table)));
         }
         ids
+    }
+}
+
+/// The option of a reference table.
+pub const REFERENCE_OPTION: (&str, &str) = ("placement", "reference");
+
+impl Table {
+    /// Whether every node keeps a copy of it.
+    pub fn is_reference(&self) -> bool {
+        self.options.iter().any(|(name, value)| (&**name, &**value) == REFERENCE_OPTION)
+    }
+
+    /// Whether an index begins with the same encoded column as the keys of the rows.
+    pub fn shares_first_column(&self, index: &Index) -> bool {
+        let first = |index: &Index| index.columns.first().map(|column| (column.column, self.part(column)));
+        index.options.method == IndexMethod::Btree && first(index) == first(&self.rows)
     }
 }

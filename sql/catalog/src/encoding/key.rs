@@ -104,6 +104,9 @@ pub fn check_type(ty: Type) -> Result<()> {
     }
 }
 
+/// The bytes that [`KeyBuilder::push_local_row`] adds after the row's key.
+pub const LOCAL_SUFFIX_BYTES: usize = size_of::<u16>();
+
 /// Most keys fit in this, beside the text of their first column, and need no second allocation.
 const USUAL_BYTES: usize = 32;
 
@@ -145,6 +148,14 @@ impl KeyBuilder {
     #[inline]
     pub fn push_row(&mut self, row: &[u8]) {
         self.bytes.extend_from_slice(row);
+    }
+
+    /// The same for a local index, whose keyspace finds the row's key by the length that follows it.
+    #[inline]
+    pub fn push_local_row(&mut self, row: &[u8]) {
+        self.bytes.extend_from_slice(row);
+        // A longer key is refused when it is written.
+        self.bytes.extend_from_slice(&(row.len() as u16).to_be_bytes());
     }
 
     /// Begins another key in the same allocation.

@@ -4,7 +4,9 @@ mod key;
 mod row;
 
 pub(crate) use key::each_key_column;
-pub use key::{KeyBuilder, Part, SEPARATOR, after, check_type, decode_key, is_exact, token_prefix};
+pub use key::{
+    KeyBuilder, LOCAL_SUFFIX_BYTES, Part, SEPARATOR, after, check_type, decode_key, is_exact, token_prefix,
+};
 pub use row::pointers::{
     LARGE_VALUES, Loaded, Pointer, Wanted, has_pointers, missing_value, pointers, requests, resolve,
     rows_per_page, unloaded_bytes, wanted_pointers, without_values,

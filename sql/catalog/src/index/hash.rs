@@ -3,6 +3,7 @@
 use super::kind::{Entry, IndexKind, IndexedRow};
 use crate::definitions::{Index, Table};
 use crate::encoding::{KeyBuilder, Part};
+use crate::stored::push_row_key;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use trandb_sql_types::data_types::Type;
@@ -20,7 +21,7 @@ impl IndexKind for Hash {
             .zip(&row.index.columns)
             .for_each(|(cell, column)| key.push(cell.value, row.table.part(column)));
         let mut key = self.search_key(key);
-        key.push_row(row.key);
+        push_row_key(row.index, row.key, &mut key);
         vec![Entry::of_key(key.finish())]
     }
 

@@ -5,7 +5,7 @@ use super::markers;
 use crate::definitions::Index;
 use crate::encoding::{KeyBuilder, encode_row};
 use crate::store::PackedPut;
-use crate::stored::{build_key, entry_key, must_be_unique};
+use crate::stored::{build_key, entry_key, must_be_unique, push_row_key};
 
 pub(super) struct Ordered;
 
@@ -34,7 +34,7 @@ impl IndexKind for Ordered {
         build_key(row.table, row.index, row.values, key);
         let is_new = must_be_unique(row.table, row.index, row.values);
         if !is_new {
-            key.push_row(row.key);
+            push_row_key(row.index, row.key, key);
         }
         visit(PackedPut { key: key.as_bytes(), value: if is_new { &row.key[..] } else { &[] }, is_new });
     }

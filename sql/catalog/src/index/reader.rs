@@ -3,7 +3,7 @@
 use super::ordered::stored_columns;
 use super::{IndexKind, kind_of, spatial};
 use crate::definitions::{Index, IndexColumn, Table};
-use crate::encoding::{Part, decode_columns, each_key_column};
+use crate::encoding::{LOCAL_SUFFIX_BYTES, Part, decode_columns, each_key_column};
 use crate::stored::StoredRow;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;
@@ -15,18 +15,32 @@ use trandb_sql_types::value::Value;
 pub struct RowKeys {
     parts: Vec<Part>,
     stores_columns: bool,
+    /// The bytes that follow the row's key.
+    suffix_bytes: usize,
     kind: &'static dyn IndexKind,
 }
 
 impl RowKeys {
     pub fn new(table: &Table, index: &Index) -> Self {
         let kind = kind_of(index);
-        Self { kind, parts: kind.key_parts(table, index), stores_columns: !stored_columns(index).is_empty() }
+        let suffix_bytes = if index.options.is_local { LOCAL_SUFFIX_BYTES } else { 0 };
+        Self {
+            kind,
+            suffix_bytes,
+            parts: kind.key_parts(table, index),
+            stores_columns: !stored_columns(index).is_empty(),
+        }
     }
 
     #[inline]
     pub fn of(&self, key: &Bytes, value: &Bytes) -> Result<Bytes> {
-        self.kind.row_key(&self.parts, key, (!value.is_empty() && !self.stores_columns).then_some(value))
+        let mut row = self.kind.row_key(
+            &self.parts,
+            key,
+            (!value.is_empty() && !self.stores_columns).then_some(value),
+        )?;
+        row.truncate(row.len().saturating_sub(self.suffix_bytes));
+        Ok(row)
     }
 }
 

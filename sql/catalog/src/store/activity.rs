@@ -56,8 +56,8 @@ pub struct Activity {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<TransactionId>,
     /// The weak table locks of its transaction, and those that it waits for: each table with a [`LockMode`].
-    #[serde(skip_serializing_if = "SharedList::is_empty")]
-    pub unlocked_tables: SharedList<(u32, u8)>,
+    #[serde(rename = "unlocked_tables", skip_serializing_if = "SharedList::is_empty")]
+    pub weak_locks: SharedList<(u32, u8)>,
     /// Checksums of some rows that its transaction has locked and not changed.
     #[serde(skip_serializing_if = "SharedList::is_empty")]
     pub unchanged_rows: SharedList<u32>,
@@ -72,7 +72,7 @@ impl Activity {
     }
 }
 
-/// A process ID, and an entry of its [`Activity::unlocked_tables`].
+/// A process ID, and an entry of its [`Activity::weak_locks`].
 pub type WeakLock = (i32, (u32, u8));
 
 /// The timestamp and the node at which a key-value transaction began.

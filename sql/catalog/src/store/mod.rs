@@ -155,6 +155,8 @@ pub enum Placement {
     Column,
     /// All keys are stored in order.
     Range,
+    /// Each entry of an index is beside its row.
+    Local,
 }
 
 /// The keyspace that holds the catalog: see [`crate::definitions`].
@@ -177,4 +179,13 @@ pub fn temporary_keyspace(id: u32) -> Arc<str> {
 /// Whether a keyspace is temporary.
 pub fn is_temporary(keyspace: &str) -> bool {
     keyspace.starts_with(TEMPORARY)
+}
+
+/// Ends the names of a reference table's keyspaces.
+pub const REFERENCE_SUFFIX: &str = ".r";
+
+/// Whether a keyspace belongs to a reference table. Its writers must open a write window, so none may use bulk ingest.
+#[inline]
+pub fn is_reference(keyspace: &str) -> bool {
+    keyspace.ends_with(REFERENCE_SUFFIX)
 }

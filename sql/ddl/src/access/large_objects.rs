@@ -3,7 +3,7 @@
 use super::grants::Request;
 use super::targets::refuse_invalid;
 use super::{Editor, Requested};
-use crate::{Schema, keyspace_name};
+use crate::{Schema, keyspace_of_table};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{AclItem, AclKind, LargeObjectStore, ObjectId, RoleId};
@@ -23,7 +23,7 @@ impl Schema<'_> {
     pub fn create_large_object_store(&self) -> BoxFuture<'_, Result<LargeObjectStore>> {
         Box::pin(async move {
             let (first, second) = (self.next_id().await?, self.next_id().await?);
-            let [metadata, pages] = [first, second].map(|id| keyspace_name(id, id));
+            let [metadata, pages] = [first, second].map(|id| format!("{}.{id}", keyspace_of_table(id)));
             self.create_keyspace(&metadata, Placement::Column, &self.catalog.database_policy()).await?;
             self.create_keyspace(&pages, Placement::Column, &self.catalog.database_policy()).await?;
             Ok(LargeObjectStore { metadata: metadata.into(), pages: pages.into() })

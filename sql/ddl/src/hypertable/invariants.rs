@@ -37,6 +37,7 @@ impl Schema<'_> {
             table.is_partitioned() || !table.parents.is_empty() || self.catalog.has_children(table.id),
             "a hypertable with partitioning or inheritance",
         )?;
+        refuse_if(table.is_reference(), "a hypertable that is a reference table")?;
         refuse_if(
             !self.catalog.references_to(table.id).is_empty(),
             "a foreign key that references a hypertable",

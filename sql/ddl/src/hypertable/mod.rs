@@ -144,6 +144,7 @@ impl Schema<'_> {
         let columns = vec![IndexColumn { descending: true, ..IndexColumn::ascending(column) }];
         let mut index = Index { id: self.next_id().await?, columns, ..Index::default() };
         index.name = self.index_name(table, &index, false);
+        index.options.is_local = self.wants_local(table, &index)?;
         self.add_filled_index(table, index, Placement::Column).await
     }
 

@@ -1,7 +1,7 @@
 //! Automatic and hypothetical indexes. An automatic index gives way to every schema change.
 
 use super::check_index;
-use crate::{Schema, keyspace_of_table};
+use crate::{Schema, keyspace_name};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::auto_index::{Key, KeyColumn};
 use trandb_sql_catalog::definitions::{Index, ObjectId, Table};
@@ -19,7 +19,7 @@ impl Schema<'_> {
     ) -> BoxFuture<'f, Result<Index>> {
         Box::pin(async move {
             let id = self.next_id().await?;
-            let keyspace = format!("{}.{id}", keyspace_of_table(table.id));
+            let keyspace = keyspace_name(table, id);
             self.create_keyspace(&keyspace, Placement::Column, &self.catalog.table_policy(table)).await?;
 
             let columns = key.iter().filter_map(|part| Some(&*table.column(part.column)?.name));

@@ -48,6 +48,7 @@ impl Schema<'_> {
     ) -> Result<()> {
         let mut table = before.clone();
         let mut index = self.exclusion_index(&mut table, constraint, exclusion).await?;
+        super::check_global(&index)?;
         if self.is_own(&table) {
             self.add_filled_index(&mut table, index, Placement::Column).await?;
         } else {

@@ -7,6 +7,7 @@ mod backfill;
 mod exclusion;
 mod fill;
 mod options;
+mod placement;
 
 pub use backfill::{Backfill, fill_next, limit_rows};
 pub(crate) use fill::BULK_PAGE_ROWS;
@@ -15,6 +16,8 @@ pub use fill::{
     write_entries,
 };
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
+
+pub(super) use placement::check_global;
 
 use super::constraint::names_of;
 use super::table::plain_column;
@@ -42,7 +45,17 @@ impl Schema<'_> {
     ) -> Result<()> {
         check_index(table, &index)?;
         table.check_collation_version()?;
-        let placement = if index.options.is_spatial() { Placement::Range } else { placement };
+        // A copy of another table's index.
+        if index.options.is_local && self.placement(table, &table.rows.keyspace)? == Placement::Range {
+            index.options.is_local = false;
+            index.options.parameters.retain(|(name, _)| name != options::PLACEMENT);
+        }
+        let placement = match placement {
+            _ if index.options.is_spatial() => Placement::Range,
+            _ if index.options.is_local => Placement::Local,
+            Placement::Local => Placement::Column,
+            other => other,
+        };
         index.keyspace = self.keyspace(table, index.id, placement).await?;
         if self.defers_scan(table) {
             index.is_building = true;
@@ -80,6 +93,7 @@ impl Schema<'_> {
             }
             return Err(self.already_exists(&name));
         }
+        index.options.is_local = self.wants_local(&table, &index)?;
         (index.id, index.name) = (self.next_id().await?, name);
         self.add_index(&mut table, index, Placement::Column).await?;
         self.put(Object::Table(Arc::new(table)));
@@ -158,7 +172,7 @@ impl Schema<'_> {
                 .collect::<Result<_>>()?,
             nulls_not_distinct: create.nulls_not_distinct,
             parameters: index_parameters(method, &create.options)?,
-            exclusion: Vec::new(),
+            ..IndexOptions::default()
         })
     }
 
@@ -227,7 +241,7 @@ pub fn new_index_keyspace<'f>(
     index: &'f Index,
 ) -> BoxFuture<'f, Result<Arc<str>>> {
     Box::pin(async move {
-        let name = keyspace_name(table.id, OidAllocator::default().allocate(database).await?);
+        let name = keyspace_name(table, OidAllocator::default().allocate(database).await?);
         let placement = database.placement(&index.keyspace)?;
         let neighbor = [&*index.keyspace, &*table.rows.keyspace]
             .into_iter()

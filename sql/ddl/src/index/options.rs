@@ -12,6 +12,9 @@ use trandb_sql_types::parse::ast::{CreateIndex, NamedOption};
 /// The most key columns of an inverted index, as in PostgreSQL. An entry names its column in one byte.
 const INVERTED_COLUMNS_MAX: usize = 32;
 
+/// The parameter that makes an index local or global.
+pub(super) const PLACEMENT: &str = "placement";
+
 pub(super) fn method_of(create: &CreateIndex) -> Result<IndexMethod> {
     let name = create.method.as_ref().map_or("btree", |method| &method.name);
     let method = match IndexMethod::ALL.into_iter().find(|method| method.name() == name) {
@@ -208,6 +211,7 @@ pub(crate) fn index_parameters(
             }
             (Gin, "gin_pending_list_limit") => is_within(64, i32::MAX),
             (Gist, "buffering") => value == "auto" || option.is_on().is_some(),
+            (_, PLACEMENT) => ["local", "global"].iter().any(|known| value.eq_ignore_ascii_case(known)),
             (Brin, "pages_per_range") => is_within(1, 1 << 17),
             _ => return invalid(format!("unrecognized parameter \"{name}\"")),
         };

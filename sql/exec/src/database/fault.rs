@@ -39,6 +39,8 @@ pub enum Fault {
     CatalogLogOmitsChanges,
     /// An update deletes the large values that the row still points to.
     UpdatesFreeKeptValues,
+    /// A write to a reference table does not expire the nodes' copies.
+    ReferenceWritesUnannounced,
 }
 
 impl Fault {

@@ -9,6 +9,7 @@ pub mod lsn;
 mod memory;
 mod publishers;
 mod reader;
+mod reference;
 pub mod replication;
 mod services;
 mod transaction;
@@ -21,6 +22,7 @@ pub use load::SortedLoad;
 pub use memory::{out_of_memory, spill_bytes};
 pub use publishers::{CopyOutput, PublisherConnection, Publishers, TextRow};
 pub use reader::{NODE_BYTES_MAX, SnapshotReader, page_bytes};
+pub use reference::{LoadOutcome, ReferenceCopies};
 pub use services::{
     AccessControl, BatchInFlight, CatalogInvalidation, ClusterSessions, Counters, Database, Feature,
     GuardedAdd, Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,

@@ -1,6 +1,6 @@
 //! The services of the cluster that SQL needs, with one trait for each concern.
 
-use super::{CatalogEpoch, Fault, ForwardedCommit, Publishers, SnapshotReader};
+use super::{CatalogEpoch, Fault, ForwardedCommit, Publishers, ReferenceCopies, SnapshotReader};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::pin::Pin;
@@ -109,6 +109,10 @@ pub trait Transactions: Send + Sync {
     fn is_in_recovery(&self) -> bool {
         false
     }
+    /// The node's copies of reference tables. Without any, their writers open no windows.
+    fn reference_copies(&self) -> Option<&ReferenceCopies> {
+        None
+    }
     /// Replication slots, if the database has a history of changes.
     fn replication(&self) -> Option<&dyn super::replication::Replication> {
         None
@@ -186,6 +190,10 @@ pub trait Counters: Send + Sync {
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
     /// Sets such a counter.
     fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>>;
+    /// Sets such a counter, unless it is higher already.
+    fn raise(&self, _key: Bytes, _to: i64) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(Err(SqlError::unsupported("a write to a reference table"))))
+    }
     /// Reads a number that [`Self::add`] maintains.
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         self.add(key, 0)
@@ -274,7 +282,7 @@ pub enum Feature {
     SubscriptionOrigins,
     /// A slot refuses a PostgreSQL subscriber that may have lost transactions.
     StrictSubscribers,
-    /// Statements are forwarded by their token, and fragments compute `DISTINCT` aggregates for each token.
+    /// Statements are forwarded by their token, fragments work on whole tokens, and there are local indexes and reference tables.
     TokenPlans,
 }
 

@@ -225,6 +225,7 @@ fn describe_access(scan: &Scan, access: &Access, names: ColumnNames<'_>) -> Node
         {
             "all"
         }
+        _ if paths().any(|path| path.index_of(table).options.is_local) => "all",
         Some(values) if !values.is_many() && !access.is_combined() => "1",
         _ => "several",
     };

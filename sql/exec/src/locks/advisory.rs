@@ -190,7 +190,7 @@ pub struct SessionLocks {
     has_changed: AtomicBool,
     pub list: LockList,
     pub transactions: TransactionList,
-    pub unlocked_tables: SharedList<(u32, u8)>,
+    pub weak_locks: SharedList<(u32, u8)>,
     pub unchanged_rows: SharedList<u32>,
 }
 

@@ -7,7 +7,7 @@ use trandb_sql_catalog::definitions::{Excluded, ObjectId};
 use trandb_sql_catalog::store::{Activity, AdvisoryMode, SessionState, WeakLock};
 use trandb_sql_types::error::Result;
 
-/// Added to a mode in [`Activity::unlocked_tables`], it means that the session waits for the weak locks of that mode and stronger ones.
+/// Added to a mode in [`Activity::weak_locks`], it means that the session waits for the weak locks of that mode and stronger ones.
 const AWAITED: u8 = 128;
 
 /// The process IDs of the sessions that keep a session from acquiring a lock, in ascending order.
@@ -49,7 +49,7 @@ pub enum TableUsers {
     Deadlocked,
 }
 
-/// The entry in [`Activity::unlocked_tables`] of a session that waits for weak locks.
+/// The entry in [`Activity::weak_locks`] of a session that waits for weak locks.
 pub fn awaited_uses(table: ObjectId, excluded: Excluded) -> (u32, u8) {
     (table, AWAITED + excluded.weakest() as u8)
 }
@@ -61,8 +61,7 @@ pub fn waiter_token(random: u64) -> (u32, u8) {
 
 /// Finds the weak locks that conflict with the [`awaited_uses`] of the session whose list has this [`waiter_token`].
 pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
-    let Some(waiter) = sessions.iter().find(|session| session.unlocked_tables.entries().contains(&token))
-    else {
+    let Some(waiter) = sessions.iter().find(|session| session.weak_locks.entries().contains(&token)) else {
         return if sessions.is_empty() { TableUsers::Ended } else { TableUsers::Running(None) };
     };
     let blockers = weak_blockers(waiter, sessions);
@@ -88,7 +87,7 @@ pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
 }
 
 fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<(&'a Activity, (u32, u8))> {
-    let entries = waiter.unlocked_tables.entries().clone();
+    let entries = waiter.weak_locks.entries().clone();
     let awaited: BTreeSet<(u32, u8)> =
         entries.into_iter().filter_map(|(table, mode)| Some((table, mode.checked_sub(AWAITED)?))).collect();
     let conflicts = |&(table, used): &(u32, u8)| {
@@ -96,7 +95,7 @@ fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<(&'a Ac
     };
     let others = sessions.iter().filter(|other| other.pid != waiter.pid);
     others
-        .filter_map(|other| Some((other, other.unlocked_tables.entries().iter().copied().find(conflicts)?)))
+        .filter_map(|other| Some((other, other.weak_locks.entries().iter().copied().find(conflicts)?)))
         .collect()
 }
 

@@ -41,7 +41,7 @@ pub(super) fn sides(join: &Join) -> Option<Sides<'_>> {
             && scan.access.upper.is_none()
     };
     match join.kind {
-        JoinKind::Inner | JoinKind::Left if is_parent(right) => {
+        JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti if is_parent(right) => {
             Some(Sides { child: &join.left, parent: &join.right, is_parent_left: false })
         }
         JoinKind::Inner | JoinKind::Right if is_parent(left) => {

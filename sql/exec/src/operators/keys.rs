@@ -90,6 +90,7 @@ pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Opti
     // Ordered ranges would be read one after the other.
     if !part.ty.is_integer()
         || index.options.method != IndexMethod::Btree
+        || index.options.is_local
         || !is_point && scan.order.is_some()
     {
         return None;

@@ -30,6 +30,7 @@ mod postings;
 mod project;
 mod pushdown;
 mod queue;
+mod rank_limit;
 mod recursive;
 mod running_fragment;
 mod scan;

@@ -7,6 +7,7 @@ use super::groups::Groups;
 use super::join::JoinState;
 use super::project::{Project, SideBySide};
 use super::pushdown::{Pipeline, all_portable, portable};
+use super::rank_limit::{Bound, FirstRows, bounds_of};
 use super::recursive::Recursive;
 use super::scan::ScanState;
 use super::sets::{Distinct, Set};
@@ -32,6 +33,8 @@ pub struct Operator<'p> {
     has_begun: bool,
     /// See [`Self::evaluate_on_demand`]. It is passed on to the inputs that begin later.
     is_deferred: Option<fn(&Expr) -> bool>,
+    /// For a sort: the rows that its consumer uses, if not all.
+    first_rows: Option<Box<FirstRows<'p>>>,
     outer: Outer,
     state: State<'p>,
 }
@@ -94,6 +97,9 @@ impl<'p> Operator<'p> {
                 if let State::System(scan) = &mut input.state {
                     scan.condition = Some(condition);
                 }
+                if input.ends_in_window() {
+                    bounds_of(condition).for_each(|bound| input.limit_ranks(bound));
+                }
                 State::Filter(input, condition)
             }
             Plan::Project { input, exprs } => {
@@ -105,7 +111,9 @@ impl<'p> Operator<'p> {
                 State::Windows(Box::new(Windows::new(input, calls, outer.clone())))
             }
             Plan::Distinct { input, on } => {
-                State::Distinct(Box::new(Distinct::new(input, on, outer.clone())))
+                let mut distinct = Distinct::new(input, on, outer.clone());
+                distinct.input.use_only(FirstRows::Distinct(on));
+                State::Distinct(Box::new(distinct))
             }
             Plan::Set { operation, all, counts } => {
                 State::Set(Box::new(Set::new(*operation, *all, counts, outer.clone())))
@@ -125,8 +133,14 @@ impl<'p> Operator<'p> {
             }
             other => State::Waiting(other),
         };
-        let mut operator =
-            Self { place: place_of_node(plan), has_begun: false, is_deferred: None, outer, state };
+        let mut operator = Self {
+            place: place_of_node(plan),
+            has_begun: false,
+            is_deferred: None,
+            first_rows: None,
+            outer,
+            state,
+        };
         if let Some((input, exprs)) = operator.row_expressions()
             && exprs.iter().any(Expr::observes_effects)
         {
@@ -141,6 +155,7 @@ impl<'p> Operator<'p> {
             place: place_of_node(plan),
             has_begun: false,
             is_deferred: None,
+            first_rows: None,
             outer,
             state: State::Scan(Box::new(scan)),
         }
@@ -183,6 +198,39 @@ impl<'p> Operator<'p> {
             let nothing = Self::new(&Plan::Nothing, input.outer.clone());
             let rows = std::mem::replace(input, nothing);
             input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
+        }
+    }
+
+    fn ends_in_window(&self) -> bool {
+        match &self.state {
+            State::Project(project) => project.input.ends_in_window(),
+            state => matches!(state, State::Windows(_)),
+        }
+    }
+
+    /// Below a filter: announces that rows beyond a bound will be discarded.
+    fn limit_ranks(&mut self, mut bound: Bound<'p>) {
+        match &mut self.state {
+            State::Project(project) if !project.exprs.iter().any(Expr::has_effects) => {
+                let Some(column) = project.exprs.get(bound.column).and_then(Expr::as_column) else { return };
+                bound.column = column;
+                project.input.limit_ranks(bound);
+            }
+            State::Windows(windows) => {
+                let position = bound.column.checked_sub(windows.plan.width());
+                if let Some(first) =
+                    position.and_then(|position| FirstRows::of_window(windows.calls, position, bound))
+                {
+                    windows.input.use_only(first);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn use_only(&mut self, first: FirstRows<'p>) {
+        if matches!(self.state, State::Waiting(Plan::Sort { .. })) {
+            self.first_rows = Some(Box::new(first));
         }
     }
 
@@ -420,7 +468,8 @@ impl<'p> Operator<'p> {
                 return SideBySide::of_tables(calls, *with_number, outer, exec).await.map(State::Made);
             }
             Plan::Sort { input, keys, limit, presorted } => {
-                match sort(input, keys, (*limit, *presorted), outer, exec).await? {
+                match sort(input, keys, (*limit, *presorted), self.first_rows.as_deref(), outer, exec).await?
+                {
                     Sorted::Here(held) => return Ok(State::Held(held)),
                     Sorted::Merged(merge) => return Ok(State::Merge(merge)),
                 }

@@ -132,6 +132,10 @@ impl<'p> Pipeline<'p> {
         let Sides { child, parent, is_parent_left } = sides(join)?;
         let Self { nodes, steps, .. } = Self::of_plan(parent, exec)?;
         let scan = nodes.scan;
+        let only_filters = matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
+        if only_filters && !exec.database.has_feature(Feature::TokenPlans) {
+            return None;
+        }
         let child = Self { parent_nodes: Some(nodes), ..Self::of_plan(child, exec)? };
         Some(child.then(Step::Join(Box::new(Parent {
             keyspace: scan.table.rows.keyspace.to_string(),
@@ -139,9 +143,14 @@ impl<'p> Pipeline<'p> {
             steps,
             width: parent.width(),
             is_left: is_parent_left,
-            is_optional: join.kind != JoinKind::Inner,
+            is_optional: !matches!(join.kind, JoinKind::Inner | JoinKind::Semi),
             on: all_portable(&join.on, exec)?.pop(),
-            key: if join.keys.len() > 1 { scan.table.parts(&scan.table.rows) } else { Vec::new() },
+            key: if join.keys.len() > 1 || only_filters {
+                scan.table.parts(&scan.table.rows)
+            } else {
+                Vec::new()
+            },
+            only_filters,
         }))))
     }
 
@@ -238,23 +247,24 @@ pub(super) async fn send_groups<'p>(
     RunningFragment::new(pipeline, Some(groups), outer, exec).await
 }
 
-/// Starts a fragment that returns the first rows of each node. Otherwise `input` can still be run.
-pub(super) async fn send_top<'p>(
+/// The last step of a fragment that returns the first rows of a sort.
+pub(super) fn top_step(keys: &[SortKey], limit: usize, exec: &Exec<'_>) -> Option<Step> {
+    let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
+    Some(Step::Top(keys.collect::<Option<_>>()?, limit))
+}
+
+/// Starts a fragment whose last step keeps at least `rows` rows of each node. Otherwise `input` can still be run.
+pub(super) async fn send_first<'p>(
     (plan, input): (&Plan, &mut Operator<'p>),
-    keys: &[SortKey],
-    limit: usize,
+    (step, rows): (impl FnOnce(&Exec<'_>) -> Option<Step>, usize),
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<RunningFragment<'p>>> {
-    let is_large = |scan: &Scan| {
+    let is_large = |scan: &&Scan| {
         scan.table.statistics.is_some()
-            && scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * limit as f64))
+            && scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * rows as f64))
     };
-    if !driving_scan(plan).is_some_and(is_large) {
-        return Ok(None);
-    }
-    let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
-    let Some(keys) = keys.collect() else { return Ok(None) };
+    let Some(step) = driving_scan(plan).filter(is_large).and_then(|_| step(exec)) else { return Ok(None) };
     let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
-    RunningFragment::new(pipeline.then(Step::Top(keys, limit)), None, outer, exec).await
+    RunningFragment::new(pipeline.then(step), None, outer, exec).await
 }

@@ -1,12 +1,14 @@
 //! Sorting. Input that exceeds memory is sorted in runs, which are spilled to disk and merged.
 
 use super::gather::Each;
-use super::pushdown::send_top;
+use super::pushdown::{send_first, top_step};
+use super::rank_limit::FirstRows;
 use super::sort_prefix::sort_keyed;
 use super::spill::{Held, Kept};
 use super::{BATCH, Exec, Operator, Outer, computed_weight};
 use trandb_sql_expr::eval::order;
 use trandb_sql_expr::plan::{Plan, SortKey};
+use trandb_sql_expr::pushdown::Step;
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 
@@ -141,6 +143,7 @@ pub(super) async fn sort<'p>(
     input: &'p Plan,
     keys: &'p [SortKey],
     (limit, presorted): (Option<usize>, usize),
+    first: Option<&FirstRows<'p>>,
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Sorted<'p>> {
@@ -148,7 +151,11 @@ pub(super) async fn sort<'p>(
     let mut running = Operator::new(input, outer.clone());
     let mut sent = None;
     if let Some(limit) = limit.filter(|_| presorted == 0) {
-        sent = send_top((input, &mut running), keys, limit, outer, exec).await?;
+        let step = |exec: &Exec<'_>| top_step(keys, limit, exec);
+        sent = send_first((input, &mut running), (step, limit), outer, exec).await?;
+    } else if let Some(first) = first.filter(|_| presorted == 0) {
+        let step = |exec: &Exec<'_>| first.to_limit(keys, exec).map(Box::new).map(Step::Ranks);
+        sent = send_first((input, &mut running), (step, 0), outer, exec).await?;
     }
     // The keys of the previous row, and those of the last row that is still within the limit.
     let (mut previous, mut threshold, mut count): (Row, Option<Row>, usize) = Default::default();

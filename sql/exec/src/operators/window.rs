@@ -40,7 +40,10 @@ impl Members {
 
 /// The operator for functions that share one window.
 pub(super) struct Windows<'p> {
-    input: Operator<'p>,
+    /// The plan of its input.
+    pub(super) plan: &'p Plan,
+    pub(super) calls: &'p [WindowCall],
+    pub(super) input: Operator<'p>,
     outer: Outer,
     partition: Each<'p>,
     order: Order<'p>,
@@ -87,6 +90,8 @@ impl<'p> Windows<'p> {
                 && (is_offset(&call.frame.start) || is_offset(&call.frame.end))
         };
         Self {
+            plan: input,
+            calls,
             input: Operator::new(input, outer.clone()),
             partition: Each::new(partition),
             order: Order {

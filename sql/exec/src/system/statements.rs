@@ -5,6 +5,7 @@ use super::pg::table;
 use super::{Definition, id, text};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::advisor::Report;
 use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, Catalog, Object, ObjectId};
@@ -20,18 +21,25 @@ pub(super) const CLUSTER_ID: ObjectId = 12_972;
 /// The statements of this node and of the nodes that have responded, summed by text and user.
 pub(super) fn cluster_rows(environment: &Environment, peers: Vec<Option<Bytes>>) -> Vec<Vec<Value>> {
     let others = Report::default().with_peers(peers).costliest;
-    let mut sums = BTreeMap::<_, Cost>::new();
-    for Counted { text, user, cost } in environment.statements.list().into_iter().chain(others) {
-        sums.entry((text, user)).or_default().merge(cost);
+    let mut sums = BTreeMap::<_, (Cost, Option<Arc<str>>)>::new();
+    for Counted { text, user, cost, tokens } in environment.statements.list().into_iter().chain(others) {
+        let (sum, known) = sums.entry((text, user)).or_default();
+        sum.merge(cost);
+        *known = known.take().or(tokens);
     }
 
-    let estimates: Vec<_> = sums.values().map(|cost| cost.estimated_rows).collect();
-    let all = sums.into_iter().map(|((text, user), cost)| Counted { text, user, cost }).collect();
-    let mut rows = rows(all, environment);
-    for (row, estimate) in rows.iter_mut().zip(estimates) {
-        // An estimate tells the selectivity of values, so it is hidden with the text.
+    let all = Vec::from_iter(sums.into_iter().map(|((text, user), (cost, tokens))| Counted {
+        text,
+        user,
+        cost,
+        tokens,
+    }));
+    let mut rows = rows(all.clone(), environment);
+    for (row, Counted { cost, tokens, .. }) in rows.iter_mut().zip(all) {
+        // An estimate tells the selectivity of values, and the tokens name tables, so both are hidden with the text.
         let is_visible = !matches!(row[1], Value::Null);
-        row.push(estimate.filter(|_| is_visible).map_or(Value::Null, Value::Float));
+        row.push(cost.estimated_rows.filter(|_| is_visible).map_or(Value::Null, Value::Float));
+        row.push(tokens.filter(|_| is_visible).map_or(Value::Null, |tokens| text(&*tokens)));
     }
     rows
 }
@@ -41,7 +49,7 @@ fn rows(all: Vec<Counted>, environment: &Environment) -> Vec<Vec<Value>> {
     let int = |number: u64| Value::Int(number as i64);
     let rights = environment.rights();
     all.into_iter()
-        .map(|Counted { text: query, user, cost }| {
+        .map(|Counted { text: query, user, cost, .. }| {
             let is_visible =
                 rights.owns_everything || rights.inherits(READ_ALL_STATS) || *user == *environment.user;
             vec![
@@ -106,6 +114,7 @@ pub(super) const TABLES: &[Definition] = &[
             ("mean_exec_time", Float8),
             ("rows", Int8),
             ("estimated_rows", Float8),
+            ("tokens", Text),
         ],
         // Only the planner counts these. A scan passes the other nodes' statements.
         |environment| cluster_rows(environment, Vec::new()),

@@ -41,9 +41,10 @@ pub(super) fn apply<'a>(
                 batch.project(exprs);
                 Some(())
             }
+            Step::Join(parent) if parent.only_filters => None,
             Step::Join(parent) => merge_join(parent, batch, parents),
             Step::HashJoin(join) => hash_join(join, batch),
-            Step::Top(..) => None,
+            Step::Top(..) | Step::Ranks(_) => None,
         };
         if applied.is_none() {
             break;

@@ -26,6 +26,9 @@ pub struct Parent {
     /// The columns of its key, if there are several. An older node cannot decode the field, and leaves the fragment to its sender.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key: Vec<Part>,
+    /// It is a semi join, or with [`Self::is_optional`] an anti join. Fields are encoded by position, so this needs [`Self::key`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_filters: bool,
 }
 
 /// Whether a parent's key sorts before that of a child's parent. No encoded column is a prefix of another, so a key is the parent's if the

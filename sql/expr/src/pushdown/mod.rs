@@ -10,6 +10,7 @@ mod hash_join;
 mod join;
 mod large;
 mod page;
+mod ranks;
 mod run;
 mod runtime_filter;
 mod top;
@@ -19,6 +20,7 @@ pub use hash_join::{HashJoin, HashTable};
 pub use join::Parent;
 pub use large::Incomplete;
 pub use page::PackedPage;
+pub use ranks::{RankLimit, Ranking};
 pub use run::Run;
 pub use runtime_filter::RuntimeFilter;
 
@@ -73,6 +75,8 @@ pub enum Step {
     Join(Box<Parent>),
     /// It is joined with a row of a hash table.
     HashJoin(Box<HashJoin>),
+    /// It is left out once enough others of its window partition sort before it. This is the last step.
+    Ranks(Box<RankLimit>),
 }
 
 /// Rows that a fragment returns.

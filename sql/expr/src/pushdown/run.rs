@@ -3,6 +3,7 @@
 use super::batches::{self, Residual};
 use super::distinct::Distinct;
 use super::join::Cursor;
+use super::ranks::Ranks;
 use super::top::Top;
 use super::{Count, Fragment, HashJoin, Incomplete, PackedPage, Parent, Step};
 use crate::eval::{Accumulator, Context, Slot, eval};
@@ -42,6 +43,7 @@ pub struct Run {
     bytes: usize,
     distinct: Distinct,
     top: Top,
+    ranks: Ranks,
     count: Count,
     /// The key at which the scan of the current page began, if parents are counted.
     page_start: Bytes,
@@ -62,6 +64,7 @@ impl Run {
             bytes: 0,
             distinct: Distinct::default(),
             top: Top::default(),
+            ranks: Ranks::default(),
             count: Count::default(),
             page_start: Bytes::new(),
         }
@@ -156,8 +159,10 @@ impl Run {
 
     /// Returns the partial groups, or the top rows, of all input since the last call.
     pub fn groups(&mut self) -> Vec<Row> {
-        if let Some(Step::Top(keys, limit)) = self.fragment.steps.last() {
-            return self.top.take(keys, *limit);
+        match self.fragment.steps.last() {
+            Some(Step::Top(keys, limit)) => return self.top.take(keys, *limit),
+            Some(Step::Ranks(limit)) => return self.ranks.take(limit),
+            _ => {}
         }
         self.by_hash.clear();
         self.bytes = 0;
@@ -322,7 +327,19 @@ impl Run {
                         .and_then(Value::as_int)
                         .is_none_or(|number| filter.passes(number)) => {}
                 Step::Keep(_) | Step::RuntimeFilter(..) => return Ok(position),
-                Step::Top(..) => {}
+                Step::Top(..) | Step::Ranks(_) => {}
+                Step::Join(join) if join.only_filters => {
+                    let has_match = match (&join.on, parent) {
+                        (Some(on), Some(_)) => {
+                            join.combine(row, parent, spare);
+                            eval(on, spare, context)?.is_true()
+                        }
+                        _ => parent.is_some(),
+                    };
+                    if has_match == join.is_optional {
+                        return Ok(position);
+                    }
+                }
                 Step::Join(join) if parent.is_none() && !join.is_optional => return Ok(position),
                 Step::Join(join) => {
                     join.combine(row, parent, spare);
@@ -363,6 +380,10 @@ impl Run {
             (None, Some(Step::Top(keys, limit))) => {
                 eval_into(keys.iter().map(|key| &key.expr), row, context(&self.environment), spare)?;
                 ready.append(&mut self.top.add(keys, *limit, spare, row)?);
+            }
+            (None, Some(Step::Ranks(limit))) => {
+                eval_into(limit.keys.iter().map(|key| &key.expr), row, context(&self.environment), spare)?;
+                ready.append(&mut self.ranks.add(limit, (std::mem::take(spare), std::mem::take(row)))?);
             }
             (None, _) => {
                 reserve(row.iter().map(Value::weight).sum())?;

@@ -291,7 +291,11 @@ impl<'a> Paths<'a> {
             (table_rows(table) * selectivity * estimator.scan_selectivity(self.scan, &sources)).max(1.0);
         let scanned =
             if access.is_unbounded() && predicate.is_none() { rows.max(SCANNED_ROWS_MIN) } else { rows };
-        startup += if access.prefix.is_empty() { cost::FAN_OUT } else { 0.0 };
+        startup += if access.prefix.is_empty() || access.index_of(table).options.is_local {
+            cost::FAN_OUT
+        } else {
+            0.0
+        };
         Estimate { rows, startup, total: startup + ranges * cost::RANGE + scanned * (1.0 + fetch) }
     }
 

@@ -9,8 +9,9 @@ use tokio::time::timeout;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, WriteOutcome};
 use trandb_sql::Result;
+use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::SnapshotReader;
-use trandb_sql::kv::{Counters, GuardedAdd, counter_value};
+use trandb_sql::kv::{Counters, GuardedAdd, counter_value, repeat_if_unknown};
 use trandb_sql::store::{CATALOG, ReadScope};
 
 /// How often a guarded addition is tried while other nodes change the counter.
@@ -42,6 +43,22 @@ impl Source {
         }
         Ok(None)
     }
+
+    /// An attempt fails only if another one has raised the counter, so it soon is high enough.
+    async fn compare_and_raise(&self, key: Bytes, to: i64) -> Result<()> {
+        loop {
+            let condition = match read_key(self, CATALOG, &key, None).await? {
+                Some(found) if counter_value(Some(&found.value[..]))? >= to => return Ok(()),
+                Some(found) => Condition::Version(found.version),
+                None => Condition::Absent,
+            };
+            let write = self.single_write(CATALOG, key.clone(), Some(to.to_string().into()), condition)?;
+            if let WriteOutcome::Done { .. } = self.write_autocommit(write).await? {
+                return Ok(());
+            }
+            check_cancelled()?;
+        }
+    }
 }
 
 impl Counters for Source {
@@ -57,6 +74,10 @@ impl Counters for Source {
     fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>> {
         let source = self.clone();
         Box::pin(async move { source.write(key, Some(to.to_string().into()), None).await.map(drop) })
+    }
+
+    fn raise(&self, key: Bytes, to: i64) -> BoxFuture<'_, Result<()>> {
+        Box::pin(repeat_if_unknown(move || self.compare_and_raise(key.clone(), to)))
     }
 
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {

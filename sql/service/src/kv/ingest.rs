@@ -5,9 +5,10 @@ use crate::kv::store::unexpected;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::access::is_sql_keyspace;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::ingest::BatchBuilder;
-use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, SQL_PREFIX};
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, SQL_CATALOG};
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{Error, ErrorCode, Timestamp};
@@ -22,12 +23,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Covers a transaction that created a keyspace just before it began.
 const ORPHAN_MARGIN_MS: u64 = 600_000;
-
-/// Whether the name is `sql-TABLE.NUMBER`.
-fn is_of_table(name: &str) -> bool {
-    let numbers = name.strip_prefix(SQL_PREFIX).and_then(|rest| rest.split_once('.'));
-    numbers.is_some_and(|(table, number)| table.parse::<u32>().is_ok() && number.parse::<u32>().is_ok())
-}
 
 /// Whatever the outcome of the batch, the load has no effect.
 fn load_error(error: Error) -> SqlError {
@@ -135,7 +130,11 @@ impl Source {
         let KeyspaceResponse::List(all) = listed.map_err(translated)? else {
             return Ok(TableKeyspaces::default());
         };
-        let names = all.into_iter().map(|keyspace| keyspace.name).filter(|name| is_of_table(name)).collect();
+        let names = all
+            .into_iter()
+            .map(|keyspace| keyspace.name)
+            .filter(|name| name != SQL_CATALOG && is_sql_keyspace(name))
+            .collect();
         let now_ms = self.fresh_timestamp().await?.millis();
         let deadline_ms = now_ms + TXN_LIFE_MS_MAX + ORPHAN_MARGIN_MS;
         let now_ms = now_ms.min(self.backend.open_since().millis().saturating_add(TXN_LIFE_MS_MAX));

@@ -5,6 +5,8 @@ pub(crate) mod counters;
 pub(crate) mod external;
 pub(crate) mod forwarded;
 mod ingest;
+pub(crate) mod keyspaces;
+mod node;
 mod publishers;
 pub(crate) mod pushdown;
 mod reader;

@@ -242,7 +242,7 @@ fn merge_forwarded(all: impl Iterator<Item = Activity>) -> Vec<Activity> {
         };
         session.locks.entries().append(&mut part.locks.entries());
         session.transactions.entries().append(&mut part.transactions.entries());
-        session.unlocked_tables.entries().append(&mut part.unlocked_tables.entries());
+        session.weak_locks.entries().append(&mut part.weak_locks.entries());
         session.unchanged_rows.entries().append(&mut part.unchanged_rows.entries());
         session.blockers.append(&mut part.blockers);
     }

@@ -3,6 +3,7 @@
 use super::{Caller, Outcome, REQUEST_BYTES_MAX, Report, Request};
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
+use crate::planning::tokens::reference_keyspaces;
 use crate::planning::{Planned, Plans};
 use crate::{Prepared, Session, Settings, StatementResult};
 use futures_util::future::BoxFuture;
@@ -223,7 +224,7 @@ fn is_worth_forwarding(session: &Session, plans: &Plans, catalog: &Arc<Catalog>)
         Planned::Change(..) => true,
         Planned::Other => return false,
     };
-    let mut is_local = plans.calls_native;
+    let mut is_local = plans.calls_native || reference_keyspaces(&plans.generic).is_some();
     plans.generic.each_node(&mut |node| {
         is_local |= matches!(node, Plan::System(_));
         uses_data |=

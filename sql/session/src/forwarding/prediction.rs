@@ -32,10 +32,15 @@ fn arguments<'a>(prepared: &'a Prepared, params: &'a [Value]) -> impl Iterator<I
     params.iter().map(Cow::Borrowed).chain(constants.map(Cow::Owned)).take(ARGUMENTS_MAX)
 }
 
-/// The first key column of a keyspace, unless that is hidden or no longer exists.
+/// The first key column of a keyspace, unless that is hidden, no longer exists, or says nothing about where a statement should run.
 fn first_column(catalog: &Catalog, keyspace: &str) -> Option<Part> {
-    let table = catalog.table(table_of_keyspace(keyspace)?)?;
-    let index = table.indexes.iter().chain([&table.rows]).find(|index| &*index.keyspace == keyspace)?;
+    let table = catalog.table(table_of_keyspace(keyspace)?).filter(|table| !table.is_reference())?;
+    let index = table
+        .indexes
+        .iter()
+        .chain([&table.rows])
+        .find(|index| &*index.keyspace == keyspace)
+        .filter(|index| !index.options.is_local)?;
     let column =
         index.columns.first().filter(|_| table.has_primary_key() || index.keyspace != table.rows.keyspace)?;
     Some(table.part(column))

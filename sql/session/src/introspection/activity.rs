@@ -30,7 +30,7 @@ impl Session {
             started: now,
             locks: self.locks.list.clone(),
             transactions: self.locks.transactions.clone(),
-            unlocked_tables: self.locks.unlocked_tables.clone(),
+            weak_locks: self.locks.weak_locks.clone(),
             unchanged_rows: self.locks.unchanged_rows.clone(),
             ..Activity::default()
         };

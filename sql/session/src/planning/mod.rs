@@ -115,17 +115,12 @@ impl Planned {
 
     /// Whether it calls a user's routine that may access tables.
     pub(crate) fn calls_routine(&self) -> bool {
-        let is_call = |expr: &Expr| {
-            expr.any(&mut |part| {
-                matches!(&part.kind, Kind::Subplan(subplan)
-                    if matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility != Volatility::Immutable))
-            })
-        };
-        let mut has_call = matches!(self, Self::Change(change, _) if change.exprs().into_iter().any(is_call));
+        let mut has_call =
+            matches!(self, Self::Change(change, _) if change.exprs().into_iter().any(calls_routine));
         self.each_node(&mut |node| {
             has_call = has_call
                 || matches!(node, Plan::Rows { calls, .. } if calls.iter().any(|(call, _)| matches!(call.source, RowsSource::Routine(_))))
-                || node.parts().0.into_iter().any(is_call);
+                || node.parts().0.into_iter().any(calls_routine);
         });
         has_call
     }
@@ -169,6 +164,14 @@ impl Plans {
             is_worth_forwarding: OnceLock::new(),
         }
     }
+}
+
+/// Whether an expression calls a user's routine that may access tables.
+fn calls_routine(expr: &Expr) -> bool {
+    expr.any(&mut |part| {
+        matches!(&part.kind, Kind::Subplan(subplan)
+            if matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility != Volatility::Immutable))
+    })
 }
 
 /// Whether a scan filters by a `LIKE` whose pattern is a parameter. No estimate tells whether its prefix would narrow the scan.

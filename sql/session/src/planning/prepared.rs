@@ -2,6 +2,7 @@
 
 use super::explain_options::is_generic;
 use super::memory::statement_bytes;
+use super::tokens::describe_tokens;
 use super::{Planned, Plans, explain_options};
 use crate::errors::failed;
 use crate::statement_result::text_field;
@@ -467,7 +468,14 @@ impl Session {
         let estimate = f64::from_bits(prepared.estimated_rows.load(Ordering::Relaxed));
         let estimated_rows = (rows.is_some() && estimate.is_finite()).then_some(estimate);
         let cost = Cost { estimated_rows, ..Cost::of_run(took, plans, rows) };
-        self.shared.node.statements.count(prepared.text(), &self.user, cost);
+        let tokens = || {
+            let plans = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.1.clone();
+            let describe =
+                || describe_tokens(&plans.generic, &*self.shared.database, &self.cached_catalog(), None);
+            (plans.summary.reads_tables || matches!(*plans.generic, Planned::Change(..)))
+                .then(|| describe().into())
+        };
+        self.shared.node.statements.count(prepared.text(), &self.user, cost, &tokens);
         plans
     }
 }

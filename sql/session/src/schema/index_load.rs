@@ -18,7 +18,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Table};
 use trandb_sql_catalog::store::{Begin, Isolation, ReadMode, ReadScope};
 use trandb_sql_ddl::{
-    Backfill, duplicate, has_expressions, indexed_columns, keyspace_name, limit_rows, new_index_keyspace,
+    Backfill, duplicate, has_expressions, indexed_columns, keyspace_of_table, limit_rows, new_index_keyspace,
     push_entries, rows_from, scan_indexed,
 };
 use trandb_sql_exec::kv::{Database, Fault, SortedLoad, SqlTransaction, large};
@@ -42,6 +42,9 @@ fn superseded() -> SqlError {
 
 /// Whether a new index of this table is worth loading from a snapshot.
 pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> Result<bool> {
+    if table.is_reference() {
+        return Ok(false);
+    }
     let mut reader = database
         .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
         .await?;
@@ -52,7 +55,8 @@ pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> 
 /// Takes an index to the state in which writers add entries. Returns whether it then has those of all rows.
 pub(super) async fn load_index(session: &Session, claim: &Claim) -> Result<bool> {
     let (build, mut restarts) = (claim.build, 0);
-    let mut own: Option<Arc<str>> = claim.is_creator.then(|| keyspace_name(build.0, build.1).into());
+    let mut own: Option<Arc<str>> =
+        claim.is_creator.then(|| format!("{}.{}", keyspace_of_table(build.0), build.1).into());
     loop {
         let catalog = continue_build(session, claim, true).await?.catalog;
         let Some((table, index)) =

@@ -4,7 +4,7 @@ use crate::jobs::advisor::hypopg::hypothetical_catalog;
 use crate::planning::Planned;
 use crate::planning::automatic_indexes::{Execution, begin_watched, may_read_automatic, note_writes};
 use crate::planning::explain_options::{Options, fields};
-use crate::planning::tokens::{begin_token_read, check_one_token};
+use crate::planning::tokens::{begin_token_read, describe_tokens};
 use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -124,8 +124,8 @@ pub(super) async fn run_explain(
     }
     let mut rows: Vec<Row> = lines.into_iter().map(|line| vec![Value::text(line)]).collect();
     if shows_tokens {
-        let tokens = check_one_token(&planned, &session.exec(environment, &values))
-            .map_or_else(|why| why.to_string(), |()| "one".to_owned());
+        let exec = session.exec(environment, &values);
+        let tokens = describe_tokens(&planned, &*exec.database, &environment.catalog, Some(&exec));
         append_summary(&mut rows, is_json, [("Tokens", Figure::Text(tokens))]);
     }
     if let Some((count, micros)) = done.filter(|_| !hides_summary) {

@@ -153,7 +153,7 @@ impl Session {
                 let (now, at) = shared.verified_catalog(true).await?;
                 locks.require_held(&*shared.database).await?;
                 let now = shared.of_database(now, database.as_ref());
-                let is_revoked = is_revoked(&locks.unlocked_tables.entries(), then, &now);
+                let is_revoked = is_revoked(&locks.weak_locks.entries(), then, &now);
                 if is_revoked || !rows_agree(then, written, &now) {
                     return Ok(None);
                 }

@@ -2,34 +2,73 @@
 
 use super::KvTransaction;
 use crate::database::forwarded::logged_result;
-use crate::database::{lost_locks, lsn, translated};
+use crate::database::reference::open_windows;
+use crate::database::{Database, lost_locks, lsn, translated};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, OnceLock};
 use trandb_api::txn::{CATALOG_LEASE_MS, CatalogLease, CommitOptions};
 use trandb_api::{ErrorCode, Timestamp};
-use trandb_sql_catalog::store::{Isolation, Lease, Mutation};
+use trandb_sql_catalog::definitions::ObjectId;
+use trandb_sql_catalog::store::{Isolation, Lease, Mutation, is_reference};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 fn lease_end(verified_at: u64) -> Timestamp {
     Timestamp(verified_at).plus_millis(CATALOG_LEASE_MS)
 }
 
-/// A lease for the coordinator. If it cannot be renewed, `refusal` gets the reason.
-fn catalog_lease(lease: Lease, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease {
-    let end = lease_end(lease.verified_at);
-    let renew = move || {
-        let (renewed, refusal) = ((lease.renew)(), refusal.clone());
-        Box::pin(async move {
-            let changed = || {
-                let message = "could not serialize access: a table was altered during the commit";
-                SqlError::new(state::SERIALIZATION_FAILURE, message)
-            };
-            let renewed = renewed.await.and_then(|at| at.ok_or_else(changed));
-            renewed.map(lease_end).map_err(|error| refusal.set(error)).ok()
-        }) as BoxFuture<'static, Option<Timestamp>>
-    };
-    CatalogLease { end, renew: Box::new(renew) }
+/// Extends the time in which a commit may be decided.
+type Extend = Arc<dyn Fn() -> BoxFuture<'static, Result<Timestamp>> + Send + Sync>;
+
+/// When a commit must be decided, and how that is postponed.
+struct Deadline {
+    end: Timestamp,
+    extend: Extend,
+}
+
+impl Deadline {
+    fn of_catalog(lease: Lease) -> Self {
+        let changed = || {
+            let message = "could not serialize access: a table was altered during the commit";
+            SqlError::new(state::SERIALIZATION_FAILURE, message)
+        };
+        let extend = move || (lease.renew)().map(move |at| at?.map(lease_end).ok_or_else(changed)).boxed();
+        Self { end: lease_end(lease.verified_at), extend: Arc::new(extend) }
+    }
+
+    /// The earlier of a deadline and the end of the write windows of some reference tables, which it opens.
+    async fn within_windows(
+        other: Option<Self>,
+        database: Arc<dyn Database>,
+        tables: Vec<ObjectId>,
+    ) -> Result<Option<Self>> {
+        let Some(end) = open_windows(&*database, &tables).await? else { return Ok(other) };
+        let end = other.as_ref().map_or(end, |other| other.end.min(end));
+        let shared = Arc::new((other, database, tables));
+        let extend = move || {
+            let shared = shared.clone();
+            async move {
+                let (other, database, tables) = &*shared;
+                let own = open_windows(&**database, tables).await?.unwrap_or(end);
+                match other {
+                    Some(other) => Ok(own.min((other.extend)().await?)),
+                    None => Ok(own),
+                }
+            }
+            .boxed()
+        };
+        Ok(Some(Self { end, extend: Arc::new(extend) }))
+    }
+
+    /// A lease for the coordinator. If it cannot be renewed, `refusal` gets the reason.
+    fn into_lease(self, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease {
+        let renew = move || {
+            let refusal = refusal.clone();
+            (self.extend)().map(move |end| end.map_err(|error| refusal.set(error)).ok()).boxed()
+        };
+        CatalogLease { end: self.end, renew: Box::new(renew) }
+    }
 }
 
 impl KvTransaction {
@@ -46,6 +85,7 @@ impl KvTransaction {
             || self.query.is_some()
             || self.begin.read_only
             || self.database.is_forwarded()
+            || is_reference(&mutation.keyspace)
         {
             return Ok(None);
         }
@@ -68,27 +108,40 @@ impl KvTransaction {
             self.abort().await;
             return if holds? == Some(false) { Err(lost_locks()) } else { Ok(()) };
         }
-        if let count @ 1.. = lsn::timestamps_to_skip(self.logged)
-            && let Err(error) = self.database.skip_timestamps(count).await
-        {
-            self.abort().await;
-            return Err(error);
-        }
-        let result = self.commit_coordinator().await;
+        let deadline = match self.prepare_commit().await {
+            Ok(deadline) => deadline,
+            Err(error) => {
+                self.abort().await;
+                return Err(error);
+            }
+        };
+        let result = self.commit_coordinator(deadline).await;
         self.leave_session();
         result
     }
 
-    async fn commit_coordinator(&mut self) -> Result<()> {
+    async fn prepare_commit(&mut self) -> Result<Option<Deadline>> {
+        let (mut deadline, references) =
+            (self.lease.take().map(Deadline::of_catalog), std::mem::take(&mut self.written_references));
+        if !references.is_empty() {
+            deadline =
+                Box::pin(Deadline::within_windows(deadline, self.database.clone(), references)).await?;
+        }
+        if let count @ 1.. = lsn::timestamps_to_skip(self.logged) {
+            self.database.skip_timestamps(count).await?;
+        }
+        Ok(deadline)
+    }
+
+    async fn commit_coordinator(&mut self, deadline: Option<Deadline>) -> Result<()> {
         let Some(mut coordinator) = self.coordinator.take() else { return Ok(()) };
         let result = match self.database.is_forwarded() {
             false => None,
             true if !self.has_written => Some(Bytes::new()),
             true => logged_result(self.forwarded.as_deref())?,
         };
-        let refusal = self.lease.is_some().then(|| Arc::new(OnceLock::new()));
-        let lease =
-            self.lease.take().zip(refusal.clone()).map(|(lease, refusal)| catalog_lease(lease, refusal));
+        let refusal = deadline.is_some().then(|| Arc::new(OnceLock::new()));
+        let lease = deadline.zip(refusal.clone()).map(|(deadline, refusal)| deadline.into_lease(refusal));
         let options = CommitOptions { result, siblings: self.siblings(), lease };
         coordinator.commit(options).await.map_err(|error| match error.code {
             ErrorCode::Unavailable => SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message),

@@ -7,12 +7,14 @@ mod commit;
 mod locks;
 mod ranges;
 mod reads;
+mod references;
 mod snapshots;
 mod tokens;
 
 pub use tokens::UsedTokens;
 
 use super::{Database, Feature, ForwardedCommit, SnapshotReader, translated};
+use crate::database::reference::KeyspaceCopy;
 use crate::lazy::LazyMap;
 use bytes::Bytes;
 use snapshots::{Snapshots, StatementSnapshot};
@@ -21,11 +23,12 @@ use tokens::TokenRead;
 use trandb_api::txn::{self, BeginOptions, CommitCondition, Control, Transaction};
 use trandb_api::{Timestamp, TxnId};
 use trandb_memory::Account;
+use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql_catalog::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Mutation, ReadAt, Snapshot,
-    TokenPrefix, TransactionId, TransactionList,
+    TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
 };
 use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -57,6 +60,10 @@ pub struct KvTransaction {
     /// The token and the timestamp of each finished token read.
     token_scans: Vec<(TokenPrefix, Timestamp)>,
     used_tokens: Option<UsedTokens>,
+    /// The reference tables that it has written to.
+    written_references: Vec<ObjectId>,
+    /// See [`Self::pin_copies`].
+    pinned: Vec<(Arc<str>, Arc<KeyspaceCopy>)>,
     /// See [`Self::read_latest`].
     latest: Option<Timestamp>,
     lease: Option<Lease>,
@@ -96,6 +103,8 @@ impl KvTransaction {
             token_read: None,
             token_scans: Vec::new(),
             used_tokens: None,
+            written_references: Vec::new(),
+            pinned: Vec::new(),
             latest: None,
             lease: None,
             early_savepoints: 0,
@@ -296,6 +305,9 @@ impl KvTransaction {
         if let Some(record) = record {
             self.logged = self.logged.max(record.number + 1);
             return;
+        }
+        if is_reference(keyspace) && !self.has_written_table_of(keyspace) {
+            self.written_references.extend(table_of_keyspace(keyspace));
         }
         if key.starts_with(LARGE_VALUES) {
             tracing::debug!("a large value is written or deleted");

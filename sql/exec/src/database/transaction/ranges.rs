@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::{CommitCondition, ScanKind};
-use trandb_sql_catalog::store::{Page, Range, ReadMode, page_bounds, stored_range};
+use trandb_sql_catalog::store::{Page, Range, ReadMode, is_reference, page_bounds, stored_range};
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 
@@ -31,6 +31,22 @@ impl KvTransaction {
     /// The first page of each range. A page may exceed its limit by a few entries.
     pub(crate) async fn scan_all(&mut self, mut ranges: Vec<Range>) -> Result<Vec<Page>> {
         ranges.iter().for_each(|range| self.note_range(range));
+        if let [first, rest @ ..] = &ranges[..]
+            && is_reference(&first.keyspace)
+            && rest
+                .iter()
+                .all(|range| (&range.keyspace, range.read_mode) == (&first.keyspace, first.read_mode))
+            && let Some(copy) = Box::pin(self.copy_for_scan(first)).await?
+        {
+            let mut bytes = 0;
+            let page = |range: Range| {
+                let limit = if bytes > NODE_BYTES_MAX { 1 } else { range.limit };
+                let page = copy.scan(&Range { limit, ..range }, false);
+                bytes += page_bytes(&page);
+                page
+            };
+            return Ok(ranges.into_iter().map(page).collect());
+        }
         if let Some(query) = &mut self.query {
             return query.scan_all(ranges).await;
         }

@@ -8,7 +8,9 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::ScanKind;
-use trandb_sql_catalog::store::{Page, Range, ReadMode, ReadScope, Values, page_bounds, stored_range};
+use trandb_sql_catalog::store::{
+    Page, Range, ReadMode, ReadScope, Values, is_reference, page_bounds, stored_range,
+};
 use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
@@ -47,7 +49,9 @@ impl KvTransaction {
             self.note_keys(keyspace, from_ref(&key));
         }
         match &mut self.query {
-            Some(query) if mode == ReadMode::Snapshot => query.get(keyspace, key).await,
+            Some(query) if mode == ReadMode::Snapshot && !is_reference(keyspace) => {
+                query.get(keyspace, key).await
+            }
             _ => Ok(self.get_all(keyspace, &[key], mode).await?.pop().flatten()),
         }
     }
@@ -60,6 +64,11 @@ impl KvTransaction {
         mode: ReadMode,
     ) -> Result<Values> {
         self.note_keys(keyspace, keys);
+        if is_reference(keyspace)
+            && let Some(copy) = Box::pin(self.copy_of(keyspace, mode)).await?
+        {
+            return Ok(keys.iter().map(|key| copy.get(key)).collect());
+        }
         if let Some(query) = self.query.as_mut().filter(|_| mode == ReadMode::Snapshot) {
             return query.get_all(keyspace, keys).await;
         }
@@ -84,6 +93,11 @@ impl KvTransaction {
     /// The first page of a range, or its last one. A reverse scan reads at the statement's snapshot.
     pub(crate) async fn scan(&mut self, range: Range, is_reverse: bool) -> Result<Page> {
         self.note_range(&range);
+        if is_reference(&range.keyspace)
+            && let Some(copy) = Box::pin(self.copy_for_scan(&range)).await?
+        {
+            return Ok(copy.scan(&range, is_reverse));
+        }
         if let Some(query) = &mut self.query {
             return query.scan(range, is_reverse).await;
         }
@@ -160,6 +174,9 @@ impl KvTransaction {
         range: Range,
         fragment: Arc<Fragment>,
     ) -> Result<Option<Box<dyn FragmentResults>>> {
+        if is_reference(&range.keyspace) && Box::pin(self.copy_for_scan(&range)).await?.is_some() {
+            return Ok(None);
+        }
         if let Some(query) = &mut self.query {
             return query.push_down(range, fragment).await;
         }

@@ -61,6 +61,7 @@ impl KvTransaction {
     }
 
     pub(crate) fn end_token_read(&mut self) {
+        self.pinned.clear();
         let Some(read) = self.token_read.take() else { return };
         let Some(at) = read.reader.read_at() else { return };
         for prefix in read.prefixes {

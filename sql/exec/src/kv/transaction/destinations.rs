@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_api::txn::Control;
 use trandb_sql_catalog::store::{
-    Lock, LockRequest, LockResult, Mutation, Page, Range, ReadMode, Values, is_temporary,
+    Lock, LockRequest, LockResult, Mutation, Page, Range, ReadMode, Values, is_reference, is_temporary,
 };
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -57,7 +57,7 @@ impl Destinations {
 
     /// Permits bulk ingest into a keyspace that the transaction has just created.
     pub(super) fn add_new_keyspace(&mut self, keyspace: Arc<str>) {
-        if let Some(resources) = &self.resources {
+        if let Some(resources) = self.resources.as_ref().filter(|_| !is_reference(&keyspace)) {
             let new = || {
                 Box::new(BulkIngest::new(
                     self.kv.database().clone(),

@@ -211,7 +211,12 @@ impl SqlTransaction {
         self.destinations.kv.begin_token_read(prefixes)
     }
 
-    /// Ends that query.
+    /// See [`KvTransaction::pin_copies`].
+    pub fn pin_copies(&mut self, keyspaces: &[Arc<str>]) -> bool {
+        self.destinations.kv.pin_copies(keyspaces)
+    }
+
+    /// Ends a query that either of these has announced.
     pub fn end_token_read(&mut self) {
         self.destinations.kv.end_token_read();
     }

@@ -12,7 +12,7 @@ use crate::operators::scan::ScanState;
 use crate::operators::spatial::look_up_windows;
 use crate::operators::spill::Kept;
 use crate::operators::{Exec, Operator, place_of, place_of_node};
-use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_expr::plan::{Expr, Join, Plan, Scan};
 use trandb_sql_expr::pushdown::{HashJoin, Step};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
@@ -26,9 +26,21 @@ const LEFT_KEYS_MAX: usize = 50_000;
 /// The largest hash table that is sent to other nodes, by its size in memory.
 const BROADCAST_BYTES_MAX: usize = 4 << 20;
 
+/// See [`joins_small_table`].
+const SMALL_ROWS_MAX: f64 = 10_000.0;
+
 /// The entries of each range that a batch of lookups reads. A semi or anti join mostly needs one.
 const LOOKUP_PAGE: usize = 64;
 const EXISTENCE_PAGE: usize = 4;
+
+/// Whether a whole large table is joined with a small one. Reading ahead in all its partitions would cost more than a needless hash table.
+fn joins_small_table(join: &Join) -> bool {
+    let (Plan::Scan(left), Plan::Scan(right)) = (&join.left, &join.right) else { return false };
+    let rows = |scan: &Scan| scan.table.statistics.as_ref().map(|known| known.rows as f64);
+    is_long(left)
+        && left.filter.is_none()
+        && rows(left).zip(rows(right)).is_some_and(|(left, right)| right <= SMALL_ROWS_MAX.min(left / 8.0))
+}
 
 impl<'p> JoinState<'p> {
     /// See [`Operator::pipeline`].
@@ -84,6 +96,7 @@ impl<'p> JoinState<'p> {
         }
         match self.join.lookup.as_ref().filter(|lookup| !lookup.is_of_left) {
             Some(lookup) if lookup.is_preferred => return Ok(()),
+            Some(_) if exec.database.is_distributed() && joins_small_table(self.join) => {}
             Some(lookup)
                 if self.has_few_lefts(lookup.break_even.unwrap_or(0).min(PEEKED_MAX), exec).await? =>
             {

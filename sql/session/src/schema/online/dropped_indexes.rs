@@ -80,7 +80,7 @@ pub(super) async fn retire_indexes(session: &mut Session, before: &Catalog, owne
 pub(crate) async fn drop_index_keyspaces(session: &mut Session, keyspaces: Vec<String>) {
     let tables: BTreeSet<ObjectId> = keyspaces.iter().filter_map(|name| table_of_keyspace(name)).collect();
     let using = |other: &Activity| {
-        let uses_table = other.unlocked_tables.entries().iter().any(|(table, _)| tables.contains(table));
+        let uses_table = other.weak_locks.entries().iter().any(|(table, _)| tables.contains(table));
         uses_table.then_some(other.transaction_started)
     };
     // A node of an earlier release would go on reading a keyspace that stays.

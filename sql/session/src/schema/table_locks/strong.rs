@@ -225,10 +225,10 @@ async fn wait_for_users(
     let _waiting = Vec::from_iter(
         grant.tables.iter().take(KEYS_PER_REQUEST).map(|table| session.locks.list.add(target(table), false)),
     );
-    let awaited = |table: &ObjectId| session.locks.unlocked_tables.insert(awaited_uses(*table, excluded));
+    let awaited = |table: &ObjectId| session.locks.weak_locks.insert(awaited_uses(*table, excluded));
     let _awaited = Vec::from_iter(tables.iter().map(awaited));
     let token = waiter_token(database.random());
-    let _token = session.locks.unlocked_tables.insert(token);
+    let _token = session.locks.weak_locks.insert(token);
 
     let (mut lock_timeout, mut step) = (session.settings.known().lock_timeout, None);
     let (mut sessions, mut is_complete) = database.sessions_and_jobs(None).await;

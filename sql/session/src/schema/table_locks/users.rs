@@ -1,4 +1,5 @@
-//! The sessions of a node that have taken weak table locks. They include those of jobs, which no other list has.
+//! The sessions of a node that have taken weak table locks: the modes of queries and DML, which a session only records in its own list.
+//! A schema change finds them here. They include the sessions of jobs, which no other list has.
 
 use crate::NodeState;
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ impl TableUsers {
     /// Waits until this node's sessions of a process no longer have a lock.
     pub async fn release_of(&self, (pid, lock): WeakLock) {
         let lists = Vec::from_iter(
-            self.entries().values().filter(|user| user.pid == pid).map(|user| user.unlocked_tables.clone()),
+            self.entries().values().filter(|user| user.pid == pid).map(|user| user.weak_locks.clone()),
         );
         for list in lists {
             list.removal_of(&lock).await;
@@ -33,9 +34,9 @@ impl TableUsers {
     /// Adds the sessions that hold or await weak locks now, and that a list lacks.
     pub fn complete(&self, sessions: &mut Vec<Activity>) {
         let users =
-            Vec::from_iter(self.entries().values().filter(|user| !user.unlocked_tables.is_empty()).cloned());
+            Vec::from_iter(self.entries().values().filter(|user| !user.weak_locks.is_empty()).cloned());
         for user in users {
-            if !sessions.iter().any(|listed| listed.unlocked_tables.is_same(&user.unlocked_tables)) {
+            if !sessions.iter().any(|listed| listed.weak_locks.is_same(&user.weak_locks)) {
                 sessions.push(user);
             }
         }

@@ -174,7 +174,7 @@ pub(super) async fn use_tables(
     let mut is_outdated = false;
     loop {
         let list = |&(table, mode): &(ObjectId, LockMode)| {
-            (table, mode, session.locks.unlocked_tables.insert((table, mode as u8)))
+            (table, mode, session.locks.weak_locks.insert((table, mode as u8)))
         };
         let entries = Vec::from_iter(uses.iter().filter(|used| is_unlisted(session, used)).map(list));
         let catalog = session.shared.catalog(false).await?;
