@@ -1,0 +1,195 @@
+#!/usr/bin/env python3
+"""Projects what more nodes would gain, from the CPU time of each node of a cluster on one machine.
+
+With a machine for each node, the busiest node limits the cluster. The projected speed-up is therefore the CPU time per transaction of one
+unreplicated node, divided by that of the cluster's busiest node. It ignores lock waits, disks and the network. Every node has four
+partitions and eight clients, so all cluster sizes batch alike. The idle cost is subtracted. Prints a Markdown table.
+
+Needs pgbench, and the packages in requirements.txt.
+"""
+
+import argparse
+import contextlib
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import psycopg
+import tpcc
+
+PARTITIONS_PER_NODE = 4
+CLIENTS_PER_NODE = 8
+TENANTS_PER_NODE = 8
+HTTP_PORT, POSTGRES_PORT = 2, 5
+
+# Slow heartbeats keep the idle cost small, and prevent elections among nodes that share their cores.
+TIMERS = {
+    "TRANDB_PEER__HEARTBEAT_MS": "500",
+    "TRANDB_RAFT__HEARTBEAT_MS": "1250",
+    "TRANDB_RAFT__ELECTION_MIN_MS": "2500",
+    "TRANDB_RAFT__ELECTION_MAX_MS": "3000",
+    "TRANDB_RAFT__SLEEP_AFTER_MS": "0",
+}
+
+# TPC-C with 200 items and six customers per district, so that there can be many warehouses.
+TPCC_SIZES = {"100000": "200", "3000": "6", "3001": "7", "2100": "4", "2101": "5", "1000": "2", "999": "1"}
+
+SHOP = """
+CREATE TABLE buyers (shop int, id int, spent bigint, PRIMARY KEY (shop, id));
+CREATE TABLE sales (shop int, id bigserial, buyer int, cents int, PRIMARY KEY (shop, id), FOREIGN KEY (shop, buyer) REFERENCES buyers);
+CREATE INDEX ON sales (shop, buyer, id);
+CREATE TABLE deliveries (shop int, id int, day int, PRIMARY KEY (shop, id));
+CREATE TABLE parcels (shop int, delivery int, number int, grams int, PRIMARY KEY (shop, delivery, number));
+CREATE FUNCTION sell(seller int, who int) RETURNS bigint LANGUAGE sql AS $$
+    INSERT INTO sales (shop, buyer, cents) VALUES (seller, who, 5);
+    UPDATE buyers SET spent = spent + 5 WHERE shop = seller AND id = who;
+    SELECT id FROM sales WHERE shop = seller AND buyer = who ORDER BY id DESC LIMIT 1 $$;
+INSERT INTO buyers SELECT shop, id, 0 FROM generate_series(1, {tenants}) shop, generate_series(1, 10) id;
+INSERT INTO sales (shop, buyer, cents) SELECT shop, id, 1 FROM buyers;
+INSERT INTO deliveries SELECT shop, id, shop * id % 30 FROM generate_series(1, 250) shop, generate_series(1, 60) id;
+INSERT INTO parcels SELECT shop, id, number, id * number FROM deliveries, generate_series(1, 4) number
+"""
+
+
+class Workload(NamedTuple):
+    name: str
+    # Statements with their weights. :t is a tenant, :n is from 1 to 10, and :tenants is the number of tenants.
+    scripts: list[tuple[str, int]]
+    # It has one client in the whole cluster.
+    is_report: bool = False
+
+
+WORKLOADS = [
+    Workload("a tenant's read", [("SELECT id, cents FROM sales WHERE shop = :t AND buyer = :n ORDER BY id DESC LIMIT 3", 1)]),
+    Workload("a tenant's function", [("SELECT sell(:t, :n)", 1)]),
+    Workload("TPC-C", [(f"SELECT {name}(:t, :n, :tenants)", weight) for name, weight in tpcc.MIX.items()]),
+    Workload(
+        "a report that joins by tenant",
+        [("SELECT day, sum(grams) FROM deliveries d JOIN parcels p ON p.shop = d.shop AND delivery = d.id GROUP BY day", 1)],
+        is_report=True,
+    ),
+]
+
+
+class Node(NamedTuple):
+    process: subprocess.Popen[bytes]
+    port_base: int
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://trandb@127.0.0.1:{self.port_base + POSTGRES_PORT}/trandb"
+
+    def get(self, path: str) -> str:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.port_base + HTTP_PORT}{path}", timeout=30) as response:
+            return str(response.read().decode())
+
+    def counters(self) -> list[float]:
+        """Its CPU seconds, the messages that it has sent, and its clients' statements."""
+        page = self.get("/metrics")
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        seconds = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        names = ("trandb_peer_messages_total", "trandb_sql_statements_total")
+        return [seconds, *(sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", page, re.MULTILINE))) for name in names)]
+
+
+def wait_ready(node: Node) -> None:
+    deadline = time.monotonic() + 120
+    while time.monotonic() < deadline and node.process.poll() is None:
+        with contextlib.suppress(OSError):
+            node.get("/readyz")
+            return
+        time.sleep(0.2)
+    sys.exit(f"the node on port {node.port_base} is not ready")
+
+
+@contextlib.contextmanager
+def cluster(program: str, size: int, first_port: int) -> Iterator[list[Node]]:
+    bases = [first_port + 10 * number for number in range(size)]
+    flags = ["--seeds", ",".join(f"127.0.0.1:{base + 1}" for base in bases), "--partitions", str(PARTITIONS_PER_NODE * size)]
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        nodes = []
+        for base in bases:
+            command = [program, "--data-dir", f"{folder}/{base}", "--port-base", str(base), *(flags if size > 1 else [])]
+            process = stack.enter_context(subprocess.Popen(command, env=os.environ | TIMERS, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            stack.callback(process.kill)
+            nodes.append(Node(process, base))
+        for node in nodes:
+            wait_ready(node)
+        yield nodes
+
+
+def load(node: Node, tenants: int) -> None:
+    schema = re.sub(r"\b\d+\b", lambda number: TPCC_SIZES.get(number[0], number[0]), (tpcc.HERE / "tpcc.sql").read_text())
+    warehouses = (f"DO $$ BEGIN CALL load_warehouse({w}); FOR d IN 1..10 LOOP CALL load_district({w}, d); END LOOP; END $$" for w in range(1, tenants + 1))
+    with psycopg.connect(node.url, autocommit=True) as connection:
+        for script in (schema, tpcc.REFERENCE_TABLES, *warehouses, SHOP.replace("{tenants}", str(tenants)), "ANALYZE"):
+            connection.execute(script.encode())
+
+
+def rates(nodes: list[Node], wait: Callable[[], object]) -> list[list[float]]:
+    """The increase of each node's counters per second."""
+    before, began = [node.counters() for node in nodes], time.monotonic()
+    wait()
+    after, seconds = [node.counters() for node in nodes], time.monotonic() - began
+    return [[(late - early) / seconds for early, late in zip(*pair, strict=True)] for pair in zip(before, after, strict=True)]
+
+
+def measure(nodes: list[Node], workload: Workload, idle: list[list[float]], seconds: int) -> tuple[float, float]:
+    """The CPU seconds of the busiest node and the messages of all, per transaction."""
+    tenants = TENANTS_PER_NODE * len(nodes)
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        clients = 1 if workload.is_report else CLIENTS_PER_NODE
+        command = ["pgbench", "-n", "-M", "prepared", "-c", str(clients), "-T", "3600", "--max-tries", "10", "-D", f"tenants={tenants}"]
+        for number, (statement, weight) in enumerate(workload.scripts):
+            script = Path(folder, str(number))
+            script.write_text(f"\\set t random(1, {tenants})\n\\set n random(1, 10)\n{statement};\n")
+            command += ["-f", f"{script}@{weight}"]
+        generators = []
+        for node in nodes[-1:] if workload.is_report else nodes:
+            generators.append(stack.enter_context(subprocess.Popen([*command, node.url], stdout=subprocess.DEVNULL)))
+            stack.callback(generators[-1].kill)
+        time.sleep(seconds / 2)
+        busy = rates(nodes, lambda: time.sleep(seconds))
+        if any(generator.poll() is not None for generator in generators):
+            sys.exit(f"{workload.name} has failed")
+
+    net = [[used - base for used, base in zip(*pair, strict=True)] for pair in zip(busy, idle, strict=True)]
+    cpu, messages, transactions = zip(*net, strict=True)
+    return max(cpu) / sum(transactions), max(0.0, sum(messages)) / sum(transactions)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--node", default="target/release/trandb-node", help="the program")
+    parser.add_argument("--sizes", type=int, nargs="+", default=[3, 6, 9], help="the clusters beside the single node")
+    parser.add_argument("--seconds", type=int, default=10, help="of each measurement")
+    parser.add_argument("--first-port", type=int, default=27000)
+    arguments = parser.parse_args()
+
+    alone: dict[str, float] = {}
+    cells: dict[str, list[str]] = {workload.name: [] for workload in WORKLOADS}
+    for size in (1, *arguments.sizes):
+        with cluster(arguments.node, size, arguments.first_port) as nodes:
+            load(nodes[0], TENANTS_PER_NODE * size)
+            time.sleep(arguments.seconds)
+            idle = rates(nodes, lambda: time.sleep(arguments.seconds / 2))
+            for workload in WORKLOADS:
+                cpu, messages = measure(nodes, workload, idle, arguments.seconds)
+                speed_up = alone.setdefault(workload.name, cpu) / cpu
+                cells[workload.name].append(f"{cpu * 1e6:,.0f} µs" if size == 1 else f"{speed_up:.1f} ({messages:.1f})")
+
+    print("| workload | 1 node |", *(f"{size} nodes |" for size in arguments.sizes))
+    print("|---" * (len(arguments.sizes) + 2) + "|")
+    for name, row in cells.items():
+        print(f"| {name} |", *(f"{cell} |" for cell in row))
+
+
+if __name__ == "__main__":
+    main()
