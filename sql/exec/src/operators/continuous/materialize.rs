@@ -134,7 +134,7 @@ impl Batch<'_> {
 pub fn materialize<'f>(
     table: &'f Arc<Table>,
     times: Times,
-    plan: Box<dyn FnOnce(&Times) -> Result<Plan> + Send + 'f>,
+    plan: &'f (dyn Fn(&Times) -> Result<Plan> + Sync),
     state: &'f mut LockedState,
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<(Times, u64)>> {

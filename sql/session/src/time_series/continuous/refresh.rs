@@ -149,9 +149,7 @@ impl Refresh {
             trandb_sql_types::budget::check_refused().map(|()| plan)
         };
         session.describe_statement([table.id].into(), true, false);
-        let done =
-            materialize(table, first..=last, Box::new(plan), state, &mut session.exec(&environment, &[]))
-                .await;
+        let done = materialize(table, first..=last, &plan, state, &mut session.exec(&environment, &[])).await;
         session.end_statement();
         let (done, rows) = done?;
         if let Some(open) = &mut session.open {
