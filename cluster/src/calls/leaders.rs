@@ -72,7 +72,7 @@ pub struct NodeScanCall {
     pub partitions: Vec<PartitionId>,
     /// The version of the partition map that names them.
     pub epoch: Epoch,
-    /// What to read from each.
+    /// The range and the limits that apply to each partition.
     pub scan: RangeScan,
     /// The caller's trace span.
     pub trace: Option<TraceContext>,
