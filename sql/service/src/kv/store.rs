@@ -24,7 +24,7 @@ use trandb_cluster::{EncodedKey, Error, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::translated;
-use trandb_sql::kv::{BatchInFlight, Runtime, Transactions};
+use trandb_sql::kv::{BatchInFlight, Transactions};
 use trandb_sql::kv::{Database, ForwardedCommit, ReferenceCopies, SnapshotReader};
 use trandb_sql::store::{CATALOG, Mutation, PackedPuts, Page, Snapshot, TransactionSize};
 use trandb_sql::store::{KeyFilter, ReadScope, TO_2000};
