@@ -3,7 +3,8 @@
 
 With a machine for each node, the busiest node limits the cluster. The projected speed-up is therefore the CPU time per transaction of one
 unreplicated node, divided by that of the cluster's busiest node. It ignores lock waits, disks and the network. Every node has four
-partitions and eight clients, so all cluster sizes batch alike. The idle cost is subtracted. Prints a Markdown table.
+partitions and eight clients, so all cluster sizes batch alike. The idle cost is subtracted. The single node and the cluster take turns,
+because a machine's speed drifts. Prints a Markdown table of the medians.
 
 Needs pgbench, and the packages in requirements.txt.
 """
@@ -12,6 +13,7 @@ import argparse
 import contextlib
 import os
 import re
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -165,30 +167,40 @@ def measure(nodes: list[Node], workload: Workload, idle: list[list[float]], seco
     return max(cpu) / sum(transactions), max(0.0, sum(messages)) / sum(transactions)
 
 
+@contextlib.contextmanager
+def loaded_cluster(arguments: argparse.Namespace, size: int) -> Iterator[Callable[[Workload], tuple[float, float]]]:
+    """Returns the function that measures it."""
+    with cluster(arguments.node, size, arguments.first_port + 10 * (size > 1)) as nodes:
+        load(nodes[0], TENANTS_PER_NODE * size)
+        time.sleep(arguments.seconds)
+        idle = rates(nodes, lambda: time.sleep(arguments.seconds))
+        yield lambda workload: measure(nodes, workload, idle, arguments.seconds)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--node", default="target/release/trandb-node", help="the program")
     parser.add_argument("--sizes", type=int, nargs="+", default=[3, 6, 9], help="the clusters beside the single node")
     parser.add_argument("--seconds", type=int, default=10, help="of each measurement")
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--first-port", type=int, default=27000)
     arguments = parser.parse_args()
 
-    alone: dict[str, float] = {}
+    alone: dict[str, list[float]] = {workload.name: [] for workload in WORKLOADS}
     cells: dict[str, list[str]] = {workload.name: [] for workload in WORKLOADS}
-    for size in (1, *arguments.sizes):
-        with cluster(arguments.node, size, arguments.first_port) as nodes:
-            load(nodes[0], TENANTS_PER_NODE * size)
-            time.sleep(arguments.seconds)
-            idle = rates(nodes, lambda: time.sleep(arguments.seconds / 2))
-            for workload in WORKLOADS:
-                cpu, messages = measure(nodes, workload, idle, arguments.seconds)
-                speed_up = alone.setdefault(workload.name, cpu) / cpu
-                cells[workload.name].append(f"{cpu * 1e6:,.0f} µs" if size == 1 else f"{speed_up:.1f} ({messages:.1f})")
+    with loaded_cluster(arguments, 1) as measure_one:
+        for size in arguments.sizes:
+            with loaded_cluster(arguments, size) as measure_many:
+                for workload in WORKLOADS:
+                    rounds = [(measure_one(workload)[0], *measure_many(workload)) for _ in range(arguments.rounds)]
+                    alone[workload.name] += [single for single, _, _ in rounds]
+                    speed_up = statistics.median(single / busiest for single, busiest, _ in rounds)
+                    cells[workload.name].append(f"{speed_up:.1f} ({statistics.median(messages for _, _, messages in rounds):.1f})")
 
     print("| workload | 1 node |", *(f"{size} nodes |" for size in arguments.sizes))
     print("|---" * (len(arguments.sizes) + 2) + "|")
     for name, row in cells.items():
-        print(f"| {name} |", *(f"{cell} |" for cell in row))
+        print(f"| {name} | {statistics.median(alone[name]) * 1e6:,.0f} µs |", *(f"{cell} |" for cell in row))
 
 
 if __name__ == "__main__":
