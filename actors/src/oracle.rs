@@ -311,6 +311,7 @@ async fn request_grant(
             if let Some(revocations) = unknown {
                 context.receive_revocations(&revocations);
             }
+            context.time.note_granted(next);
             for waiter in waiters {
                 (waiter.sink)(Ok(next));
                 next = next.plus(waiter.count);

@@ -50,6 +50,31 @@ fn the_groups_of_a_node_share_their_heartbeats() {
 
 #[test]
 #[ignore = "ci"]
+fn comparing_rarely_written_replicas_takes_one_request_each() {
+    const PARTITIONS: u32 = 8;
+    const PUTS: u32 = 30;
+    // Followers learn of the last commit with the next heartbeat.
+    let timers = [("HEARTBEAT", 1250), ("ELECTION_MIN", 2500), ("ELECTION_MAX", 3000)];
+    let timers = timers.map(|(name, ms)| (&*format!("TRANDB_RAFT__{name}_MS").leak(), ms.to_string()));
+    let cluster = Cluster::start_with(3, &["--partitions", &PARTITIONS.to_string()], timers.into());
+    cluster.wait_spread();
+    let client = cluster.nodes[0].client();
+    let calls =
+        || cluster.nodes.iter().map(|node| node.metric("trandb_peer_rpc_seconds_count", &[])).sum::<f64>();
+
+    let (since, before) = (Instant::now(), calls());
+    for number in 0..PUTS {
+        eventually("a write", || client.put(&format!("key/{number}"), "value"));
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    // A put may be forwarded, and needs a timestamp. Each group asks two followers every other second.
+    let most = f64::from(2 * PUTS) + f64::from(PARTITIONS + 1) * (since.elapsed().as_secs_f64() + 2.0);
+    let made = calls() - before;
+    assert!(made > 0.0 && made <= most, "{made} requests instead of {most}");
+}
+
+#[test]
+#[ignore = "ci"]
 fn groups_sleep_under_a_feed_and_fail_over() {
     const PARTITIONS: f64 = 24.0;
     let mut cluster = Cluster::start_with(3, &["--partitions", "24"], vec![(SLEEP_AFTER, "1500".to_owned())]);

@@ -20,7 +20,7 @@
 //! **Caveat:** a leader serves a damaged value until the damage is detected.
 
 use super::Partition;
-use super::digests::reports;
+use super::digests::{self, digest_at, reports};
 use crate::alarms::About;
 use crate::context::{NodeContext, NodeStats};
 use crate::mailboxes::{DigestCall, DigestReply, Fetched, LocalPartition, PartitionMessage, SuspectCall};
@@ -108,6 +108,25 @@ impl Partition {
                 self.notify_leader();
             }
         }
+    }
+
+    /// Answers a request for a digest. A follower learns of a commit late, so it waits for the entry instead of being asked again.
+    pub(super) fn report_digest(&self, call: DigestCall, reply: Reply<DigestReply>) {
+        let (applied, digest) =
+            self.state(|state| (state.applied(), state.digest_at(call.at.unwrap_or(state.applied()))));
+        let current = DigestReply { applied, digest, sound: self.is_sound() };
+        let (Some(at), Reply::Peer(_)) = (call.at.filter(|at| *at > applied && current.sound), &reply) else {
+            return reply.send(current);
+        };
+        let (context, id) = (self.context.clone(), self.id);
+        tokio::spawn(async move {
+            let reached = digest_at(&context, context.node, id, at, Instant::now() + ROUND_MAX).await;
+            let latest = match reached {
+                Ok(reached) => Ok(reached),
+                Err(_) => digests::digest(&context, context.node, id, Some(at)).await,
+            };
+            reply.send(latest.unwrap_or(current));
+        });
     }
 
     /// Asks the leader for an immediate round, if this replica is known to be unsound and is not being rebuilt yet.

@@ -42,9 +42,7 @@ pub(crate) use slot::{checkpoint_meta, make_valid};
 pub(crate) use trace::step;
 
 use crate::context::{NodeContext, ReplicaState};
-use crate::mailboxes::{
-    DigestReply, InputQueue, Lead, LocalPartition, PartitionMessage, Port, WaitingCaller,
-};
+use crate::mailboxes::{InputQueue, Lead, LocalPartition, PartitionMessage, Port, WaitingCaller};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -203,15 +201,7 @@ impl Actor for PartitionActor {
         pace(partition.context.node, "partition").await;
         let is_routine = ticks::is_routine(&message);
         match message {
-            PartitionMessage::Digest(call, reply) => {
-                let answer = partition.core(|core| {
-                    let state = core.state();
-                    let applied = state.applied();
-                    (applied, state.digest_at(call.at.unwrap_or(applied)))
-                });
-                let (applied, digest) = answer;
-                reply.send(DigestReply { applied, digest, sound: partition.is_sound() });
-            }
+            PartitionMessage::Digest(call, reply) => partition.report_digest(call, reply),
             PartitionMessage::Doubt(by, reply) => {
                 partition.handle_divergence_report(by);
                 reply.send(());
