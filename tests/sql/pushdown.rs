@@ -189,6 +189,77 @@ fn leaders_join_colocated_tables() {
 
 #[test]
 #[ignore = "ci"]
+fn leaders_look_up_the_rows_of_a_token() {
+    use crate::sql::row_locks::{ask, run};
+    use crate::sql::tokens::increase;
+
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    // Each partition has several pages of `sales`. The photos of one page do not fit in its hash table.
+    run(
+        &mut client,
+        "CREATE TABLE buyers (shop text, id int, name text, photo text, PRIMARY KEY (shop, id));
+         CREATE TABLE coupons (shop varchar, code text, off int, PRIMARY KEY (shop, code));
+         CREATE TABLE sales (shop text, id int, buyer bigint, code text, PRIMARY KEY (shop, id));
+         CREATE TABLE lines (shop text, sale int, line int, cents int, PRIMARY KEY (shop, sale, line));
+         INSERT INTO buyers SELECT 'a/' || n % 9, n, repeat('n', 40) || n, CASE WHEN n % 9 = 0 AND n < 400 THEN repeat(md5(n::text), 9000) END
+             FROM generate_series(1, 6000) n WHERE n % 7 > 0;
+         INSERT INTO coupons SELECT 'a/' || n % 9, 'c' || n, n % 30 FROM generate_series(1, 4500) n;
+         INSERT INTO sales SELECT 'a/' || n % 9, n, nullif(n * 10 % 6300, 90), 'c' || n % 5400 FROM generate_series(1, 15000) n;
+         INSERT INTO sales VALUES ('a/1', 0, 5e9, repeat('c', 20000));
+         INSERT INTO lines SELECT shop, id, line, id * line % 100 FROM sales, generate_series(1, 2) line WHERE id % 5 > 0",
+    );
+    run(&mut client, "ANALYZE");
+    let (buyer, coupon) = (
+        "{buyers} b ON b.id = buyer AND b.shop = s.shop",
+        "{coupons} c ON c.shop = s.shop AND c.code = s.code",
+    );
+    let lines = "(SELECT FROM {lines} l WHERE l.shop = s.shop AND l.sale = s.id AND cents > 20)";
+    let reports = [
+        format!("SELECT max(name) || sum(s.id) FROM sales s JOIN {buyer}"),
+        format!("SELECT count(name) || ' ' || count(*) FROM sales s LEFT JOIN {buyer} AND b.id < s.id AND name NOT LIKE '%1'"),
+        format!("SELECT sum(length(photo)) || ' ' || count(*) FROM sales s JOIN {buyer}"),
+        format!("SELECT max(name) || sum(off * s.id) FROM sales s JOIN {buyer} LEFT JOIN {coupon}"),
+        format!("SELECT max(name) || sum(cents) FROM lines l LEFT JOIN sales s ON s.shop = l.shop AND s.id = sale LEFT JOIN {buyer}"),
+        "SELECT 'n' || sum(id) FROM sales s WHERE NOT EXISTS (SELECT FROM {buyers} b WHERE b.shop = s.shop AND b.id = buyer)".to_owned(),
+        format!("SELECT 'n' || sum(id) FROM sales s WHERE EXISTS {lines}"),
+        format!("SELECT 'n' || sum(id) FROM sales s WHERE NOT EXISTS {lines} AND id % 3 > 0"),
+    ];
+    let own_writes =
+        "BEGIN; DELETE FROM buyers WHERE id < 500 AND photo IS NULL; DELETE FROM lines WHERE sale < 99;";
+    for report in reports {
+        let with = |table: fn(&str) -> String| {
+            ["buyers", "coupons", "lines"]
+                .iter()
+                .fold(report.clone(), |text, name| text.replace(&format!("{{{name}}}"), &table(name)))
+        };
+        // A join with a subquery that has a limit runs on the session's node.
+        let (pushed, plain) =
+            (with(str::to_owned), with(|name| format!("(SELECT * FROM {name} LIMIT 99999)")));
+        let expected = ask(&mut client, &plain);
+        let bytes = increase(&cluster, "trandb_peer_sent_bytes_total", || {
+            assert_eq!(ask(&mut client, &pushed), expected)
+        });
+        let plan = ask(&mut client, &format!("EXPLAIN ANALYZE {pushed}"));
+        assert!(plan.contains("Co-located Join") && !plan.contains("never executed"), "{plan}");
+        // Large values may be in other partitions than their rows.
+        assert!(
+            expected.len() != 5 && (bytes < 60_000.0 || pushed.contains("photo")),
+            "{bytes} bytes for {expected} from {plan}"
+        );
+
+        let [changed, of_pushed] =
+            [plain, pushed].map(|query| ask(&mut client, &format!("{own_writes} {query}; ROLLBACK")));
+        assert!(
+            changed != expected && of_pushed == changed,
+            "{of_pushed} instead of {changed} from {report}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn leaders_probe_broadcast_hash_tables_and_scan_indexes() {
     use crate::sql::row_locks::{ask, run};
 

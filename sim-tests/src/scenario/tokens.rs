@@ -49,9 +49,17 @@ const SCHEMA: [&str; 3] = [
 ];
 
 /// Each with its result.
-const REPORTS: [(&str, i64); 2] = [
+const REPORTS: [(&str, i64); 4] = [
     ("SELECT sum(n) FROM (SELECT count(DISTINCT line) AS n FROM lines GROUP BY tenant) tenants", 24),
     ("SELECT sum(line) FROM sales s JOIN lines l ON l.tenant = s.tenant AND l.sale = s.id", 14_400),
+    (
+        "SELECT sum(s.id) FROM lines l JOIN sales s ON s.tenant = l.tenant AND s.id = l.sale + l.line",
+        1_083_520,
+    ),
+    (
+        "SELECT count(*) FROM sales s WHERE EXISTS (SELECT FROM lines l WHERE l.tenant = s.tenant AND l.sale = s.id)",
+        2_400,
+    ),
 ];
 
 const REPEATED_CALLS: &str = "SELECT call FROM calls GROUP BY call HAVING count(*) > 1";

@@ -18,7 +18,8 @@ use trandb_sql::kv::{
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{
-    Count, Found, Fragment, FragmentResults, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+    Count, Found, Fragment, FragmentResults, PackedPage, PageSource, Progress, Run, rows_from_bytes,
+    rows_to_bytes,
 };
 use trandb_sql::store::{
     Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, Range, ReadMode,
@@ -261,22 +262,28 @@ impl Reader {
     fn page(&self, range: &Range, limit: usize) -> Page {
         self.stored_page(stored_range(Range { limit, ..range.clone() }))
     }
+}
 
-    /// A page with the large values that a fragment needs.
-    fn with_values(
-        &self,
-        run: &mut Run,
-        page: Page,
-        keyspace: &Arc<str>,
-        has_parents: bool,
-    ) -> Result<PackedPage> {
-        let page = PackedPage::from(page);
-        let Some(incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
-        let keys = Vec::from_iter(incomplete.pointers.iter().map(|pointer| pointer.key.clone()));
-        let values = now(self.transaction().read(keyspace, &keys, ReadMode::Snapshot)).map_err(translated)?;
-        let loaded: Loaded =
-            keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
-        incomplete.complete(&loaded)
+/// The pages of a fragment. Those of joined tables are short.
+struct Pages<'a> {
+    reader: &'a Reader,
+    is_first: bool,
+}
+
+impl PageSource for Pages<'_> {
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<PackedPage>> {
+        let is_scan = std::mem::take(&mut self.is_first);
+        ready(Ok(self.reader.page(&range, if is_scan { usize::MAX } else { range.limit }).into()))
+    }
+
+    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
+        let values =
+            now(self.reader.transaction().read(&keyspace, &keys, ReadMode::Snapshot)).map_err(translated);
+        ready(
+            values.map(|all| {
+                keys.into_iter().zip(all).filter_map(|(key, value)| Some((key, value?))).collect()
+            }),
+        )
     }
 }
 
@@ -328,24 +335,14 @@ impl SnapshotReader for Reader {
             let mut run = Run::new(Arc::new(fragment));
             let share = entries.len().div_ceil(NODES);
             let first_key = |node: usize| entries.get(node * share).map(|(key, _)| key.clone());
-            let (mut own, mut rows) =
-                (entries.chunks(share.max(1)).nth(node).unwrap_or_default(), Vec::new());
+            let mut rows = Vec::new();
             let end = first_key(node + 1).or_else(|| range.end.clone());
             let mut unread = if node == 0 { Some(range.start.clone()) } else { first_key(node) };
             while let Some(start) = unread {
-                let page = Page { entries: own.to_vec(), next: None };
-                let page = self.with_values(&mut run, page, &range.keyspace, false)?;
                 let scanned = Range { start, end: end.clone(), limit: PARENTS_PER_PAGE, ..range.clone() };
-                let parents = match run.parents_of(&page, &scanned) {
-                    Some(range) => {
-                        self.with_values(&mut run, self.page(&range, range.limit), &range.keyspace, true)?
-                    }
-                    None => PackedPage::default(),
-                };
-                let (found, next) = run.take(&page, &parents)?;
+                let mut pages = Pages { reader: self, is_first: true };
+                let Progress { rows: found, next, .. } = now(run.step(scanned, &mut pages))?;
                 rows.extend(found);
-                own = &own
-                    [next.as_ref().map_or(own.len(), |next| own.partition_point(|(key, _)| key < next))..];
                 unread = next;
             }
             rows.extend(run.groups());

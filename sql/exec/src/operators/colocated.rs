@@ -1,11 +1,17 @@
 //! Recognizes joins that the partition leaders can run on their own rows.
 
-use crate::operators::pushdown::is_long;
-use trandb_sql_catalog::encoding::is_exact;
+use crate::operators::pushdown::{driving_scan, is_long};
+use trandb_sql_catalog::encoding::{Part, is_exact};
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, Scan};
 use trandb_sql_types::data_types::{Modifier, Type};
 
-/// The sides of a co-located join. Each is a scan below filters and projections.
+/// Fewer right rows are broadcast.
+const LOOKUP_ROWS_MIN: f64 = 2000.0;
+
+/// Up to this many are broadcast too, unless the left side has less than eight rows for each.
+const BROADCAST_ROWS_MAX: f64 = 20_000.0;
+
+/// The sides of a co-located merge join. Each is a scan below filters and projections.
 pub(super) struct Sides<'p> {
     pub(super) child: &'p Plan,
     pub(super) parent: &'p Plan,
@@ -51,6 +57,82 @@ pub(super) fn sides(join: &Join) -> Option<Sides<'_>> {
     }
 }
 
+/// An equality of a join by lookup.
+pub(super) struct LookupKey<'p> {
+    pub(super) left: &'p Expr,
+    /// The key column of the right table, and its position in the right rows.
+    pub(super) part: Part,
+    pub(super) column: usize,
+}
+
+/// Matches a hash join on leading key columns of a large right table, of which the first is the token of the left rows. Either these are
+/// its whole key, or it is a semi or anti join with the children of the left rows. Returns the equalities in the order of that key.
+pub(super) fn lookup_keys(join: &Join) -> Option<Vec<LookupKey<'_>>> {
+    if join.is_lateral
+        || join.kind.preserves_right()
+        || join.lookup.as_ref().is_some_and(|by| by.is_preferred)
+    {
+        return None;
+    }
+    let mut found = Vec::new();
+    for (left, right) in &join.keys {
+        let (scan, position) = key_column(&join.right, right)?;
+        let part = scan.table.part(&scan.table.rows.columns[position]);
+        let has_same_encoding = left.ty == right.ty || left.ty.is_integer() && right.ty.is_integer();
+        let column =
+            without_cast(right).as_column().filter(|_| has_same_encoding && part.collator.is_none())?;
+        found.push((position, scan, LookupKey { left, part, column }));
+    }
+    found.sort_by_key(|(position, ..)| *position);
+    let (&(_, right, ref first), left) = (found.first()?, driving_scan(&join.left)?);
+
+    let rows = |scan: &Scan| scan.estimate.map_or(0.0, |estimate| estimate.rows);
+    let is_large = rows(right) >= LOOKUP_ROWS_MIN.max(BROADCAST_ROWS_MAX.min(rows(left) / 8.0));
+    let finds_children = || {
+        matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
+            && join.on.is_none()
+            && left.table.rows.columns.len() == found.len()
+            && found.iter().all(|(position, _, key)| {
+                key_column(&join.left, key.left).is_some_and(|(_, own)| own == *position)
+            })
+            && left.table.part(&left.table.rows.columns[0]).collator.is_none()
+    };
+    let is_match = is_large
+        && left.first_page.is_none()
+        && found.iter().map(|(position, ..)| *position).eq(0..found.len())
+        && right.access.lower.is_none()
+        && right.access.upper.is_none()
+        && has_token(&join.left, first.left)
+        && (right.table.rows.columns.len() == found.len() || finds_children());
+    is_match.then(|| found.into_iter().map(|(.., key)| key).collect())
+}
+
+/// Whether an expression is the first key column of a plan's driving scan, or is joined with that.
+fn has_token(plan: &Plan, expr: &Expr) -> bool {
+    let Some(column) = without_cast(expr).as_column() else { return false };
+    match plan {
+        Plan::Filter { input, .. } => has_token(input, expr),
+        Plan::Project { input, exprs } => exprs.get(column).is_some_and(|expr| has_token(input, expr)),
+        Plan::Join(join) => match column.checked_sub(join.left_width) {
+            None => has_token(&join.left, expr),
+            Some(column) => join.keys.iter().any(|(left, right)| {
+                without_cast(right).as_column() == Some(column) && has_token(&join.left, left)
+            }),
+        },
+        _ => is_token(plan, expr),
+    }
+}
+
+/// The operand of a cast that leaves the bytes of a key unchanged.
+fn without_cast(key: &Expr) -> &Expr {
+    match &key.kind {
+        Kind::Cast { expr, .. } if key.modifier == Modifier::NONE && keeps_encoding(expr.ty, key.ty) => {
+            without_cast(expr)
+        }
+        _ => key,
+    }
+}
+
 /// Whether rows of a plan with equal values of an expression have the same token.
 pub(super) fn is_token(plan: &Plan, expr: &Expr) -> bool {
     key_column(plan, expr).is_some_and(|(scan, position)| {
@@ -60,10 +142,8 @@ pub(super) fn is_token(plan: &Plan, expr: &Expr) -> bool {
 
 /// Returns the scan below a plan and a position in its key, if the expression is that column, and equal values have equal key bytes.
 fn key_column<'p>(plan: &'p Plan, key: &Expr) -> Option<(&'p Scan, usize)> {
+    let key = without_cast(key);
     match (&key.kind, plan) {
-        (Kind::Cast { expr, .. }, _) if key.modifier == Modifier::NONE && keeps_encoding(expr.ty, key.ty) => {
-            key_column(plan, expr)
-        }
         (Kind::Column { level: 0, .. }, Plan::Filter { input, .. }) => key_column(input, key),
         (Kind::Column { level: 0, index }, Plan::Project { input, exprs }) => {
             key_column(input, exprs.get(*index)?)

@@ -115,6 +115,7 @@ impl FragmentNodes<'_> {
                 match step {
                     Step::RuntimeFilter(..) => scan.runtime_filtered += counts.removed_by(position),
                     Step::Join(_) => scan.unmatched += counts.removed_by(position),
+                    _ if step.as_lookup().is_some() => scan.unmatched += counts.removed_by(position),
                     _ => {}
                 }
             }

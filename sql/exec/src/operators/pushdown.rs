@@ -1,6 +1,6 @@
 //! Turns a long scan and the operators above it into a fragment.
 
-use super::colocated::{Sides, is_token, sides};
+use super::colocated::{Sides, is_token, lookup_keys, sides};
 use super::measured::FragmentNodes;
 use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
@@ -12,7 +12,7 @@ use trandb_sql_expr::functions::has_constrained_members;
 use trandb_sql_expr::plan::{
     Aggregate, AggregateKind, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test,
 };
-use trandb_sql_expr::pushdown::{Fragment, Parent, Step};
+use trandb_sql_expr::pushdown::{Fragment, HashJoin, HashTable, Lookup, Parent, Step};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 
@@ -88,8 +88,10 @@ pub(super) fn all_portable<'e>(
 /// A long scan, and the steps that its rows go through.
 pub(super) struct Pipeline<'p> {
     pub(super) nodes: FragmentNodes<'p>,
-    /// The other side of a co-located join.
+    /// The other side of a co-located merge join.
     pub(super) parent_nodes: Option<FragmentNodes<'p>>,
+    /// The same for each join by lookup.
+    pub(super) lookup_nodes: Vec<FragmentNodes<'p>>,
     pub(super) steps: Vec<Step>,
     /// The statement's memory that its hash tables take.
     pub(super) bytes: usize,
@@ -109,7 +111,12 @@ impl<'p> Pipeline<'p> {
     pub(super) fn of_scan(scan: &'p Scan, exec: &Exec<'_>) -> Option<Self> {
         let filter = scan.filter.iter().map(|filter| portable(filter, exec).map(Step::Keep));
         let steps = is_long(scan).then(|| filter.collect::<Option<_>>())??;
-        Some(Self { nodes: FragmentNodes { scan, above: Vec::new() }, parent_nodes: None, steps, bytes: 0 })
+        Some(Self::new(scan, steps))
+    }
+
+    fn new(scan: &'p Scan, steps: Vec<Step>) -> Self {
+        let nodes = FragmentNodes { scan, above: Vec::new() };
+        Self { nodes, parent_nodes: None, lookup_nodes: Vec::new(), steps, bytes: 0 }
     }
 
     /// The pipeline of a scan below filters and projections.
@@ -154,6 +161,36 @@ impl<'p> Pipeline<'p> {
         }))))
     }
 
+    /// The step of a join by lookup, and the nodes of its right side.
+    pub(super) fn lookup_step(join: &'p Join, exec: &Exec<'_>) -> Option<(Step, FragmentNodes<'p>)> {
+        // On one node a single hash table is faster, and validating each key would cost more than validating a scan.
+        if !exec.database.is_distributed()
+            || !exec.database.has_feature(Feature::TokenPlans)
+            || exec.store.validates_reads()
+        {
+            return None;
+        }
+        let keys = lookup_keys(join).filter(|keys| !keys.iter().any(|key| is_opaque(key.part.ty)))?;
+        let Self { nodes, steps, .. } = Self::of_plan(&join.right, exec)?;
+        let rows = &nodes.scan.table.rows;
+        let lookup = Lookup {
+            keyspace: rows.keyspace.to_string(),
+            reader: reader_of(nodes.scan).ok()?,
+            steps,
+            key: keys.iter().map(|key| (key.part, key.column)).collect(),
+            is_prefix: keys.len() < rows.columns.len(),
+        };
+        let step = HashJoin {
+            kind: join.kind,
+            keys: all_portable(keys.iter().map(|key| key.left), exec)?,
+            table: Arc::new(HashTable::new(Vec::new(), Vec::new())),
+            width: join.right_width,
+            on: all_portable(&join.on, exec)?.pop(),
+            lookup: Some(lookup),
+        };
+        Some((Step::HashJoin(Box::new(step)), nodes))
+    }
+
     pub(super) fn then(mut self, step: Step) -> Self {
         self.steps.push(step);
         self
@@ -190,9 +227,7 @@ pub(super) fn row_filter(scan: &Scan, exec: &Exec<'_>) -> Result<Option<bytes::B
     let Some(filter) = scan.filter.as_ref().and_then(|filter| portable(filter, exec)) else {
         return Ok(None);
     };
-    let (nodes, steps) =
-        (FragmentNodes { scan, above: Vec::new() }, vec![Step::Keep(filter), Step::Make(Vec::new())]);
-    let mut pipeline = Pipeline { nodes, parent_nodes: None, steps, bytes: 0 };
+    let mut pipeline = Pipeline::new(scan, vec![Step::Keep(filter), Step::Make(Vec::new())]);
     pipeline.take_fragment(None, exec)?.to_bytes().map(Some)
 }
 

@@ -6,10 +6,13 @@ use super::pushdown::{Groups, Pipeline};
 use super::{Exec, Outer, place_of};
 use crate::kv::large::{fetch, fetch_newer};
 use bytes::Bytes;
-use futures_util::future::{Either, select};
+use futures_util::future::{BoxFuture, Either, select};
 use std::sync::Arc;
+use trandb_sql_catalog::encoding::{Loaded, Pointer};
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_expr::pushdown::{Count, Found, Fragment, FragmentResults, PackedPage, Run, Step};
+use trandb_sql_expr::pushdown::{
+    Count, Found, Fragment, FragmentResults, PackedPage, PageSource, Progress, Run,
+};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -32,6 +35,7 @@ const TRANSIT_BYTES_MIN: usize = 16 << 20;
 pub(super) struct RunningFragment<'p> {
     nodes: FragmentNodes<'p>,
     parent_nodes: Option<FragmentNodes<'p>>,
+    lookup_nodes: Vec<FragmentNodes<'p>>,
     /// It continues a scan that has an operator.
     is_rest: bool,
     fragment: Arc<Fragment>,
@@ -64,7 +68,7 @@ impl<'p> RunningFragment<'p> {
                 let is_short = keys_in_range(&scan.table, &scan.access, outer, exec)
                     .is_some_and(|keys| keys < SHORT_RANGE_KEYS);
                 let sent = Self::of_range(pipeline, groups, (start, end), is_short, exec).await?;
-                for nodes in sent.parent_nodes.iter().chain([&sent.nodes]) {
+                for nodes in sent.parent_nodes.iter().chain(&sent.lookup_nodes).chain([&sent.nodes]) {
                     nodes.note_start(exec);
                     exec.count_scans(&nodes.scan.table, &nodes.scan.access, 1);
                 }
@@ -92,7 +96,7 @@ impl<'p> RunningFragment<'p> {
     ) -> Result<Self> {
         let is_short = is_short || groups.is_none() && exec.charge.spill_bytes() < TRANSIT_BYTES_MIN;
         let fragment = pipeline.take_fragment(groups, exec)?;
-        let Pipeline { nodes, parent_nodes, bytes, .. } = pipeline;
+        let Pipeline { nodes, parent_nodes, lookup_nodes, bytes, .. } = pipeline;
         let scan = nodes.scan;
         let range = Range {
             keyspace: scan.access.index_of(&scan.table).keyspace.clone(),
@@ -104,12 +108,12 @@ impl<'p> RunningFragment<'p> {
         let answers =
             if is_short { None } else { exec.store.push_down(range.clone(), fragment.clone()).await? };
         exec.note(place_of(scan), |scan| {
-            scan.is_colocated |= fragment.joined_keyspace().is_some() && answers.is_some();
-            scan.hash_joins = fragment.steps.iter().filter(|step| matches!(step, Step::HashJoin(_))).count();
+            scan.is_colocated |= fragment.joined_keyspaces().next().is_some() && answers.is_some();
+            scan.hash_joins = fragment.broadcast_tables();
         });
         let source = answers
             .map_or_else(|| Source::Here(Box::new(Run::new(fragment.clone())), Some(range)), Source::Leaders);
-        Ok(Self { nodes, parent_nodes, is_rest: false, fragment, source, bytes })
+        Ok(Self { nodes, parent_nodes, lookup_nodes, is_rest: false, fragment, source, bytes })
     }
 
     /// Returns the next batch, which may be empty, or `None` at the end.
@@ -144,6 +148,9 @@ impl<'p> RunningFragment<'p> {
             // The fragment's time is shown on the child's side.
             parent.note_rows(&count.parent_steps, 0, exec);
         }
+        for (nodes, counts) in self.lookup_nodes.iter().zip(&count.lookup_steps) {
+            nodes.note_rows(counts, 0, exec);
+        }
     }
 }
 
@@ -165,35 +172,36 @@ async fn receive(answers: &mut dyn FragmentResults, exec: &mut Exec<'_>) -> Resu
     }
 }
 
-async fn read_page(
-    run: &mut Run,
-    range: Range,
-    has_parents: bool,
-    exec: &mut Exec<'_>,
-) -> Result<PackedPage> {
-    let keyspace = range.keyspace.clone();
-    let page: PackedPage = exec.store.scan(range).await?.into();
-    let Some(mut incomplete) = run.incomplete(&page, has_parents)? else { return Ok(page) };
-    let pointers = std::mem::take(&mut incomplete.pointers);
-    let mut loaded = fetch(&mut exec.store, &keyspace, pointers.clone(), ReadMode::Snapshot).await?;
-    fetch_newer(&mut exec.store, &keyspace, pointers, &mut loaded).await?;
-    incomplete.complete(&loaded)
+/// The statement's own view of the data.
+impl PageSource for Exec<'_> {
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<PackedPage>> {
+        Box::pin(async move {
+            self.pause(range.limit).await?;
+            Ok(self.store.scan(range).await?.into())
+        })
+    }
+
+    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
+        Box::pin(async move {
+            let values = self.store.get_all(&keyspace, keys.clone(), ReadMode::Snapshot).await?;
+            Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
+        })
+    }
+
+    fn load(&mut self, keyspace: Arc<str>, pointers: Vec<Pointer>) -> BoxFuture<'_, Result<Loaded>> {
+        Box::pin(async move {
+            let mut loaded = fetch(&mut self.store, &keyspace, pointers.clone(), ReadMode::Snapshot).await?;
+            fetch_newer(&mut self.store, &keyspace, pointers, &mut loaded).await?;
+            Ok(loaded)
+        })
+    }
 }
 
 async fn run_page(run: &mut Run, unread: &mut Option<Range>, exec: &mut Exec<'_>) -> Result<Option<Found>> {
     let Some(range) = unread.take() else { return Ok(None) };
-    let page = read_page(run, range.clone(), false, exec).await?;
-    let parents = match run.parents_of(&page, &range) {
-        Some(parents) => read_page(run, parents, true, exec).await?,
-        None => PackedPage::default(),
-    };
-    let (mut rows, next) = run.take(&page, &parents)?;
-    exec.pause(range.limit).await?;
-    *unread = next.map(|start| {
-        let (entries, bytes) = page.size();
-        let limit = exec.next_page_size(entries, bytes).min(PAGE);
-        Range { start, limit, ..range }
-    });
+    let Progress { mut rows, next, page_size: (entries, bytes) } = run.step(range.clone(), exec).await?;
+    *unread =
+        next.map(|start| Range { start, limit: exec.next_page_size(entries, bytes).min(PAGE), ..range });
     if unread.is_none() {
         rows.append(&mut run.groups());
     }

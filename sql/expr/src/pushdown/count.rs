@@ -15,6 +15,16 @@ pub struct Count {
     /// The same for the parent table of a co-located join.
     #[serde(default, skip_serializing_if = "StepCounts::is_empty")]
     pub parent_steps: StepCounts,
+    /// The same for the table of each lookup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lookup_steps: Vec<StepCounts>,
+}
+
+impl Count {
+    pub(super) fn add_lookup(&mut self, number: usize, counts: &StepCounts) {
+        self.lookup_steps.resize(self.lookup_steps.len().max(number + 1), StepCounts::default());
+        self.lookup_steps[number].merge(counts);
+    }
 }
 
 impl std::ops::AddAssign for Count {
@@ -23,6 +33,7 @@ impl std::ops::AddAssign for Count {
         self.kept += other.kept;
         self.steps.merge(&other.steps);
         self.parent_steps.merge(&other.parent_steps);
+        other.lookup_steps.iter().enumerate().for_each(|(number, counts)| self.add_lookup(number, counts));
     }
 }
 

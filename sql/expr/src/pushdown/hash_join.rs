@@ -1,5 +1,6 @@
 //! Broadcast hash joins: a fragment carries the hash table of a join's smaller side, and the leaders probe it with their rows.
 
+use super::Lookup;
 use crate::plan::{Expr, JoinKind};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
@@ -101,6 +102,9 @@ pub struct HashJoin {
     pub width: usize,
     /// A further condition on the joined row.
     pub on: Option<Expr>,
+    /// If set, the table travels empty. Needs cluster version 12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lookup: Option<Lookup>,
 }
 
 impl HashJoin {

@@ -1,4 +1,4 @@
-//! Co-located joins. A child table whose key begins with its parent's primary key has its rows in the same partitions, in the same order.
+//! Co-located merge joins. A child table whose key begins with its parent's primary key has its rows in the same partitions, in the same order.
 //! So a leader merges a page of children with the page of parents that begins at the first child.
 
 use super::{PackedPage, Step};

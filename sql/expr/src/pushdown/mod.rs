@@ -9,7 +9,9 @@ mod distinct;
 mod hash_join;
 mod join;
 mod large;
+mod lookup;
 mod page;
+mod pages;
 mod ranks;
 mod run;
 mod runtime_filter;
@@ -19,7 +21,9 @@ pub use count::{Count, StepCounts};
 pub use hash_join::{HashJoin, HashTable};
 pub use join::Parent;
 pub use large::Incomplete;
+pub use lookup::Lookup;
 pub use page::PackedPage;
+pub use pages::{PageSource, Progress};
 pub use ranks::{RankLimit, Ranking};
 pub use run::Run;
 pub use runtime_filter::RuntimeFilter;
@@ -79,6 +83,14 @@ pub enum Step {
     Ranks(Box<RankLimit>),
 }
 
+impl Step {
+    /// The join, if it looks its rows up.
+    pub fn as_lookup(&self) -> Option<(&HashJoin, &Lookup)> {
+        let Self::HashJoin(join) = self else { return None };
+        Some((join, join.lookup.as_ref()?))
+    }
+}
+
 /// Rows that a fragment returns.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct Found {
@@ -109,18 +121,24 @@ impl Fragment {
         self.groups.iter().flat_map(|(_, aggregates)| aggregates).any(|aggregate| aggregate.distinct)
     }
 
-    /// Whether it carries the hash table of a join.
-    pub fn has_broadcast_table(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step, Step::HashJoin(_)))
+    /// The number of hash tables that it carries.
+    pub fn broadcast_tables(&self) -> usize {
+        self.steps.iter().filter(|step| matches!(step, Step::HashJoin(join) if join.lookup.is_none())).count()
+    }
+
+    /// Each with the position of its step.
+    fn lookups(&self) -> impl Iterator<Item = (usize, &Lookup)> {
+        self.steps.iter().enumerate().filter_map(|(position, step)| Some((position, step.as_lookup()?.1)))
     }
 
     pub fn parent(&self) -> Option<&Parent> {
         self.steps.iter().find_map(|step| if let Step::Join(parent) = step { Some(&**parent) } else { None })
     }
 
-    /// The second keyspace that a join reads. It must be placed by the first key column, like the scanned one.
-    pub fn joined_keyspace(&self) -> Option<&str> {
-        self.parent().map(|parent| &*parent.keyspace)
+    /// The keyspaces that its joins read. They must be placed by the first key column, like the scanned one.
+    pub fn joined_keyspaces(&self) -> impl Iterator<Item = &str> {
+        let looked_up = self.lookups().map(|(_, lookup)| &*lookup.keyspace);
+        self.parent().map(|parent| &*parent.keyspace).into_iter().chain(looked_up)
     }
 
     /// Encodes it for another node.

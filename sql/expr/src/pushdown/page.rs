@@ -27,6 +27,13 @@ impl PackedPage {
         (self.ends.len(), self.bytes.len())
     }
 
+    /// Leaves all but the first entries to the next page.
+    pub(super) fn truncate(&mut self, count: usize) {
+        let next = self.entries().nth(count).map(|(key, _)| Bytes::copy_from_slice(key));
+        self.next = next.or(self.next.take());
+        self.ends.truncate(count);
+    }
+
     pub(super) fn entries(&self) -> impl DoubleEndedIterator<Item = Entry<'_>> {
         self.ends.iter().enumerate().map(|(position, &[key_end, end])| {
             let start = position.checked_sub(1).map_or(0, |previous| self.ends[previous][1]);

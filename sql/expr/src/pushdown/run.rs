@@ -36,7 +36,7 @@ struct Group {
 
 /// The state of a running fragment.
 pub struct Run {
-    fragment: Arc<Fragment>,
+    pub(super) fragment: Arc<Fragment>,
     environment: Arc<Environment>,
     groups: Vec<Group>,
     by_hash: ByHash<usize>,
@@ -44,7 +44,7 @@ pub struct Run {
     distinct: Distinct,
     top: Top,
     ranks: Ranks,
-    count: Count,
+    pub(super) count: Count,
     /// The key at which the scan of the current page began, if parents are counted.
     page_start: Bytes,
 }
@@ -95,7 +95,7 @@ impl Run {
     }
 
     /// For a join, returns the range of the same partition from which [`Self::take`] needs a page. `page` is the first one of `scanned`.
-    pub fn parents_of(&mut self, page: &PackedPage, scanned: &Range) -> Option<Range> {
+    pub(super) fn parents_of(&mut self, page: &PackedPage, scanned: &Range) -> Option<Range> {
         let join = self.fragment.parent()?;
         let (keyspace, limit) = (join.keyspace.as_str().into(), scanned.limit);
         if self.fragment.counts_steps {

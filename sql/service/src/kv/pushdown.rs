@@ -23,10 +23,11 @@ use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
 use trandb_coordinator::page_of;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::telemetry::{WaitMeter, metered};
-use trandb_sql::encoding::{Loaded, after, requests, token_prefix};
+use trandb_sql::encoding::{Loaded, after, token_prefix};
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{
-    Count, Found, Fragment, FragmentResults, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+    Count, Found, Fragment, FragmentResults, PackedPage, PageSource, Progress, Run, rows_from_bytes,
+    rows_to_bytes,
 };
 use trandb_sql::store::{Range, ReadMode};
 use trandb_sql::value::Row;
@@ -91,18 +92,8 @@ struct Done {
 }
 
 impl Rest {
-    /// A request for a range of this partition.
-    fn request(&self, range: Range) -> ScanRequest {
-        ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range) }
-    }
-
-    /// Reads the next page and runs a fragment on it. Returns the rows that are ready, and whether there are more pages.
-    async fn step<E, F: Future<Output = Result<PackedPage, E>>, G: Future<Output = Result<Loaded, E>>>(
-        &mut self,
-        run: &mut Run,
-        (scan, get): (impl Fn(ScanRequest) -> F, impl Fn(ValueRequest) -> G),
-        failed: impl Fn(SqlError) -> E,
-    ) -> Result<(Vec<Row>, bool), E> {
+    /// Runs a fragment on the next page. Returns the rows that are ready, and whether there are more pages.
+    async fn step(&mut self, run: &mut Run, access: Access<'_>) -> Result<(Vec<Row>, bool)> {
         let range = Range {
             keyspace: self.keyspace.as_str().into(),
             start: self.start.clone(),
@@ -110,75 +101,82 @@ impl Rest {
             limit: PAGE,
             read_mode: ReadMode::Snapshot,
         };
-        let page = self.read_page(run, (range.clone(), false), (&scan, &get), &failed).await?;
-        let parents = match run.parents_of(&page, &range) {
-            Some(range) => self.read_page(run, (range, true), (&scan, &get), &failed).await?,
-            None => PackedPage::default(),
-        };
-        let (rows, next) = run.take(&page, &parents).map_err(failed)?;
+        let mut pages = Pages { access, partition: self.partition, at: self.at };
+        let Progress { rows, next, .. } = run.step(range, &mut pages).await?;
         let has_more = next.is_some();
         self.start = next.unwrap_or_default();
         Ok((rows, has_more))
     }
+}
 
-    /// Reads a page, with the large values that the fragment needs.
-    async fn read_page<
-        E,
-        F: Future<Output = Result<PackedPage, E>>,
-        G: Future<Output = Result<Loaded, E>>,
-    >(
-        &self,
-        run: &mut Run,
-        (range, has_parents): (Range, bool),
-        (scan, get): (&impl Fn(ScanRequest) -> F, &impl Fn(ValueRequest) -> G),
-        failed: &impl Fn(SqlError) -> E,
-    ) -> Result<PackedPage, E> {
-        let keyspace = range.keyspace.clone();
-        let page = scan(self.request(range)).await?;
-        let Some(mut incomplete) = run.incomplete(&page, has_parents).map_err(failed)? else {
-            return Ok(page);
-        };
-        let (mut loaded, all) =
-            (Loaded::new(), requests(std::mem::take(&mut incomplete.pointers)).map_err(failed)?);
-        for keys in all {
-            let mut values = get(ValueRequest { keyspace: keyspace.clone(), keys, at: self.at }).await?;
-            loaded.append(&mut values);
+/// On whose behalf a fragment reads.
+#[derive(Clone, Copy)]
+enum Access<'a> {
+    /// Another node's request. After an error, that node runs the fragment itself.
+    Request(&'a dyn Backend, RequestContext),
+    /// A session of this node.
+    Session(&'a Source),
+}
+
+impl<'a> Access<'a> {
+    async fn read<T, F: Future<Output = Result<T, Error>>>(
+        self,
+        read: impl Fn(&'a dyn Backend, RequestContext) -> F,
+    ) -> Result<T> {
+        match self {
+            Self::Request(backend, context) => read(backend, context).await,
+            Self::Session(source) => {
+                source.with_retries(REQUEST_MAX, |context| read(&*source.backend, context)).await
+            }
         }
-        incomplete.complete(&loaded).map_err(failed)
+        .map_err(translated)
     }
 }
 
-/// Large values of a table. They may be in other partitions than their rows.
-#[derive(Clone)]
-struct ValueRequest {
-    keyspace: Arc<str>,
-    keys: Vec<Bytes>,
+/// The pages of one partition. Single keys may be in others, such as those of large values.
+struct Pages<'a> {
+    access: Access<'a>,
+    partition: PartitionId,
     at: Timestamp,
+}
+
+impl PageSource for Pages<'_> {
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<PackedPage>> {
+        let scan = ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range) };
+        Box::pin(async move {
+            tokio::task::yield_now().await;
+            self.access.read(|backend, context| read_page(backend, scan.clone(), context)).await
+        })
+    }
+
+    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
+        let (access, at) = (self.access, self.at);
+        Box::pin(async move {
+            access.read(|backend, context| read_values(backend, (&keyspace, &keys), at, context)).await
+        })
+    }
 }
 
 async fn read_values(
     backend: &dyn Backend,
-    request: ValueRequest,
+    (keyspace, keys): (&str, &[Bytes]),
+    at: Timestamp,
     context: RequestContext,
 ) -> Result<Loaded, Error> {
-    let (keyspace, at) = (backend.keyspace(Some(&*request.keyspace))?, Some(request.at));
-    let gets = request
-        .keys
-        .iter()
-        .map(|key| KeyOp::Get { key: EncodedKey::from_parts(keyspace, key), at })
-        .collect();
-    let replies = backend.execute(gets, context).await;
+    let keyspace = backend.keyspace(Some(keyspace))?;
+    let get = |key: &Bytes| KeyOp::Get { key: EncodedKey::from_parts(keyspace, key), at: Some(at) };
+    let replies = backend.execute(keys.iter().map(get).collect(), context).await;
     let mut loaded = Loaded::new();
-    for (key, reply) in request.keys.into_iter().zip(replies) {
+    for (key, reply) in keys.iter().zip(replies) {
         if let KeyResult::Value(Some(found)) = reply.result? {
-            loaded.insert(key, found.value);
+            loaded.insert(key.clone(), found.value);
         }
     }
     Ok(loaded)
 }
 
 /// Reads a page of one partition.
-async fn read(
+async fn read_page(
     backend: &dyn Backend,
     scan: ScanRequest,
     context: RequestContext,
@@ -238,18 +236,17 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     let Request { fragment, mut rest, others } = wire::generic::decode(request)?;
     backend.note_past(rest.at);
     let fragment = Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?);
-    let until = fragment.has_broadcast_table().then(|| Instant::now() + BROADCAST_REQUEST_TIME);
+    let until = (fragment.broadcast_tables() > 0).then(|| Instant::now() + BROADCAST_REQUEST_TIME);
     let needs_whole_tokens = fragment.needs_whole_tokens() && !is_planted(Planted::FragmentSplitsToken);
     let (mut run, mut rows, mut count) = (Run::new(fragment), Vec::new(), Count::default());
-    let io = (|scan| read(backend, scan, context), |values| read_values(backend, values, context));
 
     // Once the request has done enough, `rest` is cut at the end of the current token if that has to be finished.
     let (mut begun, mut cut) = (0, None);
     let next = loop {
-        let (found, has_more) = rest.step(&mut run, io, failed).await?;
+        let (found, has_more) =
+            rest.step(&mut run, Access::Request(backend, context)).await.map_err(failed)?;
         rows.extend(rows_to_bytes(&found));
         count += run.count();
-        tokio::task::yield_now().await;
 
         let is_enough = rows.len() >= BYTES_PER_REQUEST
             || until.map_or(count.read >= ROWS_PER_REQUEST, |until| Instant::now() >= until);
@@ -313,16 +310,11 @@ impl Work {
             }
             let mut unread = taken.pop_front();
             while let Some(rest) = &mut unread {
-                let (rows, more) = rest
-                    .step(&mut run, (|scan| self.read(scan), |values| self.read_values(values)), |error| {
-                        error
-                    })
-                    .await?;
+                let (rows, more) = rest.step(&mut run, Access::Session(&self.source)).await?;
                 unread = unread.filter(|_| more);
                 if !self.answer(rows, run.count()).await {
                     return Ok(());
                 }
-                tokio::task::yield_now().await;
             }
             if taken.is_empty() {
                 taken = self.take();
@@ -330,16 +322,6 @@ impl Work {
         }
         self.answer(run.groups(), run.count()).await;
         Ok(())
-    }
-
-    async fn read(&self, scan: ScanRequest) -> Result<PackedPage> {
-        let read = |context| read(&*self.source.backend, scan.clone(), context);
-        self.source.with_retries(REQUEST_MAX, read).await.map_err(translated)
-    }
-
-    async fn read_values(&self, request: ValueRequest) -> Result<Loaded> {
-        let read = |context| read_values(&*self.source.backend, request.clone(), context);
-        self.source.with_retries(REQUEST_MAX, read).await.map_err(translated)
     }
 
     /// Runs the fragment on another node, and removes the partitions that are finished. It stops at the first failure. Returns false if the
@@ -451,7 +433,7 @@ pub(crate) fn push_down(
     let Range { keyspace, start, end, .. } = range.clone();
     let placed =
         source.backend.placed(&ScanRequest { at: Some(at), ..scan_of(range) }).map_err(translated)?;
-    if fragment.joined_keyspace().is_some_and(|joined| !is_colocated(source, &keyspace, joined, &placed))
+    if fragment.joined_keyspaces().any(|joined| !is_colocated(source, &keyspace, joined, &placed))
         || fragment.needs_whole_tokens() && !is_by_column(source, &keyspace)
     {
         return Ok(None);
@@ -468,7 +450,7 @@ pub(crate) fn push_down(
     for (node, partitions) in by_node {
         // Of more than two worker threads, some are left to other statements.
         let processors = tokio::runtime::Handle::current().metrics().num_workers() / 2 + 1;
-        let requests = if fragment.has_broadcast_table() { 1 } else { REQUESTS_PER_NODE };
+        let requests = if fragment.broadcast_tables() > 0 { 1 } else { REQUESTS_PER_NODE };
         let count = if node.is_some() { requests } else { processors }.min(partitions.len());
         let share =
             if node.is_some() { partitions.len().div_ceil(count).min(PARTITIONS_PER_REQUEST) } else { 1 };

@@ -179,7 +179,7 @@ impl KvTransaction {
     }
 
     /// Whether its commit validates everything that it reads.
-    fn validates_reads(&self) -> bool {
+    pub(crate) fn validates_reads(&self) -> bool {
         self.begin.isolation == Isolation::Serializable && !self.begin.read_only
     }
 

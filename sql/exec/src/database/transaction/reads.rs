@@ -180,8 +180,8 @@ impl KvTransaction {
         if let Some(query) = &mut self.query {
             return query.push_down(range, fragment).await;
         }
-        let read = [Some(range.keyspace.clone()), fragment.joined_keyspace().map(Arc::from)];
-        let has_written = read.iter().flatten().any(|keyspace| self.keyspaces.contains_key(keyspace));
+        let read = Vec::from_iter(fragment.joined_keyspaces().map(Arc::from).chain([range.keyspace.clone()]));
+        let has_written = read.iter().any(|keyspace| self.keyspaces.contains_key(keyspace));
         if self.validates_reads() || has_written || !fragment.reduces_rows() {
             return Ok(None);
         }
@@ -196,7 +196,7 @@ impl KvTransaction {
                 (page.next.is_some(), at)
             }
         };
-        read.iter().flatten().for_each(|keyspace| self.note_scan(keyspace, at));
+        read.iter().for_each(|keyspace| self.note_scan(keyspace, at));
         if is_large { self.committed(at)?.push_down(range, fragment).await } else { Ok(None) }
     }
 }

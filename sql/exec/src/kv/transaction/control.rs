@@ -23,6 +23,11 @@ impl SqlTransaction {
         self.destinations.kv.has_single_snapshot()
     }
 
+    /// Whether its commit validates every key that it has read.
+    pub(crate) fn validates_reads(&self) -> bool {
+        self.destinations.kv.validates_reads()
+    }
+
     /// The transaction's snapshot. If each statement has its own, one that is at least as recent.
     pub fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
         Box::pin(self.destinations.kv.snapshot())

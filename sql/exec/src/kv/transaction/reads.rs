@@ -127,19 +127,19 @@ impl SqlTransaction {
     ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>> {
         Box::pin(async move {
             self.check_access(&range.keyspace)?;
-            if let Some(keyspace) = fragment.joined_keyspace() {
+            for keyspace in fragment.joined_keyspaces() {
                 self.check_access(&Arc::from(keyspace))?;
             }
             self.flush().await?;
             // A fragment reads at the transaction's snapshot, which shows neither before-images nor private keyspaces.
-            if [&*range.keyspace].into_iter().chain(fragment.joined_keyspace()).any(|read| {
+            if [&*range.keyspace].into_iter().chain(fragment.joined_keyspaces()).any(|read| {
                 self.views.has_images(read, range.read_mode) || self.destinations.is_private(read)
             }) {
                 return Ok(None);
             }
             let keyspace = range.keyspace.clone();
             let answers = self.destinations.kv.push_down(range, fragment.clone()).await?;
-            for keyspace in [&*keyspace].into_iter().chain(fragment.joined_keyspace()) {
+            for keyspace in [&*keyspace].into_iter().chain(fragment.joined_keyspaces()) {
                 self.require_maintained(keyspace).await?;
             }
             Ok(answers)

@@ -53,6 +53,13 @@ impl<'p> JoinState<'p> {
             pipeline.steps.extend_from_slice(&self.runtime_filters);
             return Ok(Some(pipeline));
         }
+        if let (Left::Plan(left), false) = (&mut self.left, self.has_method)
+            && let Some((step, nodes)) = Pipeline::lookup_step(join, exec)
+            && let Some(mut pipeline) = left.pipeline(exec).await?
+        {
+            pipeline.lookup_nodes.push(nodes);
+            return Ok(Some(pipeline.then(step)));
+        }
         let is_large = driving_scan(&join.left)
             .is_some_and(|scan| scan.table.statistics.is_some() && scan.first_page.is_none());
         if !is_large || join.keys.is_empty() || join.is_lateral || join.kind.preserves_right() {
@@ -74,14 +81,22 @@ impl<'p> JoinState<'p> {
         let fits = |pipeline: &Pipeline<'_>| pipeline.bytes + bytes <= bytes_max;
         let Some(mut pipeline) = left.pipeline(exec).await?.filter(fits) else { return Ok(None) };
         pipeline.bytes += bytes;
-        let step =
-            HashJoin { kind: join.kind, keys, table: table.clone(), width: join.right_width, on: on.pop() };
+        let step = HashJoin {
+            kind: join.kind,
+            keys,
+            table: table.clone(),
+            width: join.right_width,
+            on: on.pop(),
+            lookup: None,
+        };
         Ok(Some(pipeline.then(Step::HashJoin(Box::new(step)))))
     }
 
     pub(super) async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         // Without an aggregate above, a broadcast would only send wider rows over the network.
-        if (!exec.database.is_distributed() || sides(self.join).is_some())
+        if (!exec.database.is_distributed()
+            || sides(self.join).is_some()
+            || Pipeline::lookup_step(self.join, exec).is_some())
             && let Some(pipeline) = self.pipeline(exec).await?
         {
             self.sent = RunningFragment::new(pipeline, None, &self.outer, exec).await?;
