@@ -1,14 +1,14 @@
 //! The node's copy of the catalog. It is renewed in the background; a session checks it only if the renewal is late, or after an invalidation.
 
 use crate::Shared;
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, select};
 use futures_util::lock::{Mutex, OwnedMutexGuard};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, ObjectId};
+use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::store::{Begin, CATALOG, ReadMode, ReadScope};
 use trandb_sql_exec::kv::catalog::{VERSION, load, read_version};
 use trandb_sql_exec::kv::{CatalogEpoch, Fault, Feature, counter_value};
+use trandb_sql_exec::sequences::Renewal;
 use trandb_sql_types::error::Result;
 
 /// How many checks of others a session waits for before it sends its own: one from before its arrival, and one from after.
@@ -75,7 +75,7 @@ impl Shared {
     pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         if now {
             // Unless the version has changed, this needs no snapshot.
-            let check = self.check_latest(self.database.catalog_epoch(), (Vec::new(), Vec::new()));
+            let check = self.check_latest(self.database.catalog_epoch(), Renewal::default());
             return Ok(Box::pin(check).await?.0);
         }
         Ok(self.verified_catalog(false).await?.0)
@@ -120,7 +120,7 @@ impl Shared {
             self.copy().check.take_if(|latest| Arc::ptr_eq(&latest.running, &check.running));
             (now, waits) = (self.database.catalog_epoch(), waits + 1);
         };
-        self.check_latest(now, (Vec::new(), Vec::new())).await
+        self.check_latest(now, Renewal::default()).await
     }
 
     /// Verifies the node's copies of the catalog and of sequence generations before they expire.
@@ -132,7 +132,8 @@ impl Shared {
             let epoch = self.database.catalog_epoch();
             let _running = self.copy().begin_check(epoch);
             let known = self.copy().catalog.clone();
-            self.check_latest(epoch, self.sequences.generations_to_renew(&known)).await.map(drop)
+            let renewal = self.sequences.begin_renewal(&known, &*self.database, epoch.at_ms);
+            self.check_latest(epoch, renewal).await.map(drop)
         })
     }
 
@@ -155,14 +156,11 @@ impl Shared {
     }
 
     /// Reads the latest version of the catalog together with the generations of some sequences.
-    async fn check_latest(
-        &self,
-        epoch: CatalogEpoch,
-        (sequences, mut keys): (Vec<ObjectId>, Vec<Bytes>),
-    ) -> Result<Current> {
+    async fn check_latest(&self, epoch: CatalogEpoch, mut renewal: Renewal) -> Result<Current> {
         // A change that the read misses commits after this timestamp was issued, so the timestamp can start a commit's lease.
         let at = self.database.recent_timestamp().await?;
         let known = self.copy().catalog.clone();
+        let mut keys = std::mem::take(&mut renewal.keys);
         keys.push(VERSION.into());
 
         let mut store = self
@@ -177,7 +175,7 @@ impl Shared {
         let is_planted = self.database.is_planted(Fault::RenewalOverwritesInvalidation);
         let epoch = if is_planted { self.database.catalog_epoch() } else { epoch };
         let version = numbers.pop();
-        self.sequences.renew(sequences.into_iter().zip(numbers), epoch);
+        self.sequences.end_renewal(&renewal, &numbers, epoch);
         if version != Some(known.version) {
             return self.check_at_snapshot(epoch).await;
         }

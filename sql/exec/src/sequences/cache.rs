@@ -25,8 +25,8 @@ const BLOCK_MIN: i64 = 32;
 /// The largest block. A crash loses up to one and a half of them.
 pub(super) const BLOCK_MAX: i64 = 4096;
 
-/// A prefetched block should last this long.
-const BLOCK_MS: u64 = 1000;
+/// A prefetched block should last this long. Each costs a read and a log entry.
+const BLOCK_MS: u64 = 4000;
 
 /// A sequence is busy after so many allocations without a pause.
 pub(super) const BUSY_AFTER: u32 = 8;
@@ -120,6 +120,8 @@ pub(super) struct Cache {
     increment: i64,
     /// The epoch in which the generation was read.
     verified: CatalogEpoch,
+    /// A value of [`CHANGES`](super::CHANGES) from before a renewal read the generation, and the time of that renewal.
+    pub(super) renewed: Option<(i64, u64)>,
     /// In the order of their use. Adjacent ones are merged.
     blocks: Vec<Block>,
     pub(super) prefetch: Option<Prefetch>,

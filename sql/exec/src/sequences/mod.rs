@@ -8,20 +8,22 @@
 //! rows takes its values together ([`reserve`]). Otherwise each node draws from its own cache.
 //!
 //! `setval` raises the sequence's generation and expires the catalog copies of all nodes. A node uses a block only while its copy of the
-//! generation is valid, like that of the catalog, and renews both together.
+//! generation is valid, like that of the catalog, and renews both together ([`renewal`]).
 
 mod cache;
 mod numbers;
 mod order;
 mod remote;
+mod renewal;
 mod reserve;
 mod session_values;
 
 use crate::kv::Feature;
 pub(crate) use order::Order;
+pub use renewal::{CHANGES, Renewal};
 pub use session_values::SessionSequences;
 
-use crate::kv::{CatalogEpoch, Database, GuardedAdd};
+use crate::kv::{Database, GuardedAdd};
 use crate::row_ids::RowIds;
 use bytes::Bytes;
 use cache::{BLOCKS_FROM, Block, Cache, Draw, Grant, Step};
@@ -31,7 +33,6 @@ use numbers::{length, number_at, value_before, within};
 use order::Orders;
 use remote::{Request, Response, request_from_leader};
 use serde::{Deserialize, Serialize};
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -43,9 +44,6 @@ use trandb_sql_types::value::Value;
 
 /// How long a session waits for the allocations of others, before it makes its own beside them.
 const QUEUE_MICROS_MAX: u64 = 1_000_000;
-
-/// The generations that are renewed in the background: those of the most recently used sequences. Sessions read the others.
-const RENEWED_MAX: usize = 128;
 
 /// The prefix of all keys of a sequence, and the key of its first counter.
 pub fn key_of(id: ObjectId) -> Bytes {
@@ -104,6 +102,8 @@ pub struct Sequences {
     caches: Mutex<BTreeMap<ObjectId, Cache>>,
     /// The [set of counters](crate::kv::Counters::counters_id) that the caches are from. It changes under their lock.
     counters_id: AtomicU32,
+    /// The value of [`CHANGES`] in the last renewal.
+    changes: Mutex<Option<i64>>,
     pub(crate) orders: Orders,
     pub row_ids: RowIds,
 }
@@ -285,25 +285,6 @@ impl Sequences {
         }
     }
 
-    /// The sequences whose generations are worth renewing, and the keys of those.
-    pub fn generations_to_renew(&self, catalog: &Catalog) -> (Vec<ObjectId>, Vec<Bytes>) {
-        let mut used: Vec<_> =
-            self.caches().iter().map(|(id, cache)| (Reverse(cache.used_at_ms), *id)).collect();
-        used.sort_unstable();
-        let sequences = used.into_iter().filter_map(|(_, id)| catalog.sequence(id));
-        sequences.take(RENEWED_MAX).map(|sequence| (sequence.id, generation_key(sequence))).unzip()
-    }
-
-    /// Records generations that were read in an epoch.
-    pub fn renew(&self, generations: impl Iterator<Item = (ObjectId, i64)>, epoch: CatalogEpoch) {
-        let mut caches = self.caches();
-        for (id, generation) in generations {
-            if let Some(cache) = caches.get_mut(&id) {
-                cache.verify(generation, epoch);
-            }
-        }
-    }
-
     /// Returns the unused values of idle sequences, and forgets those that have none.
     ///
     /// # Errors
@@ -409,6 +390,7 @@ impl Sequences {
         database.set(counter_key(sequence), counter).await?;
         database.set(uncalled_key(sequence), if is_called { i64::MIN } else { counter }).await?;
         database.allocate(generation_key(sequence), 1).await?;
+        database.allocate(CHANGES.into(), 1).await?;
         self.caches().remove(&sequence.id);
         database.wait_for_nodes().await;
         Ok(())

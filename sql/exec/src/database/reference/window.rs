@@ -14,9 +14,9 @@ const WINDOW_MS: u64 = 2000;
 /// A commit extends a window that ends sooner than this.
 const MARGIN_MS: u64 = 500;
 
-/// The key of the counter that holds the end of a table's window, in milliseconds.
+/// The key of the counter that holds the end of a table's window, in milliseconds. The hash tag lets one request read all windows.
 pub(super) fn window_key(table: ObjectId) -> Bytes {
-    format!("reference/{table}").into()
+    format!("{{reference}}/{table}").into()
 }
 
 pub(super) fn end_of(counter: i64) -> Timestamp {

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
 use trandb_sql_catalog::definitions::{AccessData, Catalog, Object, Role, Roles};
 use trandb_sql_exec::kv::catalog::{OBJECTS, corrupt};
-use trandb_sql_exec::sequences::generation_key;
+use trandb_sql_exec::sequences::{CHANGES, generation_key};
 use trandb_sql_types::error::Result;
 
 /// The key of the counter from which OIDs are allocated.
@@ -93,6 +93,7 @@ impl CatalogSnapshot {
                 _ => None,
             }));
         }
+        keys.push(CHANGES.into());
         keys
     }
 }
