@@ -123,7 +123,7 @@ impl<T: Message> Reply<T> {
     pub fn send(self, value: T) {
         match self {
             Self::Local(port) => drop(port.send(value)),
-            Self::Peer(reply) => reply.send(PeerResponse::Answered(wire::encode(&value))),
+            Self::Peer(reply) => reply.send(PeerResponse::Answered(encode(&value))),
             Self::Leaving => {}
         }
     }

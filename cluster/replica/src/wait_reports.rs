@@ -9,7 +9,7 @@ use trandb_cluster::ids::NodeId;
 use trandb_cluster::txn::{Tickets, TxnId};
 
 /// How long a wait that involves another node lasts before it is reported.
-const DELAY: Duration = Duration::from_millis(20);
+const DELAY: Duration = Duration::from_millis(100);
 
 /// A waiter, its blockers, and its place in the queue.
 pub(crate) type Report = (TxnId, Vec<TxnId>, Tickets);

@@ -3,7 +3,7 @@
 use super::bootstrap::BootstrapHandler;
 use super::envelope::{Envelope, Kind};
 use super::handshake::Identity;
-use super::link::{Link, Peer, Sender};
+use super::link::{Link, Peer, Sender, Unflushed};
 use super::lock::lock;
 use super::log_deduplicator::LogDeduplicator;
 use super::options::{PeerState, Reverted};
@@ -70,8 +70,7 @@ pub(super) struct Hub {
     pub(super) actors: watch::Sender<BTreeMap<String, Registered>>,
     /// The handler for messages between replicas.
     pub(super) posts: OnceLock<Posts>,
-    /// Notified to flush the links' buffered frames.
-    pub(super) flush: Arc<Notify>,
+    pub(super) unflushed: Arc<Unflushed>,
     /// How far this node's log is durable.
     pub(super) durable: Durable,
     /// The last durable batch when the hub started, before anything was written.
@@ -135,7 +134,7 @@ impl Hub {
     /// This node's side of a new link.
     pub(super) fn sender(&self) -> Sender {
         let me = self.node().expect("only members have links");
-        Sender { me, flush: self.flush.clone(), transport: self.transport }
+        Sender { me, unflushed: self.unflushed.clone(), transport: self.transport }
     }
 
     pub(super) fn set_cluster(&self, cluster: ClusterId) {

@@ -28,7 +28,8 @@ pub(super) const APPEAR_MAX: Duration = Duration::from_millis(200);
 /// A frame of this size is sent immediately, since a larger one would delay the messages behind it.
 const FRAME_BYTES: usize = 256 << 10;
 
-/// Maximum capacity preallocated for a new frame.
+/// The capacity that is preallocated for a new frame.
+const FRAME_CAPACITY_MIN: usize = 1 << 10;
 const FRAME_CAPACITY_MAX: usize = 16 << 10;
 
 /// The limit on a peer's incoming calls, as a multiple of the limit on outgoing ones. It is higher because a call that its caller has
@@ -151,8 +152,7 @@ pub(super) struct Link {
     carrier: OnceLock<Carrier>,
     /// For each [`Path`], the messages that leave together once all runnable tasks have run.
     frames: Mutex<[Vec<u8>; 2]>,
-    /// Notified to flush the buffered frames.
-    flush: Arc<Notify>,
+    unflushed: Arc<Unflushed>,
     pub(super) me: NodeId,
     transport: Transport,
     assembly: Mutex<Assembly>,
@@ -170,11 +170,17 @@ pub(super) enum Path {
     Direct,
 }
 
+/// The peers whose frames have got their first message since the last flush.
+#[derive(Default)]
+pub(super) struct Unflushed {
+    pub(super) peers: Mutex<Vec<NodeId>>,
+    pub(super) added: Notify,
+}
+
 /// This node's side of a link.
 pub(super) struct Sender {
     pub(super) me: NodeId,
-    /// Notified when a frame has its first message.
-    pub(super) flush: Arc<Notify>,
+    pub(super) unflushed: Arc<Unflushed>,
     pub(super) transport: Transport,
 }
 
@@ -198,7 +204,7 @@ struct Pending {
 
 impl Link {
     pub(super) fn new(
-        Sender { me, flush, transport }: Sender,
+        Sender { me, unflushed, transport }: Sender,
         peer: Arc<Peer>,
         id: u64,
         them: Identity,
@@ -219,7 +225,7 @@ impl Link {
             port: OnceLock::new(),
             carrier: OnceLock::new(),
             frames: Mutex::default(),
-            flush,
+            unflushed,
             me,
             transport,
             assembly: Mutex::default(),
@@ -310,7 +316,8 @@ impl Link {
         if frame.len() >= FRAME_BYTES {
             self.send_frame(path, next_frame(frame));
         } else if was_empty {
-            self.flush.notify_one();
+            lock(&self.unflushed.peers).push(self.peer.id);
+            self.unflushed.added.notify_one();
         }
         Ok(())
     }
@@ -480,7 +487,7 @@ impl Drop for Expected<'_> {
 
 /// Takes a frame for sending, and preallocates a similar capacity for the next one.
 fn next_frame(frame: &mut Vec<u8>) -> Vec<u8> {
-    let capacity = frame.len().min(FRAME_CAPACITY_MAX);
+    let capacity = frame.len().clamp(FRAME_CAPACITY_MIN, FRAME_CAPACITY_MAX);
     std::mem::replace(frame, Vec::with_capacity(capacity))
 }
 

@@ -16,7 +16,7 @@ fn a_request_may_be_dropped_after_the_runtime_has_ended() {
         version: super::super::VERSION,
     };
     let link = Link::new(
-        Sender { me: NodeId(1), flush: Arc::default(), transport: Transport::Auto },
+        Sender { me: NodeId(1), unflushed: Arc::default(), transport: Transport::Auto },
         peer,
         1,
         them,

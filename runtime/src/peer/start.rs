@@ -40,7 +40,7 @@ impl Hub {
             peer_gossip: watch::Sender::default(),
             actors: watch::Sender::default(),
             posts: OnceLock::new(),
-            flush: Arc::default(),
+            unflushed: Arc::default(),
             began: options.durable.batch(),
             durable: options.durable,
             reverted: watch::Sender::default(),
@@ -151,14 +151,16 @@ impl Hub {
 /// Flushes each peer's buffered frames after all other runnable tasks have run. Under load a frame thus batches many messages, and an idle
 /// node adds no delay.
 async fn flush(hub: Arc<Hub>) {
+    let (mut peers, mut stopped) = (Vec::new(), std::pin::pin!(hub.stop.cancelled()));
     loop {
         tokio::select! {
             biased;
-            () = hub.stop.cancelled() => return,
-            () = hub.flush.notified() => {}
+            () = &mut stopped => return,
+            () = hub.unflushed.added.notified() => {}
         }
         tokio::task::yield_now().await;
-        for link in hub.peers().iter().filter_map(|peer| peer.link()) {
+        std::mem::swap(&mut peers, &mut lock(&hub.unflushed.peers));
+        for link in peers.drain(..).filter_map(|peer| hub.peer(peer)?.link()) {
             link.flush();
         }
     }
