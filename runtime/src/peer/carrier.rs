@@ -1,6 +1,6 @@
 //! Multiplexes a ractor_cluster session and direct message frames over one connection.
 //!
-//! A frame that travels through the session passes ten mailboxes. With `peer.transport = "auto"`, Raft messages and forwarded
+//! A frame that travels through the session passes eight mailboxes. With `peer.transport = "auto"`, Raft messages and forwarded
 //! client requests therefore bypass it. The connection carries parts of both kinds:
 //!
 //! ```text
@@ -8,11 +8,20 @@
 //! ```
 
 use crate::net::BoxedStream;
+use bytes::{Buf, Bytes};
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{BoxStream, try_unfold};
+use ractor_cluster::{BoxRead, BoxWrite};
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHalf, WriteHalf};
-use tokio::sync::mpsc;
+use std::task::{Context, Poll, ready};
+use tokio::io::{
+    AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, ReadBuf, ReadHalf, WriteHalf,
+};
+use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::NodeId;
 
@@ -22,12 +31,13 @@ const PART_BYTES_MAX: usize = 1 << 20;
 /// Maximum bytes of frames queued for a peer. Beyond this the peer is considered stalled, and its link is cut.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// Maximum session bytes per part, and the size of the session's buffer in each direction.
+/// Maximum session bytes per part, and the size of the read buffer.
 const SESSION_BYTES: usize = 64 << 10;
 
 /// Target size of one write. A larger frame is still written whole.
 const WRITE_BYTES: usize = 256 << 10;
 
+const HEAD_BYTES: usize = 5;
 const SESSION: u8 = 0;
 const FRAME: u8 = 1;
 
@@ -40,34 +50,37 @@ pub(super) struct Carrier {
 }
 
 impl Carrier {
-    /// Multiplexes a link's connection until `kill` is cancelled or the connection fails, and then calls `cut`. Also returns the stream for
-    /// the session.
+    /// Multiplexes a link's connection until `kill` is cancelled or the connection fails, and then calls `cut`. Also returns the halves of
+    /// the session's stream. They use the connection on the session's own tasks, so frames reach `receive` while the session reads.
     pub(super) fn start(
         peer: NodeId,
         stream: BoxedStream,
         kill: &CancellationToken,
         receive: impl Fn(Vec<u8>) + Send + Sync + 'static,
-        cut: impl Fn() + Clone + Send + 'static,
-    ) -> (Self, BoxedStream) {
+        cut: impl Fn() + Clone + Send + Sync + 'static,
+    ) -> (Self, (BoxRead, BoxWrite)) {
         let (frames, to_send) = mpsc::unbounded_channel();
-        let waiting_bytes = Arc::new(AtomicUsize::new(0));
-        let (session, ours) = tokio::io::duplex(SESSION_BYTES);
-        let (from_session, to_session) = tokio::io::split(ours);
+        let (waiting_bytes, session_bytes) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let (read, write) = tokio::io::split(stream);
-        let (reading, cut_reader) = (kill.clone(), cut.clone());
+        let output = Output(Arc::new(Mutex::new(Some(write))));
+
+        let stream = BufReader::with_capacity(SESSION_BYTES, read);
+        let input = Input { peer, stream, receive: Box::new(receive), cut: Box::new(cut.clone()) };
+        let reader = SessionReader { part: Bytes::new(), parts: try_unfold(input, Input::next).boxed() };
+        let writer = SessionWriter {
+            output: output.clone(),
+            out: Vec::new(),
+            writing: None,
+            backlog: session_bytes.clone(),
+        };
+
+        let (kill, waiting) = (kill.clone(), waiting_bytes.clone());
         tokio::spawn(async move {
             // The link is cut regardless of the result.
-            let _ = reading.run_until_cancelled(receive_parts(peer, read, to_session, receive)).await;
-            cut_reader();
-        });
-        let session_bytes = Arc::new(AtomicUsize::new(0));
-        let (kill, waiting, backlog) = (kill.clone(), waiting_bytes.clone(), session_bytes.clone());
-        tokio::spawn(async move {
-            let _ =
-                kill.run_until_cancelled(send_parts(from_session, &backlog, to_send, &waiting, write)).await;
+            let _ = kill.run_until_cancelled(send_frames(to_send, &waiting, output)).await;
             cut();
         });
-        (Self { frames, waiting_bytes, session_bytes }, Box::new(session))
+        (Self { frames, waiting_bytes, session_bytes }, (Box::new(reader), Box::new(writer)))
     }
 
     /// Queues a frame. Returns false if the backlog is over the limit or the writer has stopped.
@@ -82,71 +95,144 @@ impl Carrier {
     }
 }
 
-async fn send_parts(
-    mut session: ReadHalf<DuplexStream>,
-    session_bytes: &AtomicUsize,
+/// The sending half of the connection. A write that fails or is abandoned takes it along, so that nothing follows half a part.
+#[derive(Clone)]
+struct Output(Arc<Mutex<Option<WriteHalf<BoxedStream>>>>);
+
+impl Output {
+    async fn write(self, parts: Vec<u8>) -> io::Result<()> {
+        let mut slot = self.0.lock().await;
+        let mut stream = slot.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        stream.write_all(&parts).await?;
+        stream.flush().await?;
+        *slot = Some(stream);
+        Ok(())
+    }
+}
+
+async fn send_frames(
     mut frames: mpsc::UnboundedReceiver<Vec<u8>>,
     waiting_bytes: &AtomicUsize,
-    mut stream: WriteHalf<BoxedStream>,
+    output: Output,
 ) -> io::Result<()> {
-    let mut out = Vec::new();
-    let mut session_buffer = vec![0; SESSION_BYTES];
-    loop {
-        tokio::select! {
-            biased;
-            read = session.read(&mut session_buffer) => match read? {
-                0 => return Ok(()),
-                bytes => {
-                    // The session adds bytes of its own.
-                    let counted = bytes.min(session_bytes.load(Ordering::Relaxed));
-                    session_bytes.fetch_sub(counted, Ordering::Relaxed);
-                    put(&mut out, SESSION, &session_buffer[..bytes]);
-                }
-            },
-            frame = frames.recv() => {
-                let mut next = frame;
-                while let Some(frame) = next {
-                    waiting_bytes.fetch_sub(frame.len(), Ordering::Relaxed);
-                    put(&mut out, FRAME, &frame);
-                    next = if out.len() < WRITE_BYTES { frames.try_recv().ok() } else { None };
-                }
-            }
+    while let Some(first) = frames.recv().await {
+        let (mut out, mut next) = (Vec::new(), Some(first));
+        while let Some(frame) = next {
+            waiting_bytes.fetch_sub(frame.len(), Ordering::Relaxed);
+            put(&mut out, FRAME, &frame);
+            next = if out.len() < WRITE_BYTES { frames.try_recv().ok() } else { None };
         }
-        stream.write_all(&out).await?;
-        stream.flush().await?;
-        out.clear();
-        out.shrink_to(WRITE_BYTES);
+        output.clone().write(out).await?;
+    }
+    Ok(())
+}
+
+/// Gathers the session's bytes, and writes them when it flushes.
+struct SessionWriter {
+    output: Output,
+    out: Vec<u8>,
+    writing: Option<BoxFuture<'static, io::Result<()>>>,
+    backlog: Arc<AtomicUsize>,
+}
+
+impl AsyncWrite for SessionWriter {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        if self.writing.is_some() || self.out.len() >= WRITE_BYTES {
+            ready!(self.as_mut().poll_flush(context))?;
+        }
+        let part = &bytes[..bytes.len().min(SESSION_BYTES)];
+        put(&mut self.out, SESSION, part);
+        // The session adds bytes of its own.
+        self.backlog.fetch_sub(part.len().min(self.backlog.load(Ordering::Relaxed)), Ordering::Relaxed);
+        Poll::Ready(Ok(part.len()))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { output, out, writing, .. } = &mut *self;
+        let write = writing.get_or_insert_with(|| Box::pin(output.clone().write(std::mem::take(out))));
+        let result = ready!(write.as_mut().poll(context));
+        *writing = None;
+        Poll::Ready(result)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(context)
     }
 }
 
 fn put(out: &mut Vec<u8>, kind: u8, content: &[u8]) {
+    out.reserve(HEAD_BYTES + content.len());
     out.push(kind);
     out.extend_from_slice(&(content.len() as u32).to_le_bytes());
     out.extend_from_slice(content);
 }
 
-async fn receive_parts(
+/// The receiving half of the connection. The link is cut when it is dropped: after an error, or with the session.
+struct Input {
     peer: NodeId,
-    stream: ReadHalf<BoxedStream>,
-    mut session: WriteHalf<DuplexStream>,
-    receive: impl Fn(Vec<u8>),
-) -> io::Result<()> {
-    let mut stream = BufReader::with_capacity(SESSION_BYTES, stream);
-    loop {
-        let mut head = [0; 5];
-        stream.read_exact(&mut head).await?;
-        let [kind, bytes @ ..] = head;
-        let bytes = u32::from_le_bytes(bytes) as usize;
-        if bytes > PART_BYTES_MAX {
-            return Err(refused(peer, format!("a part of {bytes} bytes, and {PART_BYTES_MAX} are allowed")));
+    stream: BufReader<ReadHalf<BoxedStream>>,
+    receive: Box<dyn Fn(Vec<u8>) + Send + Sync>,
+    cut: Box<dyn Fn() + Send + Sync>,
+}
+
+impl Input {
+    /// Delivers frames until the session has a part.
+    async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
+        loop {
+            let mut head = [0; HEAD_BYTES];
+            self.stream.read_exact(&mut head).await?;
+            let [kind, bytes @ ..] = head;
+            let bytes = u32::from_le_bytes(bytes) as usize;
+            if bytes > PART_BYTES_MAX {
+                return Err(refused(
+                    self.peer,
+                    format!("a part of {bytes} bytes, and {PART_BYTES_MAX} are allowed"),
+                ));
+            }
+            let mut part = vec![0; bytes];
+            self.stream.read_exact(&mut part).await?;
+            match kind {
+                SESSION => return Ok(Some((part.into(), self))),
+                FRAME => (self.receive)(part),
+                _ => return Err(refused(self.peer, format!("a part of the unknown kind {kind}"))),
+            }
         }
-        let mut part = vec![0; bytes];
-        stream.read_exact(&mut part).await?;
-        match kind {
-            SESSION => session.write_all(&part).await?,
-            FRAME => receive(part),
-            _ => return Err(refused(peer, format!("a part of the unknown kind {kind}"))),
+    }
+}
+
+impl Drop for Input {
+    fn drop(&mut self) {
+        (self.cut)();
+    }
+}
+
+struct SessionReader {
+    /// What the session has not read of its last part.
+    part: Bytes,
+    parts: BoxStream<'static, io::Result<Bytes>>,
+}
+
+impl AsyncRead for SessionReader {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        while self.part.is_empty() {
+            // The session takes the end of the stream quietly, and logs any other error.
+            let Some(Ok(part)) = ready!(self.parts.poll_next_unpin(context)) else {
+                return Poll::Ready(Ok(()));
+            };
+            self.part = part;
         }
+        let count = self.part.len().min(into.remaining());
+        into.put_slice(&self.part[..count]);
+        self.part.advance(count);
+        Poll::Ready(Ok(()))
     }
 }
 

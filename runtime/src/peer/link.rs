@@ -14,6 +14,7 @@ use crate::net::BoxedStream;
 use crate::rpc::RpcError;
 use bytes::Bytes;
 use ractor::ActorCell;
+use ractor_cluster::{BoxRead, BoxWrite};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -267,7 +268,7 @@ impl Link {
         self: &Arc<Self>,
         stream: BoxedStream,
         receive: impl Fn(Envelope) + Send + Sync + 'static,
-    ) -> BoxedStream {
+    ) -> (BoxRead, BoxWrite) {
         let (from, id, link) = (self.peer.id, self.id, self.clone());
         let receive = move |frame| receive(Envelope { from, link: id, frame });
         let (carrier, session) = Carrier::start(from, stream, &self.kill, receive, move || link.cut());

@@ -87,8 +87,8 @@ impl Hub {
             return self.ended(&link);
         }
         let hub = self.clone();
-        let stream = link.carry_frames(stream, move |envelope| hub.received_frame(Path::Direct, envelope));
-        let stream = Box::new(LinkStream { stream, label, kill: link.kill.clone() });
+        let halves = link.carry_frames(stream, move |envelope| hub.received_frame(Path::Direct, envelope));
+        let stream = Box::new(LinkStream { halves, label, kill: link.kill.clone() });
         let opened = NodeServerMessage::ConnectionOpenedExternal { stream, is_server: !link.dialer };
         if member.server.cast(opened).is_err() {
             return self.ended(&link);

@@ -3,20 +3,16 @@
 //! Stopping a session leaves its writer task blocked in a write to a frozen peer, holding the socket and the backlog. Only an error from
 //! the stream itself ends that write, so the kill switch makes both halves fail immediately.
 
-use crate::net::BoxedStream;
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
-
-/// Size of a session's read buffer. The session itself reads a frame's length and body in small pieces.
-const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// A stream for one session.
 pub(super) struct LinkStream {
-    pub(super) stream: BoxedStream,
+    pub(super) halves: (BoxRead, BoxWrite),
     /// The link's label, which identifies it in session events.
     pub(super) label: String,
     pub(super) kill: CancellationToken,
@@ -24,10 +20,10 @@ pub(super) struct LinkStream {
 
 impl ClusterBidiStream for LinkStream {
     fn split(self: Box<Self>) -> (BoxRead, BoxWrite) {
-        let (read, write) = tokio::io::split(self.stream);
+        let (read, write) = self.halves;
         let read = Killable { half: read, killed: Box::pin(self.kill.clone().cancelled_owned()) };
         let write = Killable { half: write, killed: Box::pin(self.kill.cancelled_owned()) };
-        (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, read)), Box::new(write))
+        (Box::new(read), Box::new(write))
     }
 
     fn peer_label(&self) -> Option<String> {
