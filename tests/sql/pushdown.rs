@@ -218,6 +218,8 @@ fn leaders_look_up_the_rows_of_a_token() {
     let lines = "(SELECT FROM {lines} l WHERE l.shop = s.shop AND l.sale = s.id AND cents > 20)";
     let reports = [
         format!("SELECT max(name) || sum(s.id) FROM sales s JOIN {buyer}"),
+        "SELECT max(name) || sum(s.id - b.id) FROM {buyers} b JOIN sales s ON b.id = buyer AND b.shop = s.shop AND b.id < s.id".to_owned(),
+        format!("SELECT count(name) || ' ' || count(*) FROM sales s LEFT JOIN {buyer} AND name = repeat('n', 40) || s.id * 10"),
         format!("SELECT count(name) || ' ' || count(*) FROM sales s LEFT JOIN {buyer} AND b.id < s.id AND name NOT LIKE '%1'"),
         format!("SELECT sum(length(photo)) || ' ' || count(*) FROM sales s JOIN {buyer}"),
         format!("SELECT max(name) || sum(off * s.id) FROM sales s JOIN {buyer} LEFT JOIN {coupon}"),

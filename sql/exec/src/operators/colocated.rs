@@ -5,10 +5,10 @@ use trandb_sql_catalog::encoding::{Part, is_exact};
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, Scan};
 use trandb_sql_types::data_types::{Modifier, Type};
 
-/// Fewer right rows are broadcast.
+/// Fewer rows are broadcast instead of looked up.
 const LOOKUP_ROWS_MIN: f64 = 2000.0;
 
-/// Up to this many are broadcast too, unless the left side has less than eight rows for each.
+/// Up to this many are broadcast too, unless the scan has less than eight rows for each.
 const BROADCAST_ROWS_MAX: f64 = 20_000.0;
 
 /// The sides of a co-located merge join. Each is a scan below filters and projections.
@@ -57,54 +57,65 @@ pub(super) fn sides(join: &Join) -> Option<Sides<'_>> {
     }
 }
 
-/// An equality of a join by lookup.
-pub(super) struct LookupKey<'p> {
-    pub(super) left: &'p Expr,
-    /// The key column of the right table, and its position in the right rows.
-    pub(super) part: Part,
-    pub(super) column: usize,
+/// The equalities of a join by lookup, beginning with those on the key of the table that is looked up.
+pub(super) struct LookupKeys<'p> {
+    pub(super) looked_up: &'p Plan,
+    /// An expression on the scanned rows, and a column of the others.
+    pub(super) pairs: Vec<(&'p Expr, usize)>,
+    pub(super) parts: Vec<Part>,
 }
 
-/// Matches a hash join on leading key columns of a large right table, of which the first is the token of the left rows. Either these are
-/// its whole key, or it is a semi or anti join with the children of the left rows. Returns the equalities in the order of that key.
-pub(super) fn lookup_keys(join: &Join) -> Option<Vec<LookupKey<'_>>> {
+/// Matches a hash join on leading key columns of a large table, of which the first is the token of the other side's rows. Either these
+/// are its whole key, or it is a semi or anti join with the children of the left rows.
+pub(super) fn lookup_keys(join: &Join, looks_up_left: bool) -> Option<LookupKeys<'_>> {
     if join.is_lateral
         || join.kind.preserves_right()
+        || looks_up_left && join.kind != JoinKind::Inner
         || join.lookup.as_ref().is_some_and(|by| by.is_preferred)
     {
         return None;
     }
-    let mut found = Vec::new();
-    for (left, right) in &join.keys {
-        let (scan, position) = key_column(&join.right, right)?;
-        let part = scan.table.part(&scan.table.rows.columns[position]);
-        let has_same_encoding = left.ty == right.ty || left.ty.is_integer() && right.ty.is_integer();
-        let column =
-            without_cast(right).as_column().filter(|_| has_same_encoding && part.collator.is_none())?;
-        found.push((position, scan, LookupKey { left, part, column }));
+    let (scanned, looked_up) =
+        if looks_up_left { (&join.right, &join.left) } else { (&join.left, &join.right) };
+    let mut rest = Vec::from_iter(
+        join.keys.iter().map(|(left, right)| if looks_up_left { (right, left) } else { (left, right) }),
+    );
+    let (scan, other) = (driving_scan(scanned)?, driving_scan(looked_up)?);
+
+    let (mut pairs, mut parts) = (Vec::new(), Vec::new());
+    for (position, column) in other.table.rows.columns.iter().enumerate() {
+        let part = other.table.part(column);
+        let is_key = |(own, key): &(&Expr, &Expr)| {
+            key_column(looked_up, key).is_some_and(|(_, found)| found == position)
+                && (own.ty == key.ty || own.ty.is_integer() && key.ty.is_integer())
+                && part.collator.is_none()
+        };
+        let Some(found) = rest.iter().position(is_key) else { break };
+        pairs.push(rest.remove(found));
+        parts.push(part);
     }
-    found.sort_by_key(|(position, ..)| *position);
-    let (&(_, right, ref first), left) = (found.first()?, driving_scan(&join.left)?);
 
     let rows = |scan: &Scan| scan.estimate.map_or(0.0, |estimate| estimate.rows);
-    let is_large = rows(right) >= LOOKUP_ROWS_MIN.max(BROADCAST_ROWS_MAX.min(rows(left) / 8.0));
     let finds_children = || {
+        let is_own_key = |(position, (own, _)): (usize, &(&Expr, &Expr))| {
+            key_column(scanned, own).is_some_and(|(_, found)| found == position)
+        };
         matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
             && join.on.is_none()
-            && left.table.rows.columns.len() == found.len()
-            && found.iter().all(|(position, _, key)| {
-                key_column(&join.left, key.left).is_some_and(|(_, own)| own == *position)
-            })
-            && left.table.part(&left.table.rows.columns[0]).collator.is_none()
+            && rest.is_empty()
+            && scan.table.rows.columns.len() == parts.len()
+            && pairs.iter().enumerate().all(is_own_key)
+            && scan.table.part(&scan.table.rows.columns[0]).collator.is_none()
     };
-    let is_match = is_large
-        && left.first_page.is_none()
-        && found.iter().map(|(position, ..)| *position).eq(0..found.len())
-        && right.access.lower.is_none()
-        && right.access.upper.is_none()
-        && has_token(&join.left, first.left)
-        && (right.table.rows.columns.len() == found.len() || finds_children());
-    is_match.then(|| found.into_iter().map(|(.., key)| key).collect())
+    let is_match = has_token(scanned, pairs.first()?.0)
+        && rows(other) >= LOOKUP_ROWS_MIN.max(BROADCAST_ROWS_MAX.min(rows(scan) / 8.0))
+        && (!looks_up_left || rows(scan) >= rows(other))
+        && scan.first_page.is_none()
+        && other.access.lower.is_none()
+        && other.access.upper.is_none()
+        && (other.table.rows.columns.len() == parts.len() || finds_children());
+    let pairs = pairs.into_iter().chain(rest).map(|(own, key)| Some((own, without_cast(key).as_column()?)));
+    is_match.then(|| Some(LookupKeys { looked_up, pairs: pairs.collect::<Option<_>>()?, parts }))?
 }
 
 /// Whether an expression is the first key column of a plan's driving scan, or is joined with that.

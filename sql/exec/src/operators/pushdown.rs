@@ -1,6 +1,6 @@
 //! Turns a long scan and the operators above it into a fragment.
 
-use super::colocated::{Sides, is_token, lookup_keys, sides};
+use super::colocated::{LookupKeys, Sides, is_token, lookup_keys, sides};
 use super::measured::FragmentNodes;
 use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
@@ -13,7 +13,7 @@ use trandb_sql_expr::plan::{
     Aggregate, AggregateKind, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test,
 };
 use trandb_sql_expr::pushdown::{Fragment, HashJoin, HashTable, Lookup, Parent, Step};
-use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 
 /// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
@@ -97,6 +97,14 @@ pub(super) struct Pipeline<'p> {
     pub(super) bytes: usize,
 }
 
+/// A join by lookup, as steps on the rows of its scanned side.
+pub(super) struct LookupSteps<'p> {
+    pub(super) looks_up_left: bool,
+    pub(super) steps: Vec<Step>,
+    /// The side that is looked up.
+    pub(super) nodes: FragmentNodes<'p>,
+}
+
 /// Returns the long scan whose rows stream through a plan.
 pub(super) fn driving_scan(plan: &Plan) -> Option<&Scan> {
     match plan {
@@ -161,8 +169,8 @@ impl<'p> Pipeline<'p> {
         }))))
     }
 
-    /// The step of a join by lookup, and the nodes of its right side.
-    pub(super) fn lookup_step(join: &'p Join, exec: &Exec<'_>) -> Option<(Step, FragmentNodes<'p>)> {
+    /// The steps of a join by lookup.
+    pub(super) fn lookup(join: &'p Join, exec: &Exec<'_>) -> Option<LookupSteps<'p>> {
         // On one node a single hash table is faster, and validating each key would cost more than validating a scan.
         if !exec.database.is_distributed()
             || !exec.database.has_feature(Feature::TokenPlans)
@@ -170,25 +178,37 @@ impl<'p> Pipeline<'p> {
         {
             return None;
         }
-        let keys = lookup_keys(join).filter(|keys| !keys.iter().any(|key| is_opaque(key.part.ty)))?;
-        let Self { nodes, steps, .. } = Self::of_plan(&join.right, exec)?;
+        let (looks_up_left, LookupKeys { looked_up, pairs, parts }) =
+            [false, true].into_iter().find_map(|is_left| Some((is_left, lookup_keys(join, is_left)?)))?;
+        let Self { nodes, steps, .. } =
+            Self::of_plan(looked_up, exec).filter(|_| !parts.iter().any(|part| is_opaque(part.ty)))?;
         let rows = &nodes.scan.table.rows;
         let lookup = Lookup {
             keyspace: rows.keyspace.to_string(),
             reader: reader_of(nodes.scan).ok()?,
             steps,
-            key: keys.iter().map(|key| (key.part, key.column)).collect(),
-            is_prefix: keys.len() < rows.columns.len(),
+            columns: pairs.iter().map(|(_, column)| *column).collect(),
+            is_prefix: parts.len() < rows.columns.len(),
+            key: parts,
         };
-        let step = HashJoin {
+        let mut on = all_portable(&join.on, exec)?.pop();
+        let mut steps = vec![Step::HashJoin(Box::new(HashJoin {
             kind: join.kind,
-            keys: all_portable(keys.iter().map(|key| key.left), exec)?,
+            keys: all_portable(pairs.iter().map(|(key, _)| *key), exec)?,
             table: Arc::new(HashTable::new(Vec::new(), Vec::new())),
-            width: join.right_width,
-            on: all_portable(&join.on, exec)?.pop(),
+            width: looked_up.width(),
+            on: on.take_if(|_| !looks_up_left),
             lookup: Some(lookup),
-        };
-        Some((Step::HashJoin(Box::new(step)), nodes))
+        }))];
+        if looks_up_left {
+            let places = (join.right_width..join.width()).chain(0..join.right_width);
+            // This only reorders the columns, which needs no types.
+            steps.push(Step::Make(
+                places.map(|place| Expr::column(place, Type::Unknown, Modifier::NONE)).collect(),
+            ));
+            steps.extend(on.map(Step::Keep));
+        }
+        Some(LookupSteps { looks_up_left, steps, nodes })
     }
 
     pub(super) fn then(mut self, step: Step) -> Self {

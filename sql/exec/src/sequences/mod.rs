@@ -120,6 +120,7 @@ impl Sequences {
             let mut caches = self.caches();
             if self.counters_id.swap(id, Ordering::AcqRel) != id {
                 caches.clear();
+                *self.changes.lock().unwrap_or_else(PoisonError::into_inner) = None;
             }
         }
     }

@@ -24,8 +24,10 @@ pub struct Lookup {
     pub reader: RowReader,
     /// Filters and projections of its rows before the join.
     pub steps: Vec<Step>,
-    /// Its leading key columns, in the order of the join's keys. Each has its position in a row after the steps.
-    pub key: Vec<(Part, usize)>,
+    /// For each key of the join, its position in a row after these steps.
+    pub columns: Vec<usize>,
+    /// The leading key columns of the table, which are the first keys of the join.
+    pub key: Vec<Part>,
     /// Its key has further columns. The join is then a semi or anti join on the whole key of the scan, so a page's matches are adjacent.
     pub is_prefix: bool,
 }
@@ -42,14 +44,14 @@ struct Matches {
 impl Lookup {
     fn encode(&self, values: &[Value]) -> Bytes {
         let mut key = KeyBuilder::default();
-        values.iter().zip(&self.key).for_each(|(value, (part, _))| key.push(value, *part));
+        values.iter().zip(&self.key).for_each(|(value, part)| key.push(value, *part));
         key.finish()
     }
 
     /// Returns whether the matches still fit in memory.
     fn add(&self, rows: Vec<Row>, matches: &mut Matches) -> bool {
         for row in rows {
-            let key: Row = self.key.iter().map(|(_, column)| row[*column].clone()).collect();
+            let key: Row = self.columns.iter().map(|column| row[*column].clone()).collect();
             if matches.wanted.remove(&self.encode(&key)) {
                 matches.bytes += weight(std::slice::from_ref(&row));
                 matches.keys.extend(key);
@@ -162,7 +164,7 @@ impl Run {
         let steps = before.iter().cloned().chain([Step::Make(join.keys.clone())]).collect();
         let (keys, next) = self.nested(&self.fragment.reader, steps, false).take(page, parents)?;
         if let Some(next) = next {
-            page.truncate(page.entries().take_while(|(key, _)| *key < &next[..]).count());
+            page.truncate(page.count_before(&next));
         }
 
         let wanted = keys.iter().filter(|key| !key.iter().any(Value::is_null)).map(|key| lookup.encode(key));

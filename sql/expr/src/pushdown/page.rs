@@ -27,6 +27,11 @@ impl PackedPage {
         (self.ends.len(), self.bytes.len())
     }
 
+    /// The number of entries before a key.
+    pub(super) fn count_before(&self, key: &[u8]) -> usize {
+        self.entries().take_while(|(own, _)| *own < key).count()
+    }
+
     /// Leaves all but the first entries to the next page.
     pub(super) fn truncate(&mut self, count: usize) {
         let next = self.entries().nth(count).map(|(key, _)| Bytes::copy_from_slice(key));

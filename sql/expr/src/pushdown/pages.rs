@@ -50,7 +50,7 @@ impl Run {
         source: &'a mut dyn PageSource,
     ) -> BoxFuture<'a, Result<Progress>> {
         Box::pin(async move {
-            let page = source.scan(range.clone()).await?;
+            let page = source.scan(Range { limit: range.limit.min(self.page_rows), ..range.clone() }).await?;
             let mut page = self.with_large_values(page, &range.keyspace, false, source).await?;
             let parents = match self.parents_of(&page, &range) {
                 Some(range) => {
@@ -62,6 +62,9 @@ impl Run {
             let page_size = page.size();
             self.look_up(&mut page, &parents, source).await?;
             let (rows, next) = self.take(&page, &parents)?;
+            if let Some(next) = next.as_ref().filter(|_| self.fragment.lookups().next().is_some()) {
+                self.page_rows = 2 * page.count_before(next).max(1);
+            }
             Ok(Progress { rows, next, page_size })
         })
     }

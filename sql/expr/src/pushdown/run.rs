@@ -47,6 +47,8 @@ pub struct Run {
     pub(super) count: Count,
     /// The key at which the scan of the current page began, if parents are counted.
     page_start: Bytes,
+    /// The limit on the rows of the next page. Lookups are wasted on rows that a step does not get to.
+    pub(super) page_rows: usize,
 }
 
 impl Run {
@@ -67,6 +69,7 @@ impl Run {
             ranks: Ranks::default(),
             count: Count::default(),
             page_start: Bytes::new(),
+            page_rows: usize::MAX,
         }
     }
 

@@ -6,7 +6,7 @@ use super::{JoinState, Left, Right};
 use crate::operators::colocated::sides;
 use crate::operators::fetch::look_up_all;
 use crate::operators::keys::keys_of;
-use crate::operators::pushdown::{Pipeline, all_portable, driving_scan, is_long};
+use crate::operators::pushdown::{LookupSteps, Pipeline, all_portable, driving_scan, is_long};
 use crate::operators::running_fragment::RunningFragment;
 use crate::operators::scan::ScanState;
 use crate::operators::spatial::look_up_windows;
@@ -53,12 +53,13 @@ impl<'p> JoinState<'p> {
             pipeline.steps.extend_from_slice(&self.runtime_filters);
             return Ok(Some(pipeline));
         }
-        if let (Left::Plan(left), false) = (&mut self.left, self.has_method)
-            && let Some((step, nodes)) = Pipeline::lookup_step(join, exec)
-            && let Some(mut pipeline) = left.pipeline(exec).await?
+        if let (Left::Plan(left), Some(right), false) = (&mut self.left, &mut self.unread, self.has_method)
+            && let Some(LookupSteps { looks_up_left, steps, nodes }) = Pipeline::lookup(join, exec)
+            && let Some(mut pipeline) = (if looks_up_left { right } else { left }).pipeline(exec).await?
         {
             pipeline.lookup_nodes.push(nodes);
-            return Ok(Some(pipeline.then(step)));
+            pipeline.steps.extend(steps);
+            return Ok(Some(pipeline));
         }
         let is_large = driving_scan(&join.left)
             .is_some_and(|scan| scan.table.statistics.is_some() && scan.first_page.is_none());
@@ -96,7 +97,7 @@ impl<'p> JoinState<'p> {
         // Without an aggregate above, a broadcast would only send wider rows over the network.
         if (!exec.database.is_distributed()
             || sides(self.join).is_some()
-            || Pipeline::lookup_step(self.join, exec).is_some())
+            || Pipeline::lookup(self.join, exec).is_some())
             && let Some(pipeline) = self.pipeline(exec).await?
         {
             self.sent = RunningFragment::new(pipeline, None, &self.outer, exec).await?;
