@@ -64,7 +64,7 @@ fn comparing_rarely_written_replicas_takes_one_request_each() {
 
     let (since, before) = (Instant::now(), calls());
     for number in 0..PUTS {
-        eventually("a write", || client.put(&format!("key/{number}"), "value"));
+        eventually("a write", || client.put(format!("key/{number}"), "value"));
         std::thread::sleep(Duration::from_millis(200));
     }
     // A put may be forwarded, and needs a timestamp. Each group asks two followers every other second.
