@@ -35,6 +35,9 @@ const PAUSE: Duration = Duration::from_millis(15);
 /// The time for one split.
 const SPLIT: Duration = Duration::from_millis(400);
 
+/// How long a node's messages are held back during the splits. It is too short for an election.
+const DELAY: Duration = Duration::from_millis(80);
+
 const EVENTS: usize = 60;
 
 const SCHEMA: &str = "CREATE TABLE rates (id int PRIMARY KEY, version int) WITH (placement = 'reference');
@@ -101,11 +104,15 @@ async fn operate(cluster: &Cluster, seed: u64, progress: &Progress) -> turmoil::
     let client = cluster.client(writer, seed)?;
     let databases = client.databases(DatabaseRequest::List).await?;
     progress.is_splitting.set(true);
-    for partition in databases.into_iter().flat_map(|database| database.partitions).take(4) {
-        client.layout(LayoutRequest::Split(partition, None)).await?;
-        sleep(SPLIT).await;
-    }
-    progress.is_splitting.set(false);
+    let split = async {
+        for partition in databases.into_iter().flat_map(|database| database.partitions).take(4) {
+            client.layout(LayoutRequest::Split(partition, None)).await?;
+            sleep(SPLIT).await;
+        }
+        progress.is_splitting.set(false);
+        turmoil::Result::Ok(())
+    };
+    futures_util::try_join!(split, delay_nodes(cluster, progress))?;
 
     // The victim still has clients, and does not hear of the write.
     sleep(RELOAD).await;
@@ -124,6 +131,17 @@ async fn operate(cluster: &Cluster, seed: u64, progress: &Progress) -> turmoil::
     cluster.bounce(writer).await;
     sleep(RELOAD).await;
     progress.is_over.set(true);
+    Ok(())
+}
+
+/// Makes scans that began before a split arrive after it.
+async fn delay_nodes(cluster: &Cluster, progress: &Progress) -> turmoil::Result {
+    for node in (0..NODES).cycle().take_while(|_| progress.is_splitting.get()) {
+        cluster.hold(node);
+        sleep(DELAY).await;
+        cluster.release(node);
+        sleep(PAUSE).await;
+    }
     Ok(())
 }
 
