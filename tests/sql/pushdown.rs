@@ -103,7 +103,7 @@ fn transactions_push_down_what_their_snapshot_allows() {
 #[ignore = "ci"]
 fn leaders_return_only_what_a_report_by_token_needs() {
     use crate::sql::row_locks::{ask, run};
-    use crate::sql::tokens::increase;
+    use crate::sql::tokens::sent_bytes;
 
     let cluster = Cluster::start(3, &["--partitions", "6"]);
     cluster.wait_spread();
@@ -142,9 +142,7 @@ fn leaders_return_only_what_a_report_by_token_needs() {
     for report in reports {
         // A serializable transaction pushes nothing down.
         let expected = ask(&mut client, &format!("BEGIN ISOLATION LEVEL SERIALIZABLE; {report}; ROLLBACK"));
-        let bytes = increase(&cluster, "trandb_peer_sent_bytes_total", || {
-            assert_eq!(ask(&mut client, &report), expected)
-        });
+        let bytes = sent_bytes(&cluster, 100_000.0, || assert_eq!(ask(&mut client, &report), expected));
         assert!(expected.len() != 5 && bytes < 100_000.0, "{bytes} bytes for {expected} from {report}");
     }
 }
@@ -191,7 +189,7 @@ fn leaders_join_colocated_tables() {
 #[ignore = "ci"]
 fn leaders_look_up_the_rows_of_a_token() {
     use crate::sql::row_locks::{ask, run};
-    use crate::sql::tokens::increase;
+    use crate::sql::tokens::sent_bytes;
 
     let cluster = Cluster::start(3, &["--partitions", "3"]);
     cluster.wait_spread();
@@ -216,7 +214,11 @@ fn leaders_look_up_the_rows_of_a_token() {
         "{coupons} c ON c.shop = s.shop AND c.code = s.code",
     );
     let lines = "(SELECT FROM {lines} l WHERE l.shop = s.shop AND l.sale = s.id AND cents > 20)";
+    let children = "{lines} l ON l.shop = s.shop AND l.sale = s.id AND cents > 20";
     let reports = [
+        format!("SELECT concat_ws(' ', count(*), count(line), sum(s.id), sum(cents)) FROM sales s LEFT JOIN {children}"),
+        format!("SELECT max(name) || sum(coalesce(cents, s.id)) FROM sales s LEFT JOIN {children} LEFT JOIN {buyer} AND b.id > coalesce(cents, 30)"),
+        "SELECT count(*) || ' ' || sum(id) FROM {lines} l RIGHT JOIN sales s ON l.shop = s.shop AND sale = id WHERE coalesce(cents, 0) < 9".to_owned(),
         format!("SELECT max(name) || sum(s.id) FROM sales s JOIN {buyer}"),
         "SELECT max(name) || sum(s.id - b.id) FROM {buyers} b JOIN sales s ON b.id = buyer AND b.shop = s.shop AND b.id < s.id".to_owned(),
         format!("SELECT count(name) || ' ' || count(*) FROM sales s LEFT JOIN {buyer} AND name = repeat('n', 40) || s.id * 10"),
@@ -226,7 +228,7 @@ fn leaders_look_up_the_rows_of_a_token() {
         format!("SELECT max(name) || sum(cents) FROM lines l LEFT JOIN sales s ON s.shop = l.shop AND s.id = sale LEFT JOIN {buyer}"),
         "SELECT 'n' || sum(id) FROM sales s WHERE NOT EXISTS (SELECT FROM {buyers} b WHERE b.shop = s.shop AND b.id = buyer)".to_owned(),
         format!("SELECT 'n' || sum(id) FROM sales s WHERE EXISTS {lines}"),
-        format!("SELECT 'n' || sum(id) FROM sales s WHERE NOT EXISTS {lines} AND id % 3 > 0"),
+        format!("SELECT 'n' || sum(id) FROM sales s WHERE NOT EXISTS {lines} AND id < 12000"),
     ];
     let own_writes =
         "BEGIN; DELETE FROM buyers WHERE id < 500 AND photo IS NULL; DELETE FROM lines WHERE sale < 99;";
@@ -240,16 +242,12 @@ fn leaders_look_up_the_rows_of_a_token() {
         let (pushed, plain) =
             (with(str::to_owned), with(|name| format!("(SELECT * FROM {name} LIMIT 99999)")));
         let expected = ask(&mut client, &plain);
-        let bytes = increase(&cluster, "trandb_peer_sent_bytes_total", || {
-            assert_eq!(ask(&mut client, &pushed), expected)
-        });
+        // Large values may be in other partitions than their rows.
+        let budget = if pushed.contains("photo") { f64::INFINITY } else { 60_000.0 };
+        let bytes = sent_bytes(&cluster, budget, || assert_eq!(ask(&mut client, &pushed), expected));
         let plan = ask(&mut client, &format!("EXPLAIN ANALYZE {pushed}"));
         assert!(plan.contains("Co-located Join") && !plan.contains("never executed"), "{plan}");
-        // Large values may be in other partitions than their rows.
-        assert!(
-            expected.len() != 5 && (bytes < 60_000.0 || pushed.contains("photo")),
-            "{bytes} bytes for {expected} from {plan}"
-        );
+        assert!(expected.len() != 5 && bytes < budget, "{bytes} bytes for {expected} from {plan}");
 
         let [changed, of_pushed] =
             [plain, pushed].map(|query| ask(&mut client, &format!("{own_writes} {query}; ROLLBACK")));

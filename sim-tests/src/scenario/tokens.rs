@@ -49,7 +49,11 @@ const SCHEMA: [&str; 3] = [
 ];
 
 /// Each with its result.
-const REPORTS: [(&str, i64); 4] = [
+const REPORTS: [(&str, i64); 5] = [
+    (
+        "SELECT count(*) FROM sales s LEFT JOIN lines l ON l.tenant = s.tenant AND l.sale = s.id AND l.sale + line < 203",
+        5_592,
+    ),
     ("SELECT sum(n) FROM (SELECT count(DISTINCT line) AS n FROM lines GROUP BY tenant) tenants", 24),
     ("SELECT sum(line) FROM sales s JOIN lines l ON l.tenant = s.tenant AND l.sale = s.id", 14_400),
     (

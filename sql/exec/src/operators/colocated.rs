@@ -20,6 +20,25 @@ pub(super) struct Sides<'p> {
 
 /// Matches a hash join of two large tables on the whole primary key of one, and as many leading key columns of the other.
 pub(super) fn sides(join: &Join) -> Option<Sides<'_>> {
+    sides_as(join, join.kind)
+}
+
+/// Matches an outer join that returns each parent, with all its children or with NULLs. Also returns how to look up these children.
+pub(super) fn outer_parent(join: &Join) -> Option<(Sides<'_>, LookupKeys<'_>)> {
+    let is_parent_left = match join.kind {
+        JoinKind::Left => true,
+        JoinKind::Right => false,
+        _ => return None,
+    };
+    let sides = sides_as(join, JoinKind::Inner)?;
+    // The children are read twice, and their filters must agree.
+    if sides.is_parent_left != is_parent_left || join.on.is_some() || sides.child.is_volatile() {
+        return None;
+    }
+    Some((sides, equalities(join, !is_parent_left, true)?))
+}
+
+fn sides_as(join: &Join, kind: JoinKind) -> Option<Sides<'_>> {
     if join.is_lateral || join.lookup.as_ref().is_some_and(|lookup| lookup.is_preferred) {
         return None;
     }
@@ -46,7 +65,7 @@ pub(super) fn sides(join: &Join) -> Option<Sides<'_>> {
             && scan.access.lower.is_none()
             && scan.access.upper.is_none()
     };
-    match join.kind {
+    match kind {
         JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti if is_parent(right) => {
             Some(Sides { child: &join.left, parent: &join.right, is_parent_left: false })
         }
@@ -75,6 +94,19 @@ pub(super) fn lookup_keys(join: &Join, looks_up_left: bool) -> Option<LookupKeys
     {
         return None;
     }
+    let rows = |plan| Some(driving_scan(plan)?.estimate.map_or(0.0, |estimate| estimate.rows));
+    let (left, right) = (rows(&join.left)?, rows(&join.right)?);
+    let (scanned, looked_up) = if looks_up_left { (right, left) } else { (left, right) };
+    if looked_up < LOOKUP_ROWS_MIN.max(BROADCAST_ROWS_MAX.min(scanned / 8.0))
+        || looks_up_left && scanned < looked_up
+    {
+        return None;
+    }
+    equalities(join, looks_up_left, matches!(join.kind, JoinKind::Semi | JoinKind::Anti))
+}
+
+/// If the lookup `only_filters`, it needs no more than one match of each row.
+fn equalities(join: &Join, looks_up_left: bool, only_filters: bool) -> Option<LookupKeys<'_>> {
     let (scanned, looked_up) =
         if looks_up_left { (&join.right, &join.left) } else { (&join.left, &join.right) };
     let mut rest = Vec::from_iter(
@@ -95,12 +127,11 @@ pub(super) fn lookup_keys(join: &Join, looks_up_left: bool) -> Option<LookupKeys
         parts.push(part);
     }
 
-    let rows = |scan: &Scan| scan.estimate.map_or(0.0, |estimate| estimate.rows);
     let finds_children = || {
         let is_own_key = |(position, (own, _)): (usize, &(&Expr, &Expr))| {
             key_column(scanned, own).is_some_and(|(_, found)| found == position)
         };
-        matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
+        only_filters
             && join.on.is_none()
             && rest.is_empty()
             && scan.table.rows.columns.len() == parts.len()
@@ -108,8 +139,6 @@ pub(super) fn lookup_keys(join: &Join, looks_up_left: bool) -> Option<LookupKeys
             && scan.table.part(&scan.table.rows.columns[0]).collator.is_none()
     };
     let is_match = has_token(scanned, pairs.first()?.0)
-        && rows(other) >= LOOKUP_ROWS_MIN.max(BROADCAST_ROWS_MAX.min(rows(scan) / 8.0))
-        && (!looks_up_left || rows(scan) >= rows(other))
         && scan.first_page.is_none()
         && other.access.lower.is_none()
         && other.access.upper.is_none()

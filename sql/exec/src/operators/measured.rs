@@ -64,6 +64,7 @@ impl Exec<'_> {
 }
 
 /// The plan nodes that a list of steps replaces. They have no operator that could count their rows.
+#[derive(Clone)]
 pub(super) struct FragmentNodes<'p> {
     /// Its filter, if it has one, is the first step of a measured fragment.
     pub(super) scan: &'p Scan,
@@ -86,13 +87,22 @@ impl FragmentNodes<'_> {
 
     /// Adds the row counts of a result, and the time that the statement has waited for it.
     pub(super) fn note_rows(&self, counts: &StepCounts, time: i64, exec: &mut Exec<'_>) {
-        for (place, steps) in self.all() {
+        self.note_rows_above(counts, time, exec);
+        exec.note(place_of(self.scan), |scan| {
+            scan.rows += counts.after(self.scan_steps());
+            scan.time += time;
+        });
+        self.note_filter(counts, exec);
+    }
+
+    /// The same without the scan.
+    pub(super) fn note_rows_above(&self, counts: &StepCounts, time: i64, exec: &mut Exec<'_>) {
+        for &(place, steps) in &self.above {
             exec.note(place, |node| {
                 node.rows += counts.after(steps);
                 node.time += time;
             });
         }
-        self.note_filter(counts, exec);
     }
 
     /// The same for the rest of a running scan, whose operator counts the rows that it receives.

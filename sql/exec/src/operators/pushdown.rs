@@ -1,6 +1,6 @@
 //! Turns a long scan and the operators above it into a fragment.
 
-use super::colocated::{LookupKeys, Sides, is_token, lookup_keys, sides};
+use super::colocated::{LookupKeys, Sides, is_token, lookup_keys, outer_parent, sides};
 use super::measured::FragmentNodes;
 use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
@@ -15,6 +15,7 @@ use trandb_sql_expr::plan::{
 use trandb_sql_expr::pushdown::{Fragment, HashJoin, HashTable, Lookup, Parent, Step};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Value;
 
 /// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
@@ -95,6 +96,17 @@ pub(super) struct Pipeline<'p> {
     pub(super) steps: Vec<Step>,
     /// The statement's memory that its hash tables take.
     pub(super) bytes: usize,
+    /// Set if its merge join leaves out parents that an outer join returns.
+    childless: Option<Childless<'p>>,
+}
+
+/// The parents without children, which a second fragment finds by an anti join.
+struct Childless<'p> {
+    scan: &'p Scan,
+    /// They add NULLs for the child's columns.
+    steps: Vec<Step>,
+    /// The number of the pipeline's leading steps that they replace.
+    replaced: usize,
 }
 
 /// A join by lookup, as steps on the rows of its scanned side.
@@ -124,7 +136,7 @@ impl<'p> Pipeline<'p> {
 
     fn new(scan: &'p Scan, steps: Vec<Step>) -> Self {
         let nodes = FragmentNodes { scan, above: Vec::new() };
-        Self { nodes, parent_nodes: None, lookup_nodes: Vec::new(), steps, bytes: 0 }
+        Self { nodes, parent_nodes: None, lookup_nodes: Vec::new(), steps, bytes: 0, childless: None }
     }
 
     /// The pipeline of a scan below filters and projections.
@@ -144,10 +156,45 @@ impl<'p> Pipeline<'p> {
     }
 
     pub(super) fn of_colocated(join: &'p Join, exec: &Exec<'_>) -> Option<Self> {
-        let Sides { child, parent, is_parent_left } = sides(join)?;
+        match sides(join) {
+            Some(sides) => Self::of_merge_join(join, join.kind, &sides, exec),
+            None => Self::of_outer_parent(join, exec),
+        }
+    }
+
+    /// A fragment makes at most one row of each that it scans. So this join is the union of an inner join and an anti join.
+    fn of_outer_parent(join: &'p Join, exec: &Exec<'_>) -> Option<Self> {
+        let (sides, keys) = may_look_up(exec).then(|| outer_parent(join))??;
+        let Self { nodes, mut steps, .. } = Self::of_plan(sides.parent, exec)?;
+        steps.push(Self::lookup_step(keys, JoinKind::Anti, None, exec)?.0);
+        let mut row = untyped_columns(0..sides.parent.width());
+        row.resize(join.width(), Expr::value(Value::Null, Type::Unknown));
+        if !sides.is_parent_left {
+            row.rotate_right(join.left_width);
+        }
+        steps.push(Step::Make(row));
+
+        let pairs = Self::of_merge_join(join, JoinKind::Inner, &sides, exec)?;
+        let childless = Childless { scan: nodes.scan, steps, replaced: pairs.steps.len() };
+        Some(Self { childless: Some(childless), ..pairs })
+    }
+
+    /// Splits off the pipeline of the parents without children, once no more steps follow. Its first lookup has no plan nodes.
+    pub(super) fn take_childless(&mut self) -> Option<Self> {
+        let Childless { scan, mut steps, replaced } = self.childless.take()?;
+        let shifted =
+            |(place, count): &(usize, usize)| Some((*place, count.checked_sub(replaced)? + steps.len()));
+        let nodes = FragmentNodes { scan, above: self.nodes.above.iter().filter_map(shifted).collect() };
+        steps.extend_from_slice(&self.steps[replaced..]);
+        let (lookup_nodes, bytes) = (self.lookup_nodes.clone(), std::mem::take(&mut self.bytes));
+        Some(Self { nodes, lookup_nodes, bytes, ..Self::new(scan, steps) })
+    }
+
+    fn of_merge_join(join: &Join, kind: JoinKind, sides: &Sides<'p>, exec: &Exec<'_>) -> Option<Self> {
+        let &Sides { child, parent, is_parent_left } = sides;
         let Self { nodes, steps, .. } = Self::of_plan(parent, exec)?;
         let scan = nodes.scan;
-        let only_filters = matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
+        let only_filters = matches!(kind, JoinKind::Semi | JoinKind::Anti);
         if only_filters && !exec.database.has_feature(Feature::TokenPlans) {
             return None;
         }
@@ -158,7 +205,7 @@ impl<'p> Pipeline<'p> {
             steps,
             width: parent.width(),
             is_left: is_parent_left,
-            is_optional: !matches!(join.kind, JoinKind::Inner | JoinKind::Semi),
+            is_optional: !matches!(kind, JoinKind::Inner | JoinKind::Semi),
             on: all_portable(&join.on, exec)?.pop(),
             key: if join.keys.len() > 1 || only_filters {
                 scan.table.parts(&scan.table.rows)
@@ -171,15 +218,29 @@ impl<'p> Pipeline<'p> {
 
     /// The steps of a join by lookup.
     pub(super) fn lookup(join: &'p Join, exec: &Exec<'_>) -> Option<LookupSteps<'p>> {
-        // On one node a single hash table is faster, and validating each key would cost more than validating a scan.
-        if !exec.database.is_distributed()
-            || !exec.database.has_feature(Feature::TokenPlans)
-            || exec.store.validates_reads()
-        {
+        if !may_look_up(exec) {
             return None;
         }
-        let (looks_up_left, LookupKeys { looked_up, pairs, parts }) =
+        let (looks_up_left, keys) =
             [false, true].into_iter().find_map(|is_left| Some((is_left, lookup_keys(join, is_left)?)))?;
+        let mut on = all_portable(&join.on, exec)?.pop();
+        let (step, nodes) = Self::lookup_step(keys, join.kind, on.take_if(|_| !looks_up_left), exec)?;
+        let mut steps = vec![step];
+        if looks_up_left {
+            steps.push(Step::Make(untyped_columns(
+                (join.right_width..join.width()).chain(0..join.right_width),
+            )));
+            steps.extend(on.map(Step::Keep));
+        }
+        Some(LookupSteps { looks_up_left, steps, nodes })
+    }
+
+    fn lookup_step(
+        LookupKeys { looked_up, pairs, parts }: LookupKeys<'p>,
+        kind: JoinKind,
+        on: Option<Expr>,
+        exec: &Exec<'_>,
+    ) -> Option<(Step, FragmentNodes<'p>)> {
         let Self { nodes, steps, .. } =
             Self::of_plan(looked_up, exec).filter(|_| !parts.iter().any(|part| is_opaque(part.ty)))?;
         let rows = &nodes.scan.table.rows;
@@ -191,24 +252,15 @@ impl<'p> Pipeline<'p> {
             is_prefix: parts.len() < rows.columns.len(),
             key: parts,
         };
-        let mut on = all_portable(&join.on, exec)?.pop();
-        let mut steps = vec![Step::HashJoin(Box::new(HashJoin {
-            kind: join.kind,
+        let join = HashJoin {
+            kind,
             keys: all_portable(pairs.iter().map(|(key, _)| *key), exec)?,
             table: Arc::new(HashTable::new(Vec::new(), Vec::new())),
             width: looked_up.width(),
-            on: on.take_if(|_| !looks_up_left),
+            on,
             lookup: Some(lookup),
-        }))];
-        if looks_up_left {
-            let places = (join.right_width..join.width()).chain(0..join.right_width);
-            // This only reorders the columns, which needs no types.
-            steps.push(Step::Make(
-                places.map(|place| Expr::column(place, Type::Unknown, Modifier::NONE)).collect(),
-            ));
-            steps.extend(on.map(Step::Keep));
-        }
-        Some(LookupSteps { looks_up_left, steps, nodes })
+        };
+        Some((Step::HashJoin(Box::new(join)), nodes))
     }
 
     pub(super) fn then(mut self, step: Step) -> Self {
@@ -240,6 +292,18 @@ impl<'p> Pipeline<'p> {
             types: Default::default(),
         }))
     }
+}
+
+/// On one node a single hash table is faster than lookups, and validating each key would cost more than validating a scan.
+fn may_look_up(exec: &Exec<'_>) -> bool {
+    exec.database.is_distributed()
+        && exec.database.has_feature(Feature::TokenPlans)
+        && !exec.store.validates_reads()
+}
+
+/// A projection that only moves columns needs no types.
+fn untyped_columns(places: impl Iterator<Item = usize>) -> Vec<Expr> {
+    places.map(|place| Expr::column(place, Type::Unknown, Modifier::NONE)).collect()
 }
 
 /// A scan's filter as an encoded fragment, for a lock request. None if it can only be evaluated here.

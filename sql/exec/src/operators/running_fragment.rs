@@ -36,12 +36,24 @@ pub(super) struct RunningFragment<'p> {
     nodes: FragmentNodes<'p>,
     parent_nodes: Option<FragmentNodes<'p>>,
     lookup_nodes: Vec<FragmentNodes<'p>>,
-    /// It continues a scan that has an operator.
-    is_rest: bool,
+    role: Role,
+    /// The fragment whose results follow this one's.
+    following: Option<Box<Self>>,
     fragment: Arc<Fragment>,
     source: Source,
     /// The statement's memory that it holds until its end.
     bytes: usize,
+}
+
+/// What else counts the rows of a fragment's scan for `EXPLAIN ANALYZE`.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    /// Nothing does.
+    Whole,
+    /// It continues a scan that has an operator.
+    Rest,
+    /// It finds the parents without children. The fragment before it has counted both tables.
+    Childless,
 }
 
 enum Source {
@@ -53,6 +65,27 @@ enum Source {
 impl<'p> RunningFragment<'p> {
     /// None unless the scan's keys are one range.
     pub(super) async fn new(
+        mut pipeline: Pipeline<'p>,
+        groups: Option<Groups>,
+        outer: &Outer,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<Self>> {
+        let mut following = None;
+        if let Some(childless) = pipeline.take_childless() {
+            let Some(sent) = Self::of_scan(childless, groups.clone(), outer, exec).await? else {
+                return Ok(None);
+            };
+            following = Some(Box::new(Self { role: Role::Childless, ..sent }));
+        }
+        let Some(sent) = Self::of_scan(pipeline, groups, outer, exec).await? else { return Ok(None) };
+        for nodes in sent.parent_nodes.iter().chain(&sent.lookup_nodes).chain([&sent.nodes]) {
+            nodes.note_start(exec);
+            exec.count_scans(&nodes.scan.table, &nodes.scan.access, 1);
+        }
+        Ok(Some(Self { following, ..sent }))
+    }
+
+    async fn of_scan(
         pipeline: Pipeline<'p>,
         groups: Option<Groups>,
         outer: &Outer,
@@ -67,12 +100,7 @@ impl<'p> RunningFragment<'p> {
             Some(Keys::Range(start, end)) if keys.is_empty() => {
                 let is_short = keys_in_range(&scan.table, &scan.access, outer, exec)
                     .is_some_and(|keys| keys < SHORT_RANGE_KEYS);
-                let sent = Self::of_range(pipeline, groups, (start, end), is_short, exec).await?;
-                for nodes in sent.parent_nodes.iter().chain(&sent.lookup_nodes).chain([&sent.nodes]) {
-                    nodes.note_start(exec);
-                    exec.count_scans(&nodes.scan.table, &nodes.scan.access, 1);
-                }
-                Ok(Some(sent))
+                Self::of_range(pipeline, groups, (start, end), is_short, exec).await.map(Some)
             }
             _ => Ok(None),
         }
@@ -84,7 +112,7 @@ impl<'p> RunningFragment<'p> {
         range: (Bytes, Option<Bytes>),
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
-        Ok(Self { is_rest: true, ..Self::of_range(pipeline, None, range, false, exec).await? })
+        Ok(Self { role: Role::Rest, ..Self::of_range(pipeline, None, range, false, exec).await? })
     }
 
     async fn of_range(
@@ -113,7 +141,16 @@ impl<'p> RunningFragment<'p> {
         });
         let source = answers
             .map_or_else(|| Source::Here(Box::new(Run::new(fragment.clone())), Some(range)), Source::Leaders);
-        Ok(Self { nodes, parent_nodes, lookup_nodes, is_rest: false, fragment, source, bytes })
+        Ok(Self {
+            nodes,
+            parent_nodes,
+            lookup_nodes,
+            role: Role::Whole,
+            following: None,
+            fragment,
+            source,
+            bytes,
+        })
     }
 
     /// Returns the next batch, which may be empty, or `None` at the end.
@@ -125,7 +162,9 @@ impl<'p> RunningFragment<'p> {
         };
         let Some(Found { rows, count }) = found else {
             exec.release(std::mem::take(&mut self.bytes));
-            return Ok(None);
+            let Some(following) = self.following.take() else { return Ok(None) };
+            *self = *following;
+            return Ok(Some(Vec::new()));
         };
         if let Some(began) = began {
             self.note(&count, exec.database.now() - began, exec);
@@ -135,10 +174,16 @@ impl<'p> RunningFragment<'p> {
     }
 
     fn note(&self, count: &Count, time: i64, exec: &mut Exec<'_>) {
-        if self.is_rest {
-            self.nodes.note_rest(count, exec);
-        } else {
-            self.nodes.note_rows(&count.steps, time, exec);
+        let is_childless = self.role == Role::Childless;
+        for (nodes, counts) in
+            self.lookup_nodes.iter().zip(count.lookup_steps.iter().skip(is_childless.into()))
+        {
+            nodes.note_rows(counts, 0, exec);
+        }
+        match self.role {
+            Role::Whole => self.nodes.note_rows(&count.steps, time, exec),
+            Role::Rest => self.nodes.note_rest(count, exec),
+            Role::Childless => return self.nodes.note_rows_above(&count.steps, time, exec),
         }
         exec.note(place_of(self.nodes.scan), |scan| {
             scan.removed_in_fragment += count.read.saturating_sub(count.kept)
@@ -147,9 +192,6 @@ impl<'p> RunningFragment<'p> {
         if let Some(parent) = &self.parent_nodes {
             // The fragment's time is shown on the child's side.
             parent.note_rows(&count.parent_steps, 0, exec);
-        }
-        for (nodes, counts) in self.lookup_nodes.iter().zip(&count.lookup_steps) {
-            nodes.note_rows(counts, 0, exec);
         }
     }
 }
