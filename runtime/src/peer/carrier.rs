@@ -211,7 +211,7 @@ impl Drop for Input {
 }
 
 struct SessionReader {
-    /// What the session has not read of its last part.
+    /// The unread bytes of the last part.
     part: Bytes,
     parts: BoxStream<'static, io::Result<Bytes>>,
 }

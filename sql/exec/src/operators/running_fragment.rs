@@ -45,10 +45,10 @@ pub(super) struct RunningFragment<'p> {
     bytes: usize,
 }
 
-/// What else counts the rows of a fragment's scan for `EXPLAIN ANALYZE`.
+/// A fragment's role decides which row counts it reports to `EXPLAIN ANALYZE`.
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
-    /// Nothing does.
+    /// It reports all counts.
     Whole,
     /// It continues a scan that has an operator.
     Rest,
