@@ -66,6 +66,8 @@ pub enum Feature {
     SlotLineage,
     /// A scan reads all partitions of a node with one request.
     NodeScans,
+    /// A lock may come with the value of a commit that is not applied yet.
+    EarlyLockRelease,
 }
 
 impl Feature {

@@ -82,6 +82,7 @@ const PATHS: &[Path] = &[
     ("counters raised under a lock", Source::Line(crate::workload::MUTEX_COMMIT)),
     ("lock timeouts", Source::Line("a key's lock was not had in time")),
     ("deadlocks", Source::Metric("trandb_txn_deadlocks_total")),
+    ("early locks", Source::Metric("trandb_txn_early_locks_total")),
     ("reads by followers", Source::Metric("trandb_follower_reads_total")),
     ("splits and merges", Source::Metric("trandb_reshapes_total")),
     ("pages copied by a source's leader", Source::Line("a page was copied for the controller")),

@@ -69,6 +69,9 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::FragmentSplitsToken, "tokens"),
     (Planted::ReferenceWritesUnannounced, "placements"),
     (Planted::NodeScanIgnoresSplits, "placements"),
+    (Planted::ResultsIgnorePredecessors, "busy_rows"),
+    (Planted::PendingValuesUnchecked, "busy_rows"),
+    (Planted::ReadsIgnorePredecessors, "busy_rows"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

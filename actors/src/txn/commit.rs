@@ -44,6 +44,7 @@ impl Failed {
         let (cause, key) = match conflict {
             Conflict::Changed { key, .. } => ("changed", Some(key)),
             Conflict::Blocked { key, .. } | Conflict::Staged { key, .. } => ("blocked", Some(key)),
+            Conflict::Predecessor { key } => ("predecessor", Some(key)),
             Conflict::TooOld => ("too_old", None),
             Conflict::Dropped => ("dropped", None),
             Conflict::Ended => ("ended", None),

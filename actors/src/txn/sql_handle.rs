@@ -20,6 +20,7 @@ use trandb_api::txn::{
 };
 use trandb_backend::{REQUEST_MAX, RETRY_PAUSE, RequestContext};
 use trandb_cluster::txn::{TxnOutcome, TxnRequest};
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 use trandb_coordinator::sql;
 use trandb_runtime::telemetry::current_trace_context;
@@ -43,6 +44,9 @@ struct SqlHandle {
     /// A statement has begun since the last operation.
     is_new_statement: AtomicBool,
     has_reused_values: AtomicBool,
+    is_pipelined: bool,
+    /// It stays set if the transaction ends.
+    has_predecessors: AtomicBool,
 }
 
 impl Txns<'_> {
@@ -66,6 +70,8 @@ impl Txns<'_> {
             written: 0,
             is_new_statement: AtomicBool::new(false),
             has_reused_values: AtomicBool::new(false),
+            is_pipelined: false,
+            has_predecessors: AtomicBool::new(false),
         }))
     }
 }
@@ -196,6 +202,9 @@ impl SqlHandle {
     async fn unlock_slot(&self, mut slot: MutexGuard<'_, Option<OpenTransaction>>) {
         let has_reused_values = slot.as_ref().is_some_and(|open| open.core.has_reused_values());
         self.has_reused_values.store(has_reused_values, Ordering::Relaxed);
+        if let Some(open) = slot.as_ref() {
+            self.has_predecessors.store(open.core.has_predecessors(), Ordering::Relaxed);
+        }
         let releases = OpenTransaction::end_if_lost(&mut slot).await;
         if self.handle.is_dead() {
             // Its supervisor may have released its locks before this operation took one.
@@ -264,6 +273,7 @@ impl Transaction for SqlHandle {
         siblings: &'a [TxnId],
     ) -> Pending<'a, Result<LockResult, Error>> {
         run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
+            core.is_pipelined = self.is_pipelined && self.kv.context.cluster_version().has(Feature::EarlyLockRelease);
             let _siblings = Siblings::of(&self.kv.context, self.txn, siblings);
             tokio::select! {
                 biased;
@@ -271,6 +281,18 @@ impl Transaction for SqlHandle {
                 never = self.interrupt(request.wait()) => match never {},
             }
         })
+    }
+
+    fn set_pipelined(&mut self, is_pipelined: bool) {
+        self.is_pipelined = is_pipelined;
+    }
+
+    fn has_predecessors(&self) -> bool {
+        self.has_predecessors.load(Ordering::Relaxed)
+    }
+
+    fn await_predecessors(&mut self) -> Pending<'_, Result<(), Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: false, |storage, core| sql::await_predecessors(storage, core))
     }
 
     fn unlock<'a>(

@@ -17,8 +17,8 @@ use trandb_cluster::limits::TXN_STAGED_LEASE_MS;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::txn::commit::RETRY_MAX;
 use trandb_cluster::txn::{
-    Commit, Conflict, Coordinator, Effects, Keep, KeyLock, KeyLockRequest, LockMode, SPILL_PAGE_BYTES,
-    TxnApplied, TxnStep, WhenBusy,
+    Commit, Conflict, Coordinator, Effects, KeyLock, KeyLockRequest, LockMode, SPILL_PAGE_BYTES, TxnApplied,
+    TxnStep, WhenBusy,
 };
 use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_memory::RESERVE_BYTES;
@@ -76,7 +76,7 @@ impl<'a> Staging<'a> {
         written.retain(|_, (_, has_writes)| *has_writes);
         for keyspace in written.into_keys() {
             let key = EncodedKey::from_parts(keyspace, b"");
-            let lock = KeyLock { key, mode: LockMode::Exclusive, keep: Keep::All, held: None };
+            let lock = KeyLock::new(key, LockMode::Exclusive, None);
             while self.context.routes.borrow().table.has_keyspace(keyspace) {
                 let when_busy = WhenBusy::Wait { ms: TURN_WAIT_MS, is_resumed: false };
                 let (txn, floor, keys) = (core.txn(), core.checks_at(), vec![lock.clone()]);

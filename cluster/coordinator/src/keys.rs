@@ -1,6 +1,6 @@
 //! Reads and writes of single keys.
 
-use crate::Storage;
+use crate::{Storage, predecessors};
 use bytes::Bytes;
 use trandb_api::txn::{Control, ReadMode};
 use trandb_cluster::command::Condition;
@@ -42,6 +42,7 @@ pub(super) async fn take_due_snapshot(
     core: &mut Coordinator,
 ) -> Result<(), Error> {
     if core.needs_snapshot() {
+        predecessors::wait_to_read(storage, core).await?;
         core.set_statement_snapshot(storage.timestamp().await?);
     }
     Ok(())
@@ -53,6 +54,7 @@ pub(super) async fn take_due_check_time(
     core: &mut Coordinator,
 ) -> Result<(), Error> {
     if core.needs_check_time() {
+        predecessors::wait_to_read(storage, core).await?;
         core.set_check_time(storage.timestamp().await?);
     }
     Ok(())
@@ -70,6 +72,9 @@ pub(super) async fn get_all(
     let time_of = |core: &Coordinator| if is_constraint { core.checks_at() } else { core.read_at() };
     let is_due = if is_constraint { core.needs_check_time() } else { core.needs_snapshot() };
     let others: Vec<EncodedKey> = keys.iter().filter(|key| core.own(key).is_none()).cloned().collect();
+    if is_due && !others.is_empty() {
+        predecessors::wait_to_read(storage, core).await?;
+    }
     let found = if others.is_empty() {
         if mode == ReadMode::Checked {
             take_due_check_time(storage, core).await?;
@@ -182,6 +187,10 @@ pub(super) async fn control(
     core: &mut Coordinator,
     control: Control,
 ) -> Result<(), Error> {
+    // These end the validation of pending values, which a function's variables may still contain.
+    if matches!(control, Control::RollBack | Control::Discard(_)) {
+        predecessors::wait(storage, core).await?;
+    }
     match control {
         Control::Savepoints(count) => core.set_savepoints(count)?,
         Control::RollBack => storage.lower_locks(core.txn(), core.roll_back()?).await,

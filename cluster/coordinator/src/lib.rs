@@ -19,6 +19,7 @@ mod locks;
 #[cfg(any(test, feature = "in-memory"))]
 pub mod memory;
 pub mod native;
+mod predecessors;
 mod range;
 mod scan;
 pub mod sql;

@@ -1,7 +1,7 @@
 //! Operations that lock keys: they turn keys into a [`KeyLockRequest`], and record its results for the commit.
 
-use crate::Storage;
 use crate::keys::load_spilled;
+use crate::{Storage, predecessors};
 use bytes::Bytes;
 use std::time::Duration;
 use trandb_api::txn::{LockResult, Values};
@@ -33,17 +33,38 @@ async fn request(
     if core.is_read_only() {
         return Err(Error::invalid("the transaction is read only"));
     }
-    let mut keys = Vec::with_capacity(wanted.len());
-    for (key, mode, keep) in wanted {
-        core.record_lock_request(key)?;
-        // The leader does not know the transaction's writes.
-        let keep = if core.own(key).is_some() { Keep::All } else { *keep };
-        keys.push(KeyLock { key: key.clone(), mode: *mode, keep, held: core.lock_of(key) });
+    let mut may_be_early = wanted.len() <= core.pending_capacity();
+    loop {
+        let mut keys = Vec::with_capacity(wanted.len());
+        for (key, mode, keep) in wanted {
+            core.record_lock_request(key)?;
+            // The leader does not know the transaction's writes.
+            let keep = if core.own(key).is_some() { Keep::All } else { *keep };
+            let accepts_pending = may_be_early && core.accepts_pending(key, *mode, keep);
+            keys.push(KeyLock {
+                key: key.clone(),
+                mode: *mode,
+                keep,
+                held: core.lock_of(key),
+                accepts_pending,
+            });
+        }
+        let (txn, floor, condition) = (core.txn(), core.checks_at(), condition.clone());
+        let reply = storage.lock(KeyLockRequest { txn, floor, keys, when_busy, condition }).await?;
+        core.is_waiting = reply.has_timed_out;
+        if !may_miss_writes(core, &reply) {
+            return Ok(reply);
+        }
+        predecessors::wait(storage, core).await?;
+        may_be_early = false;
     }
-    let request = KeyLockRequest { txn: core.txn(), floor: core.checks_at(), keys, when_busy, condition };
-    let reply = storage.lock(request).await?;
-    core.is_waiting = reply.has_timed_out;
-    Ok(reply)
+}
+
+/// Whether a reply has a value that a predecessor may be replacing. The commit validates only those whose locks were kept.
+fn may_miss_writes(core: &Coordinator, reply: &LockReply) -> bool {
+    let is_early = |outcome: &KeyOutcome| outcome.grant.is_some_and(|(_, grant)| grant.is_early);
+    reply.keys.iter().any(|outcome| outcome.found.is_some() && outcome.grant.is_none())
+        && (core.has_predecessors() || reply.keys.iter().any(is_early))
 }
 
 /// Records a lock and its value. Returns the value as the transaction sees it, and whether the lock is wanted.
@@ -56,6 +77,7 @@ fn record(
         Some(own) => own.clone().map(|value| Versioned { value, version: OWN_VERSION, ends: None }),
         None => found.value.clone(),
     };
+    core.record_pending(key, found)?;
     let is_kept =
         core.keep_lock(key, (*mode, *keep), value.as_ref().map(|found| found.version), found.since)?;
     Ok((value, is_kept))
@@ -225,6 +247,17 @@ pub(super) async fn lock_rows(
         }
         let values = Box::pin(lock(storage, core, wanted, WhenBusy::Stop, true)).await?;
         return Ok(values.map_or(LockResult::Done, |mut values| latest(values.pop().flatten(), true)));
+    }
+
+    if core.has_predecessors() {
+        if tries_latest
+            && filter.is_none()
+            && let Some(mut values) =
+                Box::pin(lock(storage, core, wanted.clone(), WhenBusy::Stop, true)).await?
+        {
+            return Ok(latest(values.pop().flatten(), true));
+        }
+        predecessors::wait_to_read(storage, core).await?;
     }
 
     let snapshot = (!core.needs_snapshot()).then(|| core.read_at());

@@ -2,7 +2,7 @@
 //!
 //! A page is empty only at the end of its range, and has the same bounds as any other page.
 
-use crate::{KeyRange, Storage};
+use crate::{KeyRange, Storage, predecessors};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use trandb_api::txn::ReadMode;
@@ -21,6 +21,9 @@ pub(super) async fn page(
     let keyspace = storage.keyspace(scan.keyspace.as_deref())?;
     let range = KeyRange::of(&scan, keyspace)?;
     let mut known_at = read_time(core, range.at, mode)?;
+    if known_at.is_none() {
+        predecessors::wait_to_read(storage, core).await?;
+    }
     let limit = match scan.limit as usize {
         0 => SCAN_PAGE_ENTRIES_DEFAULT,
         limit => limit.min(SCAN_PAGE_ENTRIES_MAX),

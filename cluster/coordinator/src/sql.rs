@@ -4,7 +4,7 @@
 
 use crate::keys::{self, encode_in, take_due_check_time, take_due_snapshot};
 use crate::locks::{self, Wanted, values_of, waiting};
-use crate::{KeyRange, Storage, page_of, scan as scans, scan_request};
+use crate::{KeyRange, Storage, page_of, predecessors, scan as scans, scan_request};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_api::txn::{
@@ -76,6 +76,10 @@ pub async fn lock(
     if !matches!(request, LockRequest::Rows { .. }) {
         take_single_snapshot(storage, core).await?;
     }
+    // A predecessor's other locks must not make a row look busy.
+    if request.refuses_to_wait() {
+        predecessors::wait(storage, core).await?;
+    }
     match request {
         LockRequest::Keys { keyspace, keys, lock, wait, verifies } => {
             let wanted = encode_locks_in(storage, keyspace, keys, lock)?;
@@ -104,6 +108,11 @@ pub async fn lock(
             locks::lock_rows(storage, core, wanted, (filter, tries_latest), waiting(core, wait)).await
         }
     }
+}
+
+/// Waits until the transaction's predecessors have committed.
+pub async fn await_predecessors(storage: &mut impl Storage, core: &mut Coordinator) -> Result<(), Error> {
+    predecessors::wait(storage, core).await
 }
 
 /// Weakens or releases locks.

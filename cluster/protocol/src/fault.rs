@@ -196,6 +196,12 @@ pub enum Planted {
     ReferenceWritesUnannounced,
     /// A node scans its partitions for another node whose partition map is older, and takes those that it lacks as empty.
     NodeScanIgnoresSplits,
+    /// A session returns rows, notices and errors without waiting for its transaction's predecessors.
+    ResultsIgnorePredecessors,
+    /// A commit is not compared with the pending values that it has built on.
+    PendingValuesUnchecked,
+    /// A transaction reads without waiting for its predecessors.
+    ReadsIgnorePredecessors,
 }
 
 /// All faults, by name.
@@ -293,6 +299,9 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("fragment-splits-token", Planted::FragmentSplitsToken),
     ("reference-writes-unannounced", Planted::ReferenceWritesUnannounced),
     ("node-scan-ignores-splits", Planted::NodeScanIgnoresSplits),
+    ("results-ignore-predecessors", Planted::ResultsIgnorePredecessors),
+    ("pending-values-unchecked", Planted::PendingValuesUnchecked),
+    ("reads-ignore-predecessors", Planted::ReadsIgnorePredecessors),
 ];
 
 #[cfg(debug_assertions)]

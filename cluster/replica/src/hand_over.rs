@@ -32,7 +32,8 @@ impl<C: Caller> Replica<C> {
             effects.answer(caller, Reply::Group(Err(why)));
             return;
         }
-        self.writes.paused = true;
+        // The next leader would receive the commits of a chain in any order.
+        self.writes.pause(self.writes.queued_up_to(|step| self.is_in_chain(step)));
         self.hand_over = Some(HandOver {
             to,
             until: now.time + HAND_OVER_MAX + self.group.round_trip() * 2,
@@ -59,7 +60,7 @@ impl<C: Caller> Replica<C> {
                 false => "operations in flight did not end in time".to_owned(),
             })
         } else {
-            if is_forced || !hand_over.was_asked && self.writes.is_settled() {
+            if is_forced || !hand_over.was_asked && self.writes.has_stopped() {
                 (hand_over.was_asked, hand_over.until) =
                     (true, now.time + HAND_OVER_MAX + self.group.round_trip() * 2);
                 self.group.hand_over(hand_over.to);

@@ -22,8 +22,15 @@ use trandb_cluster::ids::{KeyspaceId, NodeId};
 use trandb_cluster::key::EncodedKey;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{
-    Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, LockSpans, Locks, TxnId,
+    Grant, HeldLock, KeyLock, KeyOutcome, LOCK_WAITERS_MAX, LockEvent, LockMode, LockSpans, LockedValue,
+    Locks, TxnId,
 };
+
+#[derive(Debug)]
+struct Waiter<C> {
+    caller: C,
+    accepts_pending: bool,
+}
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -34,7 +41,7 @@ pub(crate) struct KeyLocks<C> {
     gathering: Option<Vec<(TxnId, LockOperation, C)>>,
     pub(crate) core: Locks,
     pub(crate) checks: LockChecks,
-    waiting: BTreeMap<(EncodedKey, TxnId), C>,
+    waiting: BTreeMap<(EncodedKey, TxnId), Waiter<C>>,
     reports: WaitReports,
     /// The number of grants in this term.
     grants: u64,
@@ -67,6 +74,11 @@ impl<C> KeyLocks<C> {
         LockResponse::Granted { count, term: self.term.unwrap_or_default(), serial: self.grants }
     }
 
+    fn early_grant(&mut self) -> Grant {
+        self.grants += 1;
+        Grant { term: self.term.unwrap_or_default(), serial: self.grants, is_early: true }
+    }
+
     pub(crate) fn next_due(&self) -> Option<Duration> {
         // Without waiters, holders are checked once per tick.
         if self.waiting.is_empty() {
@@ -88,8 +100,8 @@ impl<C> KeyLocks<C> {
 }
 
 /// Notifies a waiter that its own transaction has canceled the wait. Without a response it would retry.
-fn end_wait<C>(waiter: Option<C>, effects: &mut Effects<C>) {
-    if let Some(caller) = waiter {
+fn end_wait<C>(waiter: Option<Waiter<C>>, effects: &mut Effects<C>) {
+    if let Some(Waiter { caller, .. }) = waiter {
         effects.answer(caller, Reply::Lock(LeaderResponse::Done(LockResponse::Done)));
     }
 }
@@ -151,7 +163,7 @@ impl<C: Caller> Replica<C> {
     ) {
         let Some(early) = self.locks.gathering.take_if(|_| self.locks.term == Some(term)) else { return };
         for (txn, key, mode) in locks {
-            self.locks.core.take_free(&key, txn, mode, now.time.as_millis() as u64);
+            self.locks.core.restore(&key, txn, mode, now.time.as_millis() as u64);
         }
         for (txn, spans) in spans {
             self.locks.core.set_spans(txn, spans, now.time.as_millis() as u64);
@@ -173,11 +185,11 @@ impl<C: Caller> Replica<C> {
         let mut answer = LeaderResponse::Done(LockResponse::Done);
         let mut events = Vec::new();
         match operation {
-            LockOperation::Lock { key, mode, within_ms, keep_ms } => {
+            LockOperation::Lock { key, mode, within_ms, keep_ms, accepts_pending } => {
                 match self.locks.core.acquire(&key, txn, mode, now_ms, now_ms + within_ms) {
                     Ok(events) => {
                         self.locks.core.keep_place(&key, txn, keep_ms);
-                        match self.locks.waiting.insert((key, txn), caller) {
+                        match self.locks.waiting.insert((key, txn), Waiter { caller, accepts_pending }) {
                             None => self.locks.reports.begin(txn, now.time),
                             earlier => end_wait(earlier, effects),
                         }
@@ -211,8 +223,8 @@ impl<C: Caller> Replica<C> {
     /// Releases all locks of a transaction, and ends its waits.
     pub(crate) fn release_locks(&mut self, txn: TxnId, effects: &mut Effects<C>) {
         let events = self.locks.core.release(txn);
-        for (_, caller) in self.locks.waiting.extract_if(.., |(_, waiter), _| *waiter == txn) {
-            end_wait(Some(caller), effects);
+        for (_, waiter) in self.locks.waiting.extract_if(.., |(_, waiter), _| *waiter == txn) {
+            end_wait(Some(waiter), effects);
         }
         self.lock_events(events, effects);
     }
@@ -234,9 +246,31 @@ impl<C: Caller> Replica<C> {
         self.locks.grant(count)
     }
 
+    /// Grants keys early to their first waiters. A waiter that needs the outcome ends the chain, so it cannot starve.
+    fn grant_early(&mut self, now: &Now, effects: &mut Effects<C>) {
+        for key in self.locks.core.take_changed_queues() {
+            let Some((txn, mode)) = self.locks.core.first_waiter(&key) else { continue };
+            let place = (key, txn);
+            if self.locks.waiting.get(&place).is_some_and(|waiter| waiter.accepts_pending)
+                && let Some(value) = self.pending_value(&place.0, txn, mode, now.time)
+                && let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&place)
+            {
+                self.locks.reports.end(txn);
+                let response = LockResponse::Early {
+                    grant: self.locks.early_grant(),
+                    found: LockedValue::pending(value),
+                };
+                self.locks.granted.push((caller, response));
+                let events = self.locks.core.grant_early(&place.0, txn, mode, now.time.as_millis() as u64);
+                self.lock_events(events, effects);
+            }
+        }
+    }
+
     /// Reports grants if leadership is confirmed, and otherwise asks a majority. A deposed leader would
     /// confirm a lock that its successor has granted to another transaction.
     pub(crate) fn report_grants(&mut self, now: &Now, effects: &mut Effects<C>) {
+        self.grant_early(now, effects);
         if self.locks.granted.is_empty() && self.locks.unconfirmed.is_empty() {
             return;
         }
@@ -288,8 +322,11 @@ impl<C: Caller> Replica<C> {
             return Vec::new();
         }
         self.locks.grants += 1;
-        let grant = (self.id, Grant { term: self.group.term(), serial: self.locks.grants });
+        let grant = (self.id, Grant::new(self.group.term(), self.locks.grants));
         let outcome = |lock: &KeyLock| {
+            if let Some(outcome) = self.lock_early_inline(txn, lock, now) {
+                return Some(outcome);
+            }
             let found = self.settled_value(&lock.key, floor)?;
             let is_kept = lock.is_kept(&found);
             // For a lock that is not kept, another holder may be about to change the key. Weakening one's own lock needs a turn.
@@ -300,6 +337,16 @@ impl<C: Caller> Replica<C> {
             is_done.then(|| KeyOutcome { grant: is_kept.then_some(grant), found: Some(found) })
         };
         keys.iter().map_while(outcome).collect()
+    }
+
+    /// Grants a key early, if no other transaction waits for it.
+    fn lock_early_inline(&mut self, txn: TxnId, lock: &KeyLock, now: Duration) -> Option<KeyOutcome> {
+        if !lock.accepts_pending || self.locks.core.first_waiter(&lock.key).is_some() {
+            return None;
+        }
+        let found = LockedValue::pending(self.pending_value(&lock.key, txn, lock.mode, now)?);
+        self.locks.core.grant_early(&lock.key, txn, lock.mode, now.as_millis() as u64);
+        Some(KeyOutcome { grant: Some((self.id, self.locks.early_grant())), found: Some(found) })
     }
 
     /// Executes a [`LockOperation::Release`] without a turn. Returns false, with no effect, if the locks are not gathered or there are waiters.
@@ -331,13 +378,13 @@ impl<C: Caller> Replica<C> {
             match event {
                 LockEvent::Granted { key, txn } => {
                     self.locks.reports.end(txn);
-                    if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
+                    if let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&(key, txn)) {
                         let grant = self.locks.grant(1);
                         self.locks.granted.push((caller, grant));
                     }
                 }
                 LockEvent::TimedOut { key, txn, holder } => {
-                    if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
+                    if let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&(key, txn)) {
                         effects.answer(
                             caller,
                             Reply::Lock(LeaderResponse::Done(LockResponse::TimedOut { holder })),
@@ -366,7 +413,7 @@ impl<C: Caller> Replica<C> {
         } else {
             Refusal::Moved
         };
-        let callers = (waiting.into_values())
+        let callers = (waiting.into_values().map(|waiter| waiter.caller))
             .chain(gathering.into_iter().flatten().map(|(.., caller)| caller))
             .chain(granted.into_iter().map(|(caller, _)| caller))
             .chain(unconfirmed.into_iter().map(|(_, caller, _)| caller));
@@ -384,8 +431,8 @@ impl<C: Caller> Replica<C> {
     ) {
         self.forget_old_locks(effects);
         let is_ended = |(key, txn): &(EncodedKey, TxnId)| txn.node == node && Some(key.keyspace()) != kept;
-        for (_, caller) in self.locks.waiting.extract_if(.., |waiter, _| is_ended(waiter)) {
-            end_wait(Some(caller), effects);
+        for (_, waiter) in self.locks.waiting.extract_if(.., |waiter, _| is_ended(waiter)) {
+            end_wait(Some(waiter), effects);
         }
         let (count, events) = self.locks.core.release_node(node, kept);
         effects.orphans_unlocked += count;

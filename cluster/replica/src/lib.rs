@@ -16,7 +16,7 @@
 //! | reads | `reads` (leases and writes in flight), `closing` (closed timestamps, for any replica), `history` (history scans) |
 //! | undecided transactions | `blocked` (waiting requests), `orphans` (transactions of exited processes) |
 //! | decided transactions | `lazy_resolve` (deferred steps), `staged` (installation of spilled transactions) |
-//! | key locks | `key_locks` (grants and waits), `lock_checks` (ended holders), `locked_reads` (the value read with a lock) |
+//! | key locks | `key_locks` (grants and waits), `lock_checks` (ended holders), `locked_reads` (the value read with a lock), `early_release` (busy rows) |
 //! | waiting for the disk | `backlog` (committed entries), `loads` (requests) |
 //! | idle partitions | `floor` (advancing the GC floor), `sleep` (what keeps a group awake, and its work while asleep) |
 //! | leadership transfer | `hand_over` |
@@ -27,6 +27,7 @@ mod apply_tests;
 mod backlog;
 mod blocked;
 mod closing;
+mod early_release;
 mod fence;
 mod floor;
 mod garbage;
@@ -59,6 +60,7 @@ pub use writes::keyspace_dropped;
 use backlog::Backlog;
 use blocked::Blocked;
 use closing::Closing;
+use early_release::CommitConditions;
 use hand_over::HandOver;
 use key_locks::KeyLocks;
 use loads::Loads;
@@ -95,6 +97,7 @@ pub struct Replica<C> {
     closing: Closing,
     blocked: Blocked<C>,
     locks: KeyLocks<C>,
+    commit_conditions: Option<CommitConditions>,
     orphans: Orphans,
     hand_over: Option<HandOver<C>>,
     /// A pending membership change: its log entry and the waiting caller.
@@ -135,6 +138,7 @@ impl<C: Caller> Replica<C> {
             closing: Closing::default(),
             blocked: Blocked::default(),
             locks: KeyLocks::default(),
+            commit_conditions: None,
             orphans: Orphans::default(),
             hand_over: None,
             changing: None,
@@ -156,6 +160,7 @@ impl<C: Caller> Replica<C> {
     ) -> Result<Effects<C>, RaftError> {
         let mut effects = Effects::default();
         self.group.set_steps_aside(now.steps_aside, now.time);
+        self.commit_conditions = CommitConditions::of(now);
         self.notice_exits(now, &mut effects);
         for input in inputs {
             self.take(input, now, &mut effects);

@@ -13,6 +13,7 @@ use trandb_cluster::error::Error;
 use trandb_cluster::key::EncodedKey;
 use trandb_cluster::partition::{DiskScan, KeyLoad, Load, LoadStart, Loaded};
 use trandb_cluster::timestamp::Timestamp;
+use trandb_cluster::txn::TxnStep;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 
 /// Maximum number of concurrent loads in one partition. Further requests fail with `overloaded`.
@@ -191,7 +192,12 @@ impl<C: Caller> Replica<C> {
                 self.resolve_first(&writes.writes, effects);
                 self.writes.push(writes, effects);
             }
-            Proposal::Step(step) => self.writes.push_step(step, effects),
+            Proposal::Step(step) => {
+                if let TxnStep::Commit { txn, .. } = step.step {
+                    self.locks.core.touch_queues(txn);
+                }
+                self.writes.push_step(step, effects);
+            }
         }
     }
 

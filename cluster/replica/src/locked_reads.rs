@@ -33,7 +33,7 @@ impl<C: Caller> Replica<C> {
         let is_in_flight = self.writes.may_write_below(self.writes.horizon(), |written| written == key);
         if is_planted(Planted::GrantIgnoresPendingWrites) && (is_in_flight || intent.is_some()) {
             let value = self.state.get(key, Timestamp::MAX).ok()?;
-            return Some(LockedValue { value, since: since.plus_millis(PLANTED_AHEAD_MS) });
+            return Some(LockedValue::new(value, since.plus_millis(PLANTED_AHEAD_MS)));
         }
         if is_in_flight
             || intent.is_some_and(|by| !self.is_decided(key, by.txn))
@@ -46,6 +46,6 @@ impl<C: Caller> Replica<C> {
         // A two-phase commit gets its timestamp in another partition, so this one's log may not have reached it.
         let newest = value.as_ref().map(|found| found.version).or_else(|| self.state.newest_timestamp(key));
         let since = [newest, self.committed_intent(key)].into_iter().flatten().fold(since, Timestamp::max);
-        value.as_ref().is_none_or(|found| found.ends.is_none()).then_some(LockedValue { value, since })
+        value.as_ref().is_none_or(|found| found.ends.is_none()).then_some(LockedValue::new(value, since))
     }
 }

@@ -13,6 +13,7 @@ use super::stamping::Stamping;
 use super::unstamped::may_skip_oracle;
 use super::{Caller, Effects, Now, Stamps};
 use std::collections::VecDeque;
+use std::slice::from_ref;
 use std::time::Duration;
 use trandb_cluster::command::{Command, Write, WriteOutcome};
 use trandb_cluster::error::Error;
@@ -243,6 +244,15 @@ pub(crate) struct InFlight<C> {
     pub(crate) since: Duration,
 }
 
+/// A part of a proposal that is not applied yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Pending<'a> {
+    Write(&'a Write),
+    Step(&'a TxnStep),
+    /// A batch whose callers were refused. It may write any key.
+    Abandoned,
+}
+
 /// A batch that has left the queue.
 pub(crate) enum Next<C> {
     /// It waits for these timestamps.
@@ -263,8 +273,9 @@ pub(crate) struct Writes<C> {
     with_locks: VecDeque<(u64, Duration)>,
     /// Deferred steps. They precede the other steps of a batch.
     pub(crate) lazy: LazyResolve<C>,
-    /// While set, no batch is formed.
+    /// While set, no batch is formed, except for the first `exempt` proposals of the queue.
     pub(crate) paused: bool,
+    exempt: usize,
     /// An entry is needed to advance the GC floor, even if there are no writes.
     floor: bool,
     /// While writes are throttled, the earliest time for the next batch.
@@ -284,6 +295,7 @@ impl<C> Default for Writes<C> {
             with_locks: VecDeque::new(),
             lazy: LazyResolve::default(),
             paused: false,
+            exempt: 0,
             floor: false,
             not_before: Duration::ZERO,
             charged_bytes: 0,
@@ -341,6 +353,48 @@ impl<C: Caller> Writes<C> {
             .chain(self.stamping.iter().map(|(_, batch)| batch));
         batches.flatten().any(|batch| matches!(batch, Batch::Steps(steps) if steps.iter().any(resolves)))
             || self.queue.iter().any(|queued| matches!(queued, Proposal::Step(step) if resolves(step)))
+    }
+
+    /// All proposals that are not applied yet, in the order of the log.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = Pending<'_>> {
+        fn parts<'a, C>(
+            callers: &'a [CallerWrites<C>],
+            steps: &'a [CallerStep<C>],
+            is_abandoned: bool,
+        ) -> impl Iterator<Item = Pending<'a>> {
+            let writes = callers.iter().flat_map(|caller| &caller.writes).map(Pending::Write);
+            let steps = steps.iter().map(|step| Pending::Step(&step.step));
+            writes.chain(steps).chain(is_abandoned.then_some(Pending::Abandoned))
+        }
+
+        let in_flight = self.in_flight.iter().map(|flight| &flight.batch);
+        let batches =
+            in_flight.chain(self.stamping.iter().map(|(_, batch)| batch)).map(|batch| match batch {
+                Some(Batch::Writes(callers)) => parts(callers, &[], false),
+                Some(Batch::Steps(steps)) => parts(&[], steps, false),
+                other => parts(&[], &[], other.is_none()),
+            });
+        let queued = self.queue.iter().map(|queued| match queued {
+            Proposal::Writes(writes) => parts(from_ref(writes), &[], false),
+            Proposal::Step(step) => parts(&[], from_ref(step), false),
+        });
+        batches.chain(queued).flatten()
+    }
+
+    /// The number of queued proposals up to the last step that meets a condition.
+    pub(crate) fn queued_up_to(&self, condition: impl Fn(&TxnStep) -> bool) -> usize {
+        let is_last = |queued: &Proposal<C>| matches!(queued, Proposal::Step(step) if condition(&step.step));
+        self.queue.iter().rposition(is_last).map_or(0, |last| last + 1)
+    }
+
+    /// Stops forming batches, after the first `exempt` proposals of the queue.
+    pub(crate) fn pause(&mut self, exempt: usize) {
+        (self.paused, self.exempt) = (true, exempt);
+    }
+
+    /// Whether a pause has taken effect, and all batches have ended.
+    pub(crate) fn has_stopped(&self) -> bool {
+        self.exempt == 0 && self.is_settled()
     }
 
     /// Requests a batch that advances the GC floor, even if it is empty.
@@ -406,7 +460,7 @@ impl<C: Caller> Writes<C> {
             return None;
         }
         self.not_before = Duration::ZERO;
-        if self.paused || self.in_flight.len() >= IN_FLIGHT_MAX {
+        if self.paused && self.exempt == 0 || self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
 
@@ -470,6 +524,7 @@ impl<C: Caller> Writes<C> {
                 break;
             }
             let next = self.queue.pop_front()?;
+            self.exempt = self.exempt.saturating_sub(1);
             count += next.count();
             bytes += next.weight();
             self.queued_bytes -= next.weight();
@@ -521,7 +576,7 @@ impl<C: Caller> Writes<C> {
 
     /// Refuses all requests that are not yet in a batch.
     pub(crate) fn refuse_queued(&mut self, refusal: &Refusal, effects: &mut Effects<C>) {
-        self.queued_bytes = 0;
+        (self.queued_bytes, self.exempt) = (0, 0);
         for queued in self.queue.drain(..) {
             queued.refuse(refusal, effects);
         }

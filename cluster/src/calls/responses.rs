@@ -39,6 +39,9 @@ pub enum LockOperation {
         /// How much longer the transaction keeps its place in the queue, so that it can ask again.
         #[serde(default)]
         keep_ms: u64,
+        /// The response may be [`LockResponse::Early`]. Requires cluster version 12.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        accepts_pending: bool,
     },
     /// Acquires the locks of these keys in order without waiting, and stops at the first one that is held.
     Free {
@@ -84,4 +87,11 @@ pub enum LockResponse {
     Done,
     /// The first key is locked by a prepared transaction, which may have ended. These are all such holders. Requires cluster version 12.
     Committing(Vec<TxnId>),
+    /// The key is locked before the commit of its previous holder is applied.
+    Early {
+        /// The grant.
+        grant: crate::txn::Grant,
+        /// The value that this commit writes.
+        found: crate::txn::LockedValue,
+    },
 }

@@ -2,7 +2,7 @@
 //!
 //! | apply | needs |
 //! |---|---|
-//! | a write, or a check that a key exists | the key's newest version; its value only for a read-modify-write |
+//! | a write, or a check that a key exists | the key's newest version; its value only for a read-modify-write or a checksum |
 //! | a check that a key or range is unchanged since a snapshot | nothing, unless versions above the snapshot have left memory |
 //! | the installation of a staged part | that part, and then the newest versions of its keys |
 //! | the same where values with a TTL may be evicted | also the key's newest version, or the value of the range that expires first |
@@ -78,6 +78,7 @@ fn visit_checked(effects: &Effects, visit: Visitor<'_>) {
     for read in &effects.reads {
         match read.reference {
             Some(Reference::Forbidden) => visit(&mark_of(&read.key), RequiredData::Changes(read.since)),
+            _ if read.checksum.is_some() => visit(&read.key, RequiredData::Value),
             _ if read.only_exists => visit(&read.key, RequiredData::Version(Timestamp::MAX)),
             _ => visit(&read.key, RequiredData::Changes(read.since)),
         }

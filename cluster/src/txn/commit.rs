@@ -443,7 +443,10 @@ impl Commit {
             Ok(TxnApplied::Aborted(why)) => Err(Failure::Aborted(why)),
             // The blocker will go away, and a late duplicate of the commit must not succeed then.
             Ok(TxnApplied::Refused(
-                conflict @ (Conflict::Blocked { .. } | Conflict::Staged { .. } | Conflict::Moved),
+                conflict @ (Conflict::Blocked { .. }
+                | Conflict::Staged { .. }
+                | Conflict::Moved
+                | Conflict::Predecessor { .. }),
             )) => {
                 let step = TxnStep::Abort { txn: self.txn, why: conflict.to_string() };
                 self.send(now, self.deadline, self.anchor, step, Purpose::Decide, effects);

@@ -184,8 +184,14 @@ fn commit_waits_for_an_older_blocker_or_on_a_locked_key() {
 fn a_locked_write_does_not_wait_long_in_a_write_skew() {
     let mut effects = effects();
     effects.writes[0].is_locked = true;
-    let read =
-        ReadKey { key: key(), since: Timestamp(5), only_exists: false, reference: None, is_locked: true };
+    let read = ReadKey {
+        key: key(),
+        since: Timestamp(5),
+        only_exists: false,
+        reference: None,
+        checksum: None,
+        is_locked: true,
+    };
     // The key may have been read before it was locked, or not.
     for reads in [Vec::new(), vec![read]] {
         let effects = Effects { reads, ..effects.clone() };

@@ -12,7 +12,6 @@ use crate::key_map::KeyMap;
 use crate::partition_map::PartitionMap;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -35,15 +34,36 @@ pub struct Grant {
     pub term: u64,
     /// Increases within the term. Zero from a release that does not number its grants.
     pub serial: u64,
+    /// The lock came with a pending value, so earlier holders keep theirs until their commits are decided.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_early: bool,
+}
+
+impl Grant {
+    /// A grant that conflicts with no other holder.
+    pub fn new(term: u64, serial: u64) -> Self {
+        Self { term, serial, is_early: false }
+    }
 }
 
 /// A lock that a node believes it holds, and its latest grant.
 pub type Claim = (HeldLock, Grant);
 
-/// The order in which a new leader restores locks: latest grant first. A lock that conflicts with a restored one was lost.
+/// The locks that a new leader restores. A lock that conflicts with a later grant was lost, unless that grant was early.
 pub fn by_precedence(mut claims: Vec<Claim>) -> Vec<HeldLock> {
-    claims.sort_by_key(|&(_, grant)| Reverse(grant));
-    claims.into_iter().map(|(lock, _)| lock).collect()
+    claims
+        .sort_by(|((_, left, _), earlier), ((_, right, _), later)| left.cmp(right).then(later.cmp(earlier)));
+    let mut restored = Vec::with_capacity(claims.len());
+    for of_key in claims.chunk_by(|((_, left, _), _), ((_, right, _), _)| left == right) {
+        let mut later: Vec<(TxnId, LockMode)> = Vec::new();
+        for (lock @ (txn, _, mode), grant) in of_key {
+            if !later.iter().any(|(other, held)| other != txn && held.conflicts_with(*mode)) {
+                later.extend((!grant.is_early).then_some((*txn, *mode)));
+                restored.push(lock.clone());
+            }
+        }
+    }
+    restored
 }
 
 /// The first lock of a page.
@@ -163,10 +183,10 @@ impl HeldLocks {
                 partitions.extract_if(.., |partition, _| map.is_retired(*partition)).collect();
             for (partition, modes) in retired {
                 self.terms.insert(partition, RETIRED);
-                for (key, (mode, Grant { term, serial })) in modes.into_entries() {
+                for (key, (mode, grant)) in modes.into_entries() {
                     let Some(successor) = map.partition_of(&key) else { continue };
                     // These grants keep their order, and precede all of the successor's.
-                    let grant = Grant { term: 0, serial: term << 40 | serial };
+                    let grant = Grant { term: 0, serial: grant.term << 40 | grant.serial, ..grant };
                     let modes = partitions.entry(successor).or_default();
                     if !modes.contains_key(&key) {
                         modes.insert(key, (mode, grant));

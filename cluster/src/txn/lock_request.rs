@@ -1,6 +1,6 @@
 //! A request that locks keys and reads them. The node that leads the keys executes it, so it takes one round trip.
 
-use super::{Grant, Keep, LockMode, TxnId};
+use super::{Checksum, Grant, Keep, LockMode, TxnId};
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
@@ -19,9 +19,17 @@ pub struct KeyLock {
     pub keep: Keep,
     /// The mode that the transaction already holds. A lock that is not kept reverts to it.
     pub held: Option<LockMode>,
+    /// The lock may come early, with a [pending value](LockedValue::pending). Requires cluster version 12.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_pending: bool,
 }
 
 impl KeyLock {
+    /// A request that waits for the outcome of the key's holder, and keeps the lock whether or not the key has a value.
+    pub fn new(key: EncodedKey, mode: LockMode, held: Option<LockMode>) -> Self {
+        Self { key, mode, keep: Keep::All, held, accepts_pending: false }
+    }
+
     /// Whether the lock stays once the key's value is known.
     pub fn is_kept(&self, found: &LockedValue) -> bool {
         self.keep == Keep::All || found.value.is_some() == (self.keep == Keep::Present)
@@ -79,6 +87,23 @@ pub struct LockedValue {
     pub value: Option<Versioned>,
     /// The key had this value then, and any other version is later. It says nothing about other keys, so it is no snapshot.
     pub since: Timestamp,
+    /// Set if the value is pending. The commit validates this instead of `since`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<Checksum>,
+}
+
+impl LockedValue {
+    /// A value that is committed, or the transaction's own.
+    pub fn new(value: Option<Versioned>, since: Timestamp) -> Self {
+        Self { value, since, checksum: None }
+    }
+
+    /// The stored form of a value whose commit has its place in the log, but is not applied yet. No snapshot includes its version.
+    pub fn pending(stored: Bytes) -> Self {
+        let checksum = Some(Checksum::of(&stored));
+        let value = Some(Versioned { value: stored, version: Timestamp::MAX, ends: None });
+        Self { value, since: Timestamp::ZERO, checksum }
+    }
 }
 
 /// The result of a request for one key.

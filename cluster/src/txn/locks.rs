@@ -9,6 +9,8 @@
 //! waits for that, so queues and deadlock detection know only keys. Spans may overlap, and only their coordinators know which of them has
 //! locked a key. So all of them become its holders, even in conflicting modes.
 //!
+//! A key also has conflicting holders after an [early grant](Locks::grant_early). A repeated request of the last one waits for the others.
+//!
 //! **Caveat:** as in PostgreSQL, a continuous series of overlapping shared locks starves an exclusive waiter.
 
 use super::{LockMode, LockSpans, Tickets, TxnId};
@@ -16,7 +18,7 @@ use crate::error::Error;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use crate::key_map::KeyMap;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a node may be silent before it loses its locks, in milliseconds.
 pub const LOCK_LEASE_MS: u64 = 3_000;
@@ -118,6 +120,8 @@ pub struct Locks {
     waiting: usize,
     /// Waiters that have joined a queue so far.
     joined: u64,
+    /// See [`Self::take_changed_queues`].
+    changed_queues: BTreeSet<EncodedKey>,
 }
 
 impl Locks {
@@ -170,6 +174,42 @@ impl Locks {
     pub fn take_free(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
         (self.spans.is_empty() || self.spans_blocking(key, txn, mode).is_empty())
             && self.take_key(key, txn, mode, now_ms)
+    }
+
+    /// Adds a holder that [`by_precedence`](super::by_precedence) has returned.
+    pub fn restore(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) {
+        self.holders.get_or_default(key).add(txn, mode);
+        self.remember(key, txn, now_ms);
+    }
+
+    /// Grants a lock although its [blockers](Self::blockers) still hold it, and ends the transaction's wait. Their commits must precede
+    /// its own in the log.
+    pub fn grant_early(
+        &mut self,
+        key: &EncodedKey,
+        txn: TxnId,
+        mode: LockMode,
+        now_ms: u64,
+    ) -> Vec<LockEvent> {
+        self.restore(key, txn, mode, now_ms);
+        self.give_up(key, txn)
+    }
+
+    /// The first transaction in a key's queue, and the mode that it wants.
+    pub fn first_waiter(&self, key: &EncodedKey) -> Option<(TxnId, LockMode)> {
+        self.queues.get(key)?.first().map(|waiter| (waiter.txn, waiter.mode))
+    }
+
+    /// The keys whose holders or waiters have changed since the last call, and that had waiters then.
+    pub fn take_changed_queues(&mut self) -> BTreeSet<EncodedKey> {
+        std::mem::take(&mut self.changed_queues)
+    }
+
+    /// Counts the queues of a transaction's keys as changed.
+    pub fn touch_queues(&mut self, txn: TxnId) {
+        if let Some((_, keys)) = self.keys.get(&txn).filter(|_| !self.queues.is_empty()) {
+            self.changed_queues.extend(keys.keys().filter(|key| self.queues.contains_key(*key)).cloned());
+        }
     }
 
     /// The other transactions whose spans conflict with a new lock, each with its mode.
@@ -237,8 +277,9 @@ impl Locks {
     }
 
     fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
-        let is_held =
-            self.holders.get_or_default(key).admit(txn, mode) || self.granted_mode(key, txn) >= Some(mode);
+        let is_held = self.holders.get_or_default(key).admit(txn, mode)
+            || self.granted_mode(key, txn) >= Some(mode)
+                && self.blockers(key, txn, mode).all(|other| self.span_mode(key, other).is_some());
         if is_held {
             self.remember(key, txn, now_ms);
         }
@@ -357,6 +398,8 @@ impl Locks {
         }
         if queue.is_empty() {
             self.queues.remove(key);
+        } else {
+            self.changed_queues.insert(key.clone());
         }
         events
     }

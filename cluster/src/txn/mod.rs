@@ -13,8 +13,8 @@ mod waits;
 
 pub use commit::Commit;
 pub use coordinator::{
-    Bounds, Coordinator, KNOWN_VALUES_MAX, Plan, SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage,
-    SpillRead,
+    Bounds, Coordinator, KNOWN_VALUES_MAX, PENDING_VALUES_MAX, Plan, SPILL_PAGE_BYTES, Spill, SpillFile,
+    SpillJob, SpillPage, SpillRead,
 };
 pub use held_locks::{Claim, ClaimCursor, ClaimPage, Grant, HeldLock, HeldLocks, by_precedence};
 pub use id_block::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};
@@ -25,7 +25,8 @@ pub use lock_spans::{KeySpan, LockSpans};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use step::{
-    Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
+    Blocker, Checksum, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry,
+    TxnPut, TxnStep,
 };
 pub use trandb_api::{ABORTED_BY_INQUIRY, AbortCause};
 pub use trandb_protocol::txn::*;

@@ -35,6 +35,8 @@ use crate::timestamp::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::num::NonZeroU64;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Steps of transactions that were proposed together. The i-th step's timestamp is `timestamp + i`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -278,9 +280,23 @@ pub struct ReadKey {
     /// Its role in a foreign key, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<Reference>,
+    /// The key must have the value with this checksum, which was pending when it came with the lock. Requires cluster version 12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<Checksum>,
     /// The transaction holds the key's lock. Known only to the coordinator.
     #[serde(skip)]
     pub is_locked: bool,
+}
+
+/// Identifies a value that has no version yet. An SQL row contains the ID of its writer, so no two of its versions are equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checksum(NonZeroU64);
+
+impl Checksum {
+    /// XXH3-64 of a value as it is stored, with 1 in place of 0.
+    pub fn of(stored: &[u8]) -> Self {
+        Self(NonZeroU64::new(xxh3_64(stored)).unwrap_or(NonZeroU64::MIN))
+    }
 }
 
 /// The two sides of a foreign key. They conflict at the referenced key.
@@ -436,6 +452,11 @@ pub enum Conflict {
         /// It has committed, so it waits for no other transaction.
         is_committed: bool,
     },
+    /// A key does not match its [`ReadKey::checksum`]. The predecessor has failed, or its commit is being resent.
+    Predecessor {
+        /// The key.
+        key: EncodedKey,
+    },
 }
 
 impl From<&Conflict> for Error {
@@ -466,6 +487,13 @@ impl fmt::Display for Conflict {
                     f,
                     "the key {} lies in a range that transaction {by} is committing",
                     key.escape_ascii()
+                )
+            }
+            Self::Predecessor { key } => {
+                write!(
+                    f,
+                    "the preceding write of the key {} was not committed",
+                    key.user_key().escape_ascii()
                 )
             }
             Self::Moved => f.write_str("a partition is being split or merged"),

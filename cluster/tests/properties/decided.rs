@@ -180,8 +180,14 @@ fn intents_of_large_prepares_are_not_looked_up() {
 fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
     let mut log = Log::default();
     log.step(prepare(0, &[(1, Some(1), None)]));
-    let read =
-        ReadKey { key: key(1), since: log.now(), only_exists: true, reference: None, is_locked: false };
+    let read = ReadKey {
+        key: key(1),
+        since: log.now(),
+        only_exists: true,
+        reference: None,
+        checksum: None,
+        is_locked: false,
+    };
     let write =
         TxnPut { key: key(2), value: value(Some(2)), since: log.now(), lifetime: None, is_locked: false };
     let effects = Effects { reads: vec![read], writes: vec![write], ..Effects::default() };
@@ -206,7 +212,14 @@ fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
 
 fn referring(reference: Reference, since: Timestamp) -> Effects {
     let only_exists = reference == Reference::Added;
-    let read = ReadKey { key: key(1), since, only_exists, reference: Some(reference), is_locked: false };
+    let read = ReadKey {
+        key: key(1),
+        since,
+        only_exists,
+        reference: Some(reference),
+        checksum: None,
+        is_locked: false,
+    };
     Effects { reads: vec![read], ..Effects::default() }
 }
 

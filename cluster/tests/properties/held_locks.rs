@@ -18,7 +18,7 @@ fn key(number: usize) -> EncodedKey {
 }
 
 fn grant(term: u64, serial: u64) -> Grant {
-    Grant { term, serial }
+    Grant::new(term, serial)
 }
 
 #[test]

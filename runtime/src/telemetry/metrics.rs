@@ -337,6 +337,12 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Transactions on this node that were chosen as deadlock victims.",
     ),
+    row(
+        "trandb_txn_early_locks_total",
+        Counter,
+        &[],
+        "Row locks that transactions on this node got before the previous holder's commit was applied.",
+    ),
     // Large values.
     row(
         "trandb_large_writes_pace_bytes",

@@ -73,7 +73,7 @@ fn plan(seed: u64) -> Plan {
         plan = elastic::with_reshapes(plan);
     }
     if reshapes_sql || plan.runs("sql") {
-        plan.workloads.extend(places(&["rows", "mutexes"]));
+        plan.workloads.extend(places(&["rows", "mutexes", "tickets"]));
     }
     if seed % IMPORTS_PERIOD == IMPORTS_PERIOD - 1 {
         plan.workloads.extend(places(&["imports"]));

@@ -3,6 +3,7 @@
 mod address_changes;
 mod blackout_with_disk_loss;
 mod broken_link;
+mod busy_rows;
 mod crash_after_join;
 mod crash_during_demotion;
 mod deadlocks;
@@ -86,6 +87,7 @@ pub const SCENARIOS: &[Scenario] = &[
     round_trips::SPREAD,
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
+    busy_rows::SCENARIO,
     exclusion::SCENARIO,
     tokens::SCENARIO,
     placements::SCENARIO,

@@ -40,20 +40,22 @@ pub use register::{REGISTERS, register};
 pub use sql::mutexes::MUTEX_COMMIT;
 pub use sql::rows::ROWS_READY;
 pub(crate) use sql::session::{Failure, Session};
+pub use sql::tickets::TICKETS_READY;
 pub(crate) use sql::tolerate;
 
 /// The names of the workloads that need nodes to listen for SQL.
-pub const SQL: [&str; 5] = [
+pub const SQL: [&str; 6] = [
     sql::KIND.name,
     sql::rows::KIND.name,
     sql::models::KIND.name,
     sql::deadlocks::KIND.name,
     sql::mutexes::KIND.name,
+    sql::tickets::KIND.name,
 ];
 
 /// The indexes in [`WORKLOADS`] of the default workloads. `models` is excluded, because its setup takes much of a short run, and
-/// `deadlocks`, because it writes no data for the storm's checks. The default scenario adds `rows`, `mutexes` and `imports` without a
-/// random draw.
+/// `deadlocks`, because it writes no data for the storm's checks. The default scenario adds `rows`, `mutexes`, `tickets` and `imports`
+/// without a random draw.
 pub fn default_places() -> impl Iterator<Item = usize> {
     (0..WORKLOADS.len()).filter(|place| {
         ![
@@ -62,6 +64,7 @@ pub fn default_places() -> impl Iterator<Item = usize> {
             sql::deadlocks::KIND.name,
             imports::KIND.name,
             sql::mutexes::KIND.name,
+            sql::tickets::KIND.name,
         ]
         .contains(&WORKLOADS[*place].name)
     })
@@ -116,6 +119,7 @@ pub const WORKLOADS: &[Kind] = &[
     sql::rows::KIND,
     imports::KIND,
     sql::mutexes::KIND,
+    sql::tickets::KIND,
 ];
 
 /// The indexes of the named workloads in [`WORKLOADS`].

@@ -70,6 +70,8 @@ pub struct Session {
     pub(crate) settings: Settings,
     pub(crate) open: Option<Open>,
     pub(crate) is_failed: bool,
+    /// See [`Self::set_pipelined`].
+    pub(crate) is_pipelined: bool,
     pub(crate) sequence_values: SessionSequences,
     /// Set while the keys of its statement are recorded.
     pub(crate) used_tokens: Option<UsedTokens>,
@@ -126,6 +128,7 @@ impl Session {
             settings,
             open: None,
             is_failed: false,
+            is_pipelined: false,
             sequence_values: SessionSequences::default(),
             used_tokens: None,
             locks: Locks::default(),

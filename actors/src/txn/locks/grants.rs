@@ -151,11 +151,9 @@ impl Locks<'_> {
                     find_deadlocks(self.context, ended);
                 }
                 let began = Instant::now();
-                let grant = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
+                let outcome = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
                 reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
-                taken = grant.map(|grant| {
-                    grant.map(|grant| outcome_without_value(partition, grant)).into_iter().collect()
-                });
+                taken = outcome.map(Vec::from_iter);
             }
             match taken {
                 Err(error) if is_moved(&error) => drop(self.kv.map_without(partition, context).await?),
@@ -232,7 +230,7 @@ impl Locks<'_> {
         };
         match response {
             LockResponse::Granted { count, term, serial } if count <= wanted => {
-                Ok(vec![outcome_without_value(partition, Grant { term, serial }); count])
+                Ok(vec![outcome_without_value(partition, Grant::new(term, serial)); count])
             }
             LockResponse::Committing(holders) => {
                 *committing = holders;
@@ -248,10 +246,10 @@ impl Locks<'_> {
         self,
         txn: TxnId,
         partition: PartitionId,
-        KeyLock { key, mode, .. }: &KeyLock,
+        KeyLock { key, mode, accepts_pending, .. }: &KeyLock,
         until: Option<Instant>,
         context: &RequestContext,
-    ) -> Result<Option<Grant>, Error> {
+    ) -> Result<Option<KeyOutcome>, Error> {
         let began = Instant::now();
         let within = context.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
         let kept = PLACE_KEPT + self.context.hub.round_trip();
@@ -262,6 +260,7 @@ impl Locks<'_> {
             mode: *mode,
             within_ms: within.as_millis() as u64,
             keep_ms,
+            accepts_pending: *accepts_pending,
         };
         let leader_wait = Duration::from_millis(self.context.live.get().limits.leader_wait_ms);
         let waiting = async {
@@ -283,7 +282,13 @@ impl Locks<'_> {
             () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => return Ok(None),
         };
         match response {
-            LockResponse::Granted { term, serial, .. } => Ok(Some(Grant { term, serial })),
+            LockResponse::Granted { term, serial, .. } => {
+                Ok(Some(outcome_without_value(partition, Grant::new(term, serial))))
+            }
+            LockResponse::Early { grant, mut found } => {
+                found.value.as_mut().map_or(Ok(()), |value| restore_value(key.keyspace(), value))?;
+                Ok(Some(KeyOutcome { grant: Some((partition, grant)), found: Some(found) }))
+            }
             LockResponse::TimedOut { holder } if until.is_none() => {
                 tracing::debug!(target: LOG_TARGET, %txn, %holder, "a key's lock was not had in time");
                 let key = key.user_key();
@@ -318,7 +323,7 @@ impl Locks<'_> {
             let since = self.kv.timestamp(context).await?;
             let keys: Vec<_> = unread.iter().map(|(key, _)| (EncodedKey::clone(key), Some(since))).collect();
             for ((_, found), value) in unread.into_iter().zip(self.kv.read_values(keys, context).await?) {
-                *found = Some(LockedValue { value, since });
+                *found = Some(LockedValue::new(value, since));
             }
         }
 

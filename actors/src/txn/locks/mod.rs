@@ -316,6 +316,9 @@ impl Locks<'_> {
         }
         locks.iter().zip(&reply.keys).try_for_each(|(lock, outcome)| {
             let Some((partition, grant)) = outcome.grant else { return Ok(()) };
+            if grant.is_early {
+                metrics::counter!("trandb_txn_early_locks_total").increment(1);
+            }
             locking.held.granted(txn, partition, grant, from_ref(&lock.key), lock.mode)
         })
     }

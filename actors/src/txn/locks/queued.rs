@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
-use trandb_cluster::txn::{Coordinator, Keep, KeyLock, KeyLockRequest, LockMode, WhenBusy};
+use trandb_cluster::txn::{Coordinator, KeyLock, KeyLockRequest, LockMode, WhenBusy};
 use trandb_cluster::{EncodedKey, Error, ErrorCode};
 
 /// See the [module](self).
@@ -29,7 +29,7 @@ impl QueuedLock {
         let locks = KeyLockRequest {
             txn,
             floor: core.checks_at(),
-            keys: vec![KeyLock { key: key.clone(), mode: LockMode::Exclusive, keep: Keep::All, held }],
+            keys: vec![KeyLock::new(key.clone(), LockMode::Exclusive, held)],
             when_busy: WhenBusy::Wait { ms: REQUEUE_MAX.as_millis() as u64, is_resumed: true },
             condition: None,
         };

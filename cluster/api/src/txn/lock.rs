@@ -97,6 +97,12 @@ impl LockRequest<'_> {
         }
     }
 
+    /// Whether its statement skips a busy key or fails at it.
+    #[inline]
+    pub fn refuses_to_wait(&self) -> bool {
+        !matches!(self, Self::InOrder { .. } | Self::Together(_)) && self.wait().is_zero()
+    }
+
     /// How long it may wait for another transaction.
     #[inline]
     pub fn wait(&self) -> Duration {

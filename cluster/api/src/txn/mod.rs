@@ -89,6 +89,17 @@ pub trait Transaction: Send + Sync {
         siblings: &'a [TxnId],
     ) -> Pending<'a, Result<LockResult, Error>>;
 
+    /// While this is set, a lock at `READ COMMITTED` may come with the value of a commit that is still being replicated, its *predecessor*.
+    /// Later reads wait for that commit, and this one fails without it. The caller must [await it](Self::await_predecessors) before it
+    /// reveals the value, or reads by other means.
+    fn set_pipelined(&mut self, is_pipelined: bool);
+
+    /// Whether it has a predecessor that is not known to have committed.
+    fn has_predecessors(&self) -> bool;
+
+    /// Waits until its predecessors have committed. Fails with `conflict`, which ends it, if one has not.
+    fn await_predecessors(&mut self) -> Pending<'_, Result<(), Error>>;
+
     /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.
     fn unlock<'a>(
         &'a mut self,

@@ -152,8 +152,8 @@ impl State {
             let state = &self.partitions[home(&lock.key)];
             let newest = state.newest_timestamp(&lock.key).unwrap_or_default();
             let since = request.floor.max(state.last_timestamp()).max(newest);
-            let found = LockedValue { value: self.latest(&lock.key), since };
-            let grant = (PartitionId(home(&lock.key) as u32), Grant { term: 1, serial: 0 });
+            let found = LockedValue::new(self.latest(&lock.key), since);
+            let grant = (PartitionId(home(&lock.key) as u32), Grant::new(1, 0));
             KeyOutcome { grant: lock.is_kept(&found).then_some(grant), found: Some(found) }
         };
         let seen = at.map(|at| SeenRows {

@@ -66,6 +66,18 @@ impl Transaction for MemoryTransaction {
         Box::pin(sql::lock(&mut self.cluster, &mut self.core, request))
     }
 
+    fn set_pipelined(&mut self, is_pipelined: bool) {
+        self.core.is_pipelined = is_pipelined;
+    }
+
+    fn has_predecessors(&self) -> bool {
+        self.core.has_predecessors()
+    }
+
+    fn await_predecessors(&mut self) -> Pending<'_, Result<(), Error>> {
+        Box::pin(sql::await_predecessors(&mut self.cluster, &mut self.core))
+    }
+
     fn unlock<'a>(
         &'a mut self,
         keyspace: &'a str,

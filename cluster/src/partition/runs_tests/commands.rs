@@ -212,7 +212,7 @@ impl Commands {
                 [None, None, Some(Reference::Added), Some(Reference::Forbidden)][dice.below(4) as usize];
             let only_exists =
                 reference == Some(Reference::Added) || reference.is_none() && dice.below(4) == 0;
-            ReadKey { key: dice.key(), since, only_exists, reference, is_locked: false }
+            ReadKey { key: dice.key(), since, only_exists, reference, checksum: None, is_locked: false }
         };
         let range = |dice: &mut Dice| {
             let (start, end) = dice.range();

@@ -14,8 +14,8 @@ use crate::mvcc::VersionView;
 use crate::reshape::Stage;
 use crate::timestamp::Timestamp;
 use crate::txn::{
-    ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied, TxnEntry, TxnId,
-    TxnPut, TxnStep,
+    ABORTED_BY_INQUIRY, Blocker, Checksum, Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied,
+    TxnEntry, TxnId, TxnPut, TxnStep,
 };
 use crate::wire::{RangeScan, Versioned};
 use bytes::Bytes;
@@ -203,6 +203,37 @@ impl PartitionState {
     /// Validates that no key read or written has changed or is held by a conflicting transaction. Returns the
     /// earliest expiry among the values that must still exist at the commit.
     fn check(&self, txn: TxnId, effects: &Effects, now: Timestamp) -> Result<Option<Timestamp>, Conflict> {
+        let before = self.check_versions(txn, effects, now)?;
+        match effects.reads.iter().find(|read| !self.matches_checksum(read)) {
+            Some(read) => Err(Conflict::Predecessor { key: read.key.clone() }),
+            None => Ok(before),
+        }
+    }
+
+    /// Whether a key's newest value has the checksum that a read requires, if any. The value must be in memory.
+    pub fn matches_checksum(&self, read: &ReadKey) -> bool {
+        let Some(checksum) = read.checksum.filter(|_| !is_planted(Planted::PendingValuesUnchecked)) else {
+            return true;
+        };
+        let newest = self.get(&read.key, Timestamp::MAX).ok().flatten();
+        newest.is_some_and(|newest| newest.ends.is_none() && Checksum::of(&newest.value) == checksum)
+    }
+
+    /// Whether a single-partition commit would succeed in this state at any time soon, apart from its checksums. Its keys must be in memory.
+    pub fn would_commit(&self, txn: TxnId, effects: &Effects, now: Timestamp) -> bool {
+        self.is_serving()
+            && !self.holds(txn)
+            && self.outcome(txn).is_none()
+            && self.check_versions(txn, effects, now) == Ok(None)
+    }
+
+    /// Like [`Self::check`], without the checksums.
+    fn check_versions(
+        &self,
+        txn: TxnId,
+        effects: &Effects,
+        now: Timestamp,
+    ) -> Result<Option<Timestamp>, Conflict> {
         let may_be_aborted =
             self.lifecycle.inherited > Timestamp::ZERO && txn.begin <= self.lifecycle.inherited;
         if may_be_aborted || self.has_expired(txn, now) {

@@ -18,6 +18,7 @@ impl Commit {
             }
             Conflict::Staged { .. } => STAGED_MAX,
             Conflict::Blocked { .. } if self.is_staged => LOCKED_MAX,
+            Conflict::Predecessor { .. } => OLDER_MAX,
             _ => retry_limit(conflict, step, self.unlocked),
         }
     }

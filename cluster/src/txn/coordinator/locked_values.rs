@@ -80,7 +80,7 @@ impl Coordinator {
         }
         if let Some(own) = self.own(key) {
             let value = own.clone().map(|value| Versioned { value, version: OWN_VERSION, ends: None });
-            return Some(LockedValue { value, since: check.since.or(check.read).unwrap_or(self.read_at) });
+            return Some(LockedValue::new(value, check.since.or(check.read).unwrap_or(self.read_at)));
         }
         let place = self.known.locked.iter().position(|locked| locked.key == *key)?;
         if !check.holds_value() {

@@ -33,6 +33,9 @@ impl Coordinator {
             check.existed = check.existed.or(observes_existence.then_some(at));
             return Ok(());
         }
+        if check.checksum.is_some() {
+            return Ok(());
+        }
         check.observe(at);
         if !keeps_snapshot {
             check.since.get_or_insert(at);

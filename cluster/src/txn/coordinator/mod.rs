@@ -16,6 +16,7 @@ mod locked_values;
 mod locks;
 mod observed;
 mod plan;
+mod predecessors;
 mod read_times;
 mod savepoints;
 mod spill;
@@ -24,9 +25,10 @@ mod tests;
 
 pub use locked_values::KNOWN_VALUES_MAX;
 pub use plan::Plan;
+pub use predecessors::PENDING_VALUES_MAX;
 pub use spill::{SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage, SpillRead};
 
-use super::{Isolation, LockMode, ReadRange, TxnId};
+use super::{Checksum, Isolation, LockMode, ReadRange, TxnId};
 use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::ids::KeyspaceId;
@@ -58,6 +60,8 @@ struct Check {
     /// When a serializable transaction first saw that it has a value. Validated like a read once the key is written or no longer referred to.
     existed: Option<Timestamp>,
     lock: Option<LockMode>,
+    /// It must have this value, which was pending when it was locked.
+    checksum: Option<Checksum>,
 }
 
 impl Check {
@@ -81,6 +85,7 @@ impl Check {
             is_referred_to: self.is_referred_to || later.is_referred_to,
             existed: self.existed.or(later.existed),
             lock: self.lock.max(later.lock),
+            checksum: self.checksum.or(later.checksum),
         }
     }
 
@@ -104,6 +109,10 @@ pub struct Coordinator {
     known: LockedValues,
     /// Its last lock request timed out, so it may still have a place in a queue.
     pub is_waiting: bool,
+    /// Its lock requests may return pending values. See [`Self::accepts_pending`].
+    pub is_pipelined: bool,
+    /// The pending values that it has received, as long as their commits are not known to have succeeded.
+    pending: Vec<(EncodedKey, Bytes)>,
     checks: KeyMap<Check>,
     ranges: Vec<ReadRange>,
     /// At the level `snapshot`, the keys that were read at the snapshot. They are validated only if they are written.
@@ -154,6 +163,8 @@ impl Coordinator {
             is_check_time_due: false,
             known: LockedValues::default(),
             is_waiting: false,
+            is_pipelined: false,
+            pending: Vec::new(),
             checks: KeyMap::default(),
             ranges: Vec::new(),
             observed: Observed::default(),

@@ -77,7 +77,8 @@ impl Coordinator {
             return self.has_written();
         }
         if !self.checks_reads() {
-            let has_reads = self.checks.iter().any(|(_, check)| check.read.is_some());
+            let has_reads =
+                self.checks.iter().any(|(_, check)| check.read.is_some() || check.checksum.is_some());
             return has_reads || !self.ranges.is_empty() || self.has_spilled();
         }
         self.has_read_past_snapshot
@@ -154,6 +155,7 @@ impl Coordinator {
             since,
             only_exists: reference == Some(Reference::Added),
             reference,
+            checksum: None,
             is_locked: reference.is_some() || check.holds_value(),
         };
         // A write also validates its key, and its intent blocks more than a guard does.
@@ -161,6 +163,7 @@ impl Coordinator {
         let reads = [
             check.read.filter(|_| !is_checked_by_write).map(|since| read(since, None)),
             (check.is_referred_to && !is_written).then(|| read(self.read_at, Some(Reference::Added))),
+            check.checksum.map(|_| ReadKey { checksum: check.checksum, ..read(Timestamp::MAX, None) }),
             check.unreferenced.map(|since| read(since, Some(Reference::Forbidden))),
         ];
         reads.into_iter().flatten()

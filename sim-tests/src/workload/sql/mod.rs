@@ -9,6 +9,7 @@ pub(super) mod models;
 pub(super) mod mutexes;
 pub(super) mod rows;
 pub(super) mod session;
+pub(super) mod tickets;
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;

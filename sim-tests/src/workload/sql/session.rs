@@ -18,7 +18,7 @@ const STATEMENT_MAX: Duration = Duration::from_secs(8);
 pub(crate) struct Failure {
     /// The server's SQLSTATE; none if there was no answer.
     pub(super) state: Option<SqlState>,
-    message: String,
+    pub(super) message: String,
 }
 
 impl Failure {

@@ -41,6 +41,8 @@ pub enum Fault {
     UpdatesFreeKeptValues,
     /// A write to a reference table does not expire the nodes' copies.
     ReferenceWritesUnannounced,
+    /// A session returns rows, notices and errors without waiting for its transaction's predecessors.
+    ResultsIgnorePredecessors,
 }
 
 impl Fault {

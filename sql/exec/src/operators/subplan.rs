@@ -234,6 +234,8 @@ impl Exec<'_> {
                 self.sequence_values().discard_spares();
                 self.sequence_values().discard_reserves();
                 let is_called = args.get(2).is_none_or(Value::is_true);
+                // No rollback undoes it.
+                self.store.await_predecessors().await?;
                 self.sequences.set(&sequence, *number, is_called, &*self.database).await?;
                 if is_called {
                     self.sequence_values().record_value(id, *number);

@@ -204,6 +204,7 @@ impl Runtime for Source {
             Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
             Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
             Fault::ReferenceWritesUnannounced => Planted::ReferenceWritesUnannounced,
+            Fault::ResultsIgnorePredecessors => Planted::ResultsIgnorePredecessors,
             Fault::CatalogLogOmitsChanges => Planted::CatalogLogOmitsChanges,
         })
     }

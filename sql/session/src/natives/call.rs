@@ -73,7 +73,12 @@ pub(crate) async fn run_native(
 ) -> Result<Value> {
     let args = args.iter().cloned().zip(call.types.parameters.iter().map(|(ty, _)| *ty)).collect();
     session.begin_statement().await?;
-    let value = (native.body)(Call { session, native, args }).await?;
+    // It may have effects outside of the transaction.
+    session.await_predecessors().await?;
+    let was_pipelined = session.set_pipelined(false);
+    let value = (native.body)(Call { session, native, args }).await;
+    session.set_pipelined(was_pipelined);
+    let value = value?;
     session.transaction().store.flush_inserts().await?;
     Ok(value)
 }

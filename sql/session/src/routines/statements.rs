@@ -5,6 +5,7 @@ use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::statement::explain::analyze_nested;
 use crate::statement_result::{Outcome, Typed};
+use crate::transaction::predecessors::{admits_predecessors, is_pipelined};
 use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -147,12 +148,17 @@ impl Session {
     ) -> Result<Outcome> {
         let is_change = matches!(statement, Statement::Dml(_));
         let is_planned = is_change || matches!(statement, Statement::Query(_));
+        if !admits_predecessors(statement) {
+            self.await_predecessors().await?;
+        }
+        let was_pipelined = self.set_pipelined(self.is_pipelined && is_pipelined(statement));
         let answer = if is_planned { None } else { Box::pin(self.control(statement, prepared)).await };
         let answer = match answer {
             Some(answer) => answer,
             None if analyzed(statement).is_some() => analyze_nested(self, prepared, statement, values).await,
             None => self.run(prepared, statement, values, None).await,
         };
+        self.set_pipelined(was_pipelined);
 
         Ok(match answer? {
             StatementResult::Rows { fields, rows, .. } => {

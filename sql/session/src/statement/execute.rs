@@ -4,6 +4,7 @@ use super::explain::with_waits;
 use crate::errors::failed;
 use crate::planning::Planned;
 use crate::planning::explain_options::analyzed;
+use crate::transaction::predecessors::{admits_predecessors, is_pipelined, is_row_count};
 use crate::{Prepared, Receiver, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -64,6 +65,13 @@ impl Session {
             let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
+                _ if self.has_predecessors()
+                    && !self.is_failed
+                    && !admits_predecessors(statement)
+                    && let Err(lost) = Box::pin(self.await_predecessors()).await =>
+                {
+                    Some(Err(lost))
+                }
                 Statement::Fetch { cursor, direction, returns_rows }
                     if self.acting.is_none() && !self.is_failed =>
                 {
@@ -144,14 +152,17 @@ impl Session {
             let (mut taken, began) = (0, self.open.as_ref().map_or(0, |open| open.now));
             let receiver =
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
+            let may_pipeline = is_pipelined(statement) && (self.is_pipelined || !self.is_nested());
+            let was_pipelined = self.set_pipelined(may_pipeline);
             let result = self.run(prepared, statement, params, receiver).await;
+            self.set_pipelined(was_pipelined);
             let result = result.map_err(|error| self.as_snapshot_too_old(error));
             if result.as_ref().is_err_and(|error| error.state() == state::DEADLOCK_DETECTED)
                 && !self.is_nested()
             {
                 self.count_event(Event::Deadlock);
             }
-            let result = match trandb_sql_types::budget::check_refused().and(result) {
+            let mut result = match trandb_sql_types::budget::check_refused().and(result) {
                 Ok(answer) if is_autocommit && !matches!(answer, StatementResult::CopyIn(_)) => {
                     match self.secure_result(&answer).await {
                         Ok(()) => self.end_implicit().await.map(|()| answer),
@@ -160,6 +171,10 @@ impl Session {
                 }
                 other => other,
             };
+            if self.has_predecessors() && !self.is_nested() {
+                let is_count = is_row_count(statement, &result);
+                result = Box::pin(self.confirm(result, is_count)).await;
+            }
             match result {
                 Err(error)
                     if may_repeat

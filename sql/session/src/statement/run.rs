@@ -368,6 +368,8 @@ impl Session {
         let pending_settings =
             std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
         for (name, value, is_local) in pending_settings {
+            // The client is told of some settings.
+            Box::pin(self.await_predecessors()).await?;
             self.refuse_if_restricted("set_config")?;
             self.change_setting(&name, value.as_deref(), is_local)?;
         }
@@ -404,6 +406,8 @@ impl Session {
         let (database, sequences) = (self.shared.database.clone(), self.shared.sequences.clone());
         let (locks, is_cancelled) = (self.locks.clone(), self.is_cancelled.clone());
         let memory_max = self.shared.statement_bytes_max.saturating_sub(self.nesting.memory);
+        // A procedure may have begun another transaction.
+        self.set_pipelined(self.is_pipelined);
         let mut exec =
             Exec::new(self, database, environment, params, sequences, locks, is_cancelled, memory_max);
         for (position, (_, rows)) in
@@ -430,6 +434,7 @@ async fn read_returned(
         }
         return Ok((all, 0));
     };
+    exec.store.await_predecessors().await?;
     while let Some(rows) = changed.next_spilled(exec).await? {
         *taken += rows.len() as u64;
         receiver.take(fields, rows, names).await?;
@@ -453,6 +458,7 @@ pub(super) async fn stream_rows(
         bytes += weight;
         rows.append(&mut more);
         if bytes >= STREAMED_FROM.min(exec.spill_bytes() / 2) {
+            exec.store.await_predecessors().await?;
             *taken += rows.len() as u64;
             receiver.take(&query.fields, std::mem::take(&mut rows), names).await?;
             exec.release(std::mem::take(&mut bytes));

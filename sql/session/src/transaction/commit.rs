@@ -73,7 +73,13 @@ impl Session {
     /// Makes everything durable. Nothing fails after the commit itself, so an error other than an unknown outcome means that it had no effect.
     pub(crate) async fn commit(&mut self) -> Result<()> {
         let mut running = None;
-        let prepared = self.prepare_commit(&mut running).await;
+        let was_pipelined = self.set_pipelined(self.open.as_ref().is_some_and(|open| !open.changes_schema()));
+        let mut prepared = self.prepare_commit(&mut running).await;
+        self.set_pipelined(was_pipelined);
+        if self.has_predecessors() {
+            let is_ok = prepared.is_ok();
+            prepared = Box::pin(self.confirm(prepared, is_ok)).await;
+        }
         let has_changed_roles = self.open.as_ref().is_some_and(|open| open.has_changed_roles);
         let failed = |error| if has_changed_roles { roles_remain(&error) } else { error };
         if let Err(error) = prepared {

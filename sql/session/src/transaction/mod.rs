@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `begin.rs`, `snapshots.rs`, `stale_reads.rs` | its start, and the choice of its snapshot |
 //! | `savepoints.rs` | partial rollbacks |
+//! | `predecessors.rs` | early locks of busy rows |
 //! | `concurrent_ddl.rs` | follows the schema changes of other transactions |
 //! | `catalog_changes.rs`, `ingest.rs` | merges and writes its own changes of the catalog |
 //! | `constraints.rs`, `triggers.rs`, `notifications.rs` | the work that is deferred to its commit |
@@ -16,6 +17,7 @@ mod concurrent_ddl;
 mod constraints;
 mod ingest;
 pub(crate) mod notifications;
+pub(crate) mod predecessors;
 pub(crate) mod savepoints;
 mod snapshots;
 mod stale_reads;

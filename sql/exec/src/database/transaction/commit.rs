@@ -102,7 +102,8 @@ impl KvTransaction {
         let Some(coordinator) = &self.coordinator else { return Ok(()) };
         // Without writes, its keys need validation only if it has relied on their values.
         let relies_on_values = self.has_locked && self.begin.isolation == Isolation::Serializable
-            || coordinator.has_reused_values();
+            || coordinator.has_reused_values()
+            || coordinator.has_predecessors();
         if !self.has_written && !relies_on_values {
             let holds = if self.has_locked { self.holds_locks(true).await } else { Ok(None) };
             self.abort().await;

@@ -44,11 +44,28 @@ impl KvTransaction {
             _ => (Vec::new(), ""),
         };
         self.has_locked = true;
+        let is_pipelined = self.is_pipelined
+            && !request.refuses_to_wait()
+            && !request.involves(|keyspace| &**keyspace == CATALOG);
         let coordinator = match request {
             LockRequest::Rows { .. } => self.at_snapshot().await?,
             _ => self.coordinator().await?,
         };
+        coordinator.set_pipelined(is_pipelined);
         coordinator.lock(request, &siblings).await.map_err(|error| lock_error(error, awaited))
+    }
+
+    /// See [`Transaction::has_predecessors`](trandb_api::txn::Transaction::has_predecessors).
+    pub(crate) fn has_predecessors(&self) -> bool {
+        self.coordinator.as_ref().is_some_and(|coordinator| coordinator.has_predecessors())
+    }
+
+    /// Waits until its predecessors have committed, and fails with `40001` if one has not.
+    pub(crate) async fn await_predecessors(&mut self) -> Result<()> {
+        match self.coordinator.as_mut().filter(|coordinator| coordinator.has_predecessors()) {
+            Some(coordinator) => coordinator.await_predecessors().await.map_err(translated),
+            None => Ok(()),
+        }
     }
 
     /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.

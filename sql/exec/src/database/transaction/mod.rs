@@ -51,6 +51,8 @@ pub struct KvTransaction {
     has_locked: bool,
     /// It began at cluster version 12 or later. An older transaction detects lost locks by requesting them again.
     revokes_locks: bool,
+    /// See [`Transaction::set_pipelined`].
+    pub(crate) is_pipelined: bool,
     has_doubled_limits: bool,
     /// The IDs of the keyspaces that it has written to. A dropped keyspace has no name any more.
     keyspaces: LazyMap<Arc<str>, u32>,
@@ -97,6 +99,7 @@ impl KvTransaction {
             logged: 0,
             has_locked: false,
             revokes_locks: false,
+            is_pipelined: false,
             has_doubled_limits: false,
             keyspaces: LazyMap::default(),
             first_scans: LazyMap::default(),
@@ -273,9 +276,15 @@ impl KvTransaction {
         } else if self.has_single_snapshot() {
             self.coordinator().await?.snapshot().await.map_err(translated)?
         } else {
-            self.database.fresh_timestamp().await?
+            self.fresh_timestamp().await?
         };
         Ok(Snapshot(at.0))
+    }
+
+    /// A timestamp for reads that bypass the coordinator.
+    async fn fresh_timestamp(&mut self) -> Result<Timestamp> {
+        self.await_predecessors().await?;
+        self.database.fresh_timestamp().await
     }
 
     /// The timestamp at which a single query has read. Zero before its first read, and in any other transaction.
@@ -285,7 +294,7 @@ impl KvTransaction {
 
     /// While this is set, `ReadMode::Current` shows what is committed now, at every isolation level. Such reads are not validated.
     pub(crate) async fn read_latest(&mut self, is_set: bool) -> Result<()> {
-        self.latest = if is_set { Some(self.database.fresh_timestamp().await?) } else { None };
+        self.latest = if is_set { Some(self.fresh_timestamp().await?) } else { None };
         Ok(())
     }
 

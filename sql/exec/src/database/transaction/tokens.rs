@@ -49,6 +49,7 @@ impl KvTransaction {
             query.limit_to(prefixes);
         } else if !self.has_single_snapshot()
             && !self.is_detached
+            && !self.has_predecessors()
             // An enclosing statement must not take its snapshot after this query has read.
             && self.snapshots.level == 0
             && !matches!(self.snapshots.get(), StatementSnapshot::Past(_))

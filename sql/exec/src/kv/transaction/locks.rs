@@ -48,6 +48,21 @@ impl SqlTransaction {
         Box::pin(self.lock_buffered_ahead(ahead))
     }
 
+    /// See [`Transaction::set_pipelined`](trandb_api::txn::Transaction::set_pipelined).
+    pub fn set_pipelined(&mut self, is_pipelined: bool) {
+        self.destinations.kv.is_pipelined = is_pipelined;
+    }
+
+    /// Whether it has locked a row whose latest version may still be lost.
+    pub fn has_predecessors(&self) -> bool {
+        self.destinations.kv.has_predecessors()
+    }
+
+    /// Waits until those versions are committed, and fails with `40001` if one is lost.
+    pub fn await_predecessors(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.destinations.kv.await_predecessors())
+    }
+
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
     pub(super) async fn lock_new(&mut self, mutations: &mut [Mutation]) -> Result<usize> {
         let mut free = mutations.len();

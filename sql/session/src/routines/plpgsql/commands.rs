@@ -156,7 +156,11 @@ impl Interpreter<'_> {
         match commits {
             // After a conflict nothing is committed, and the statement can still be retried.
             true => session.commit().await?,
-            false => session.roll_back().await,
+            false => {
+                // Variables keep their values.
+                session.await_predecessors().await?;
+                session.roll_back().await;
+            }
         }
         session.routines.has_committed |= commits;
         session.apply_zone_settings();

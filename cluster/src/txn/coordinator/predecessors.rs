@@ -1,0 +1,76 @@
+//! A transaction's *predecessors* are those whose pending values came with its locks. Their commits are in the log, and may still be lost.
+//!
+//! Its own commit requires these values by their checksums. Everything else that could reveal them, or miss the predecessors' other
+//! writes, must first wait for their outcome and call [`Coordinator::confirm_pending`].
+
+use super::{Check, Coordinator};
+use crate::error::Error;
+use crate::key::EncodedKey;
+use crate::txn::{Conflict, Isolation, Keep, KeyLock, LockMode, LockedValue};
+
+/// The most pending values of one transaction at a time. Further locks wait for their holders.
+pub const PENDING_VALUES_MAX: usize = 16;
+
+impl Coordinator {
+    /// Whether the lock of a key may come with a pending value. At other isolation levels, or after an earlier observation of the key,
+    /// that value would be a conflict.
+    pub fn accepts_pending(&self, key: &EncodedKey, mode: LockMode, keep: Keep) -> bool {
+        let is_unobserved = |check: Check| {
+            !check.holds_value() && check.read.or(check.since).or(check.unreferenced).is_none()
+        };
+        self.is_pipelined
+            && self.isolation == Isolation::Statements
+            && mode >= LockMode::Update
+            && keep != Keep::Absent
+            && self.own(key).is_none()
+            && is_unobserved(self.check_of(key))
+    }
+
+    /// The number of further pending values that it can take.
+    pub fn pending_capacity(&self) -> usize {
+        PENDING_VALUES_MAX.saturating_sub(self.pending.len())
+    }
+
+    /// Records the value that came with a lock, if it is pending. [`Self::keep_lock`] follows.
+    ///
+    /// # Errors
+    /// See [`Self::record_read`].
+    pub fn record_pending(&mut self, key: &EncodedKey, found: &LockedValue) -> Result<(), Error> {
+        if let (Some(checksum), Some(pending)) = (found.checksum, &found.value)
+            && self.check_of(key).checksum.is_none()
+        {
+            self.check_mut(key)?.checksum = Some(checksum);
+            self.pending.push((key.clone(), pending.value.clone()));
+        }
+        Ok(())
+    }
+
+    /// Whether it depends on a commit whose outcome it does not know.
+    pub fn has_predecessors(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// The requests that return once all predecessors have ended. It has these locks already.
+    pub fn predecessor_locks(&self) -> Vec<KeyLock> {
+        let lock = |key: &EncodedKey| KeyLock::new(key.clone(), LockMode::Update, Some(LockMode::Update));
+        self.pending.iter().map(|(key, _)| lock(key)).collect()
+    }
+
+    /// Compares the results of [`Self::predecessor_locks`] with the pending values.
+    ///
+    /// # Errors
+    /// `conflict` if a predecessor has not committed.
+    pub fn confirm_pending<'a>(
+        &mut self,
+        mut found: impl Iterator<Item = Option<&'a LockedValue>>,
+    ) -> Result<(), Error> {
+        for (key, pending) in &self.pending {
+            let committed = found.next().flatten().and_then(|found| found.value.as_ref());
+            if committed.is_none_or(|committed| committed.value != *pending) {
+                return Err(Error::conflict(Conflict::Predecessor { key: key.clone() }.to_string()));
+            }
+        }
+        self.pending.clear();
+        Ok(())
+    }
+}
