@@ -15,6 +15,7 @@
 //! per process. The simulated TCP does not retransmit, so a network partition breaks the streams in use; surviving it shows that links are
 //! closed and reconnected. Threads, the kernel's TCP and real disks are not simulated; tests with real processes cover them.
 
+pub mod allocator;
 pub mod background_faults;
 pub mod clock;
 pub mod cluster;

@@ -196,6 +196,13 @@ fn round_trips_with_spread_data_are_within_budget() {
 
 #[test]
 #[ignore = "ci/scenarios"]
+fn allocations_and_messages_are_within_budget() {
+    let (ok, report) = simulate(&["--scenario", "costs"]);
+    assert!(ok, "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
 fn hot_rows_hold_across_partitions() {
     let (ok, report) = simulate(&["--scenario", "hot_rows"]);
     assert!(ok, "{report}");
@@ -469,6 +476,26 @@ fn reference_tables_and_local_indexes_hold_under_splits_and_failures() {
             code == Some(1) && report.contains(symptom)
         };
         assert!((1..=12).any(finds_it), "no seed finds {fault}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn chains_of_commits_on_a_busy_row_survive_the_loss_of_predecessors() {
+    let (ok, report) = simulate(&["--scenario", "busy_rows", "--seed", "1"]);
+    assert!(ok && !report.contains("early locks 0"), "{report}");
+    for (fault, symptom) in [
+        ("results-ignore-predecessors", "a dirty read"),
+        ("pending-values-unchecked", "a lost update"),
+        ("reads-ignore-predecessors", "missed the ticket of its predecessor"),
+    ] {
+        let finds_it = |seed: u64| {
+            let (code, report) =
+                exit_of(&["--scenario", "busy_rows", "--seed", &seed.to_string(), "--plant", fault]);
+            code == Some(1) && report.contains(symptom)
+        };
+        assert!((2..=12).step_by(2).any(finds_it), "no seed finds {fault}");
     }
 }
 

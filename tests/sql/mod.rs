@@ -4,6 +4,7 @@ mod activity;
 mod advisory_locks;
 mod background_jobs;
 mod batches;
+mod busy_rows;
 mod concurrent_refresh;
 mod contention;
 mod cursors;

@@ -84,6 +84,7 @@ trait ResultSize {
 }
 
 impl ResultSize for () {}
+impl ResultSize for bool {}
 impl ResultSize for usize {}
 impl ResultSize for Timestamp {}
 
@@ -291,8 +292,14 @@ impl Transaction for SqlHandle {
         self.has_predecessors.load(Ordering::Relaxed)
     }
 
-    fn await_predecessors(&mut self) -> Pending<'_, Result<(), Error>> {
-        run!(self, SqlAccess::Nothing, may_spill: false, |storage, core| sql::await_predecessors(storage, core))
+    fn await_predecessors(&mut self, limit: Duration) -> Pending<'_, Result<bool, Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: false, |storage, core| async {
+            tokio::select! {
+                biased;
+                result = sql::await_predecessors(storage, core, limit) => result,
+                never = self.interrupt(limit) => match never {},
+            }
+        })
     }
 
     fn unlock<'a>(

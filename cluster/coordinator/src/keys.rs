@@ -70,9 +70,13 @@ pub(super) async fn get_all(
     load_spilled(storage, core, keys, |key| key).await?;
     let is_constraint = !mode.is_at_snapshot();
     let time_of = |core: &Coordinator| if is_constraint { core.checks_at() } else { core.read_at() };
-    let is_due = if is_constraint { core.needs_check_time() } else { core.needs_snapshot() };
     let others: Vec<EncodedKey> = keys.iter().filter(|key| core.own(key).is_none()).cloned().collect();
-    if is_due && !others.is_empty() {
+    let is_due = match is_constraint {
+        true => core.needs_check_time(),
+        false => core.needs_snapshot() && !others.iter().all(|key| core.has_seen(key)),
+    };
+    let is_latest = mode == ReadMode::Latest && others.len() == 1 && !core.has_one_snapshot();
+    if (is_due || is_latest) && !others.is_empty() {
         predecessors::wait_to_read(storage, core).await?;
     }
     let found = if others.is_empty() {
@@ -80,10 +84,10 @@ pub(super) async fn get_all(
             take_due_check_time(storage, core).await?;
         }
         Vec::new()
+    } else if is_latest {
+        storage.read_latest(others).await?
     } else if !is_due {
         read_at(storage, core, others, time_of(core)).await?
-    } else if mode == ReadMode::Latest && others.len() == 1 && !core.has_one_snapshot() {
-        storage.read_latest(others).await?
     } else {
         let (at, found) = Box::pin(storage.read_now(others)).await?;
         core.set_check_time(at);

@@ -42,11 +42,9 @@ async fn request(
             let keep = if core.own(key).is_some() { Keep::All } else { *keep };
             let accepts_pending = may_be_early && core.accepts_pending(key, *mode, keep);
             keys.push(KeyLock {
-                key: key.clone(),
-                mode: *mode,
                 keep,
-                held: core.lock_of(key),
                 accepts_pending,
+                ..KeyLock::new(key.clone(), *mode, core.lock_of(key))
             });
         }
         let (txn, floor, condition) = (core.txn(), core.checks_at(), condition.clone());
@@ -275,13 +273,17 @@ pub(super) async fn lock_rows(
             }
             Ok(latest(value, true))
         }
-        Some(SeenRows { at: None, mut values }) => Ok(latest(values.pop().flatten(), false)),
-        Some(SeenRows { at: Some(at), values }) => {
-            if snapshot.is_none() {
-                core.set_statement_snapshot(at);
+        Some(SeenRows { at: None, mut values }) if !reply.is_complete() && !reply.has_timed_out => {
+            Ok(latest(values.pop().flatten(), false))
+        }
+        Some(SeenRows { at, values }) => {
+            match at {
+                None => core.defer_snapshot(),
+                Some(at) if snapshot.is_none() => core.set_statement_snapshot(at),
+                Some(_) => {}
             }
             for ((key, ..), value) in wanted.iter().zip(values) {
-                core.record_read(key, at)?;
+                at.map_or(Ok(()), |at| core.record_read(key, at))?;
                 core.remember_seen(key, value);
             }
             record_ahead(core, &wanted, &reply)?;

@@ -17,6 +17,8 @@ use trandb_cluster::txn::Coordinator;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
 
+pub use predecessors::await_predecessors;
+
 /// Takes the snapshot now if the transaction uses only one. Snapshot reads skip this call and take it in their own request.
 async fn take_single_snapshot(storage: &mut impl Storage, core: &mut Coordinator) -> Result<(), Error> {
     if core.has_one_snapshot() { take_due_snapshot(storage, core).await } else { Ok(()) }
@@ -108,11 +110,6 @@ pub async fn lock(
             locks::lock_rows(storage, core, wanted, (filter, tries_latest), waiting(core, wait)).await
         }
     }
-}
-
-/// Waits until the transaction's predecessors have committed.
-pub async fn await_predecessors(storage: &mut impl Storage, core: &mut Coordinator) -> Result<(), Error> {
-    predecessors::wait(storage, core).await
 }
 
 /// Weakens or releases locks.

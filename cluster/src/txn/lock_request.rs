@@ -22,12 +22,15 @@ pub struct KeyLock {
     /// The lock may come early, with a [pending value](LockedValue::pending). Requires cluster version 12.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_pending: bool,
+    /// The transaction has the lock, and waits only for commits. So it is in no deadlock. Known only to the coordinator's node.
+    #[serde(skip)]
+    pub awaits_predecessors: bool,
 }
 
 impl KeyLock {
     /// A request that waits for the outcome of the key's holder, and keeps the lock whether or not the key has a value.
     pub fn new(key: EncodedKey, mode: LockMode, held: Option<LockMode>) -> Self {
-        Self { key, mode, keep: Keep::All, held, accepts_pending: false }
+        Self { key, mode, keep: Keep::All, held, accepts_pending: false, awaits_predecessors: false }
     }
 
     /// Whether the lock stays once the key's value is known.
@@ -59,7 +62,7 @@ pub enum WhenBusy {
 pub struct RowCondition {
     /// The statement's snapshot. None: the leader's node takes one.
     pub snapshot: Option<Timestamp>,
-    /// The request has one key, whose latest version serves instead of a snapshot unless the request has to wait.
+    /// The request has one key, whose latest version serves instead of a snapshot. For a wait, the key must accept a pending value.
     pub tries_latest: bool,
     /// A plan fragment, which only SQL can evaluate.
     pub filter: Option<Bytes>,
@@ -118,7 +121,7 @@ pub struct KeyOutcome {
 /// The rows that a [`RowCondition`] was evaluated on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenRows {
-    /// Their snapshot. None: the latest version of the one key, which did not pass.
+    /// Their snapshot. None: the latest version of the one key, before any wait.
     pub at: Option<Timestamp>,
     /// One for each key.
     pub values: Vec<Option<Versioned>>,

@@ -39,6 +39,16 @@ fn the_latest_grant_of_a_key_has_precedence() {
 }
 
 #[test]
+fn an_early_grant_leaves_the_locks_of_its_predecessors() {
+    let claim =
+        |number, is_early| ((txn(number), key(1), LockMode::Update), Grant { is_early, ..grant(3, number) });
+    let holders = |claims| Vec::from_iter(by_precedence(claims).into_iter().map(|(holder, ..)| holder));
+    let chain = vec![claim(1, false), claim(2, false), claim(3, true), claim(4, true)];
+    assert_eq!(holders(chain.clone()), [4, 3, 2].map(txn));
+    assert_eq!(holders([chain, vec![claim(5, false)]].concat()), [txn(5)]);
+}
+
+#[test]
 fn a_late_grant_of_the_old_leader_is_refused() {
     let mut held = HeldLocks::default();
     held.granted(txn(1), HERE, grant(3, 0), &[key(1), key(2)], LockMode::Update).expect("is in time");

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, plant_named};
+use trandb_sim::allocator::CountingAllocator;
 use trandb_sim::background_faults::FaultRates;
 use trandb_sim::coverage::Coverage;
 use trandb_sim::entries::Entries;
@@ -20,9 +21,8 @@ use trandb_sim::trace::Trace;
 use trandb_sim::workload::{WORKLOADS, places};
 use trandb_sim::{draw, park, planted_search, watchdog};
 
-/// Faster than the system allocator for many small, short-lived allocations. The server's jemalloc does not run under a simulated clock.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Simulates a whole cluster with its network, clocks and disks. The same seed gives the same run.
 #[derive(Debug, Parser)]

@@ -6,14 +6,15 @@ use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
 use crate::plan::{COLOCATED, Plan};
-use crate::workload::{Board, TICKETS_READY, places};
+use crate::workload::{Board, TICKETS_READY, next_burst, places};
+use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// The scenario. With an odd seed, the counter's leader may be on another node than the oracle.
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "busy_rows",
-    about: "commits of one row form chains, while each node in turn crashes or is cut off",
+    about: "commits of one row form chains, while disks stall and nodes crash",
     plan: |seed| Plan {
         partitions: if seed % 2 == 0 { COLOCATED } else { 4 },
         sync_max: Duration::from_millis(4),
@@ -25,8 +26,8 @@ pub(super) const SCENARIO: Scenario = Scenario {
 
 const NODES: usize = 3;
 
-/// How long the clients work between two failures.
-const WORK: Duration = Duration::from_millis(700);
+/// How long the disks stall before a failure. Commits queue at the leader meanwhile, and their locks pass on.
+const STALL: Duration = Duration::from_millis(250);
 
 /// It is long enough for an election.
 const OUTAGE: Duration = Duration::from_millis(1_500);
@@ -39,17 +40,18 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     }
 
     for round in 0..2 * NODES {
-        sleep(WORK).await;
-        let node = round % NODES;
-        if round < NODES {
-            cluster.isolate(node);
-            sleep(OUTAGE).await;
-            cluster.heal(node);
-        } else {
-            cluster.crash(node).await;
-            sleep(OUTAGE).await;
-            cluster.bounce(node).await;
-        }
+        next_burst().await;
+        let leader = cluster.leader_of(if plan.is_colocated() { 0 } else { round }).await;
+        next_burst().await;
+        cluster.slow_disks(2 * STALL);
+        sleep(STALL).await;
+
+        // Every third failure is a blackout, which also loses the entries in flight.
+        let victims = if round % 3 == 2 { Vec::from_iter(0..NODES) } else { Vec::from_iter(leader) };
+        join_all(victims.iter().map(|&node| cluster.crash(node))).await;
+        cluster.slow_disks(Duration::ZERO);
+        sleep(OUTAGE).await;
+        join_all(victims.iter().map(|&node| cluster.bounce(node))).await;
         liveness.whole("after a failure").await?;
     }
     liveness.ends_well().await

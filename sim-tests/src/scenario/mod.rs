@@ -85,6 +85,7 @@ pub const SCENARIOS: &[Scenario] = &[
     default::SPREAD,
     round_trips::SCENARIO,
     round_trips::SPREAD,
+    round_trips::costs::SCENARIO,
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
     busy_rows::SCENARIO,

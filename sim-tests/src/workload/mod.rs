@@ -40,7 +40,7 @@ pub use register::{REGISTERS, register};
 pub use sql::mutexes::MUTEX_COMMIT;
 pub use sql::rows::ROWS_READY;
 pub(crate) use sql::session::{Failure, Session};
-pub use sql::tickets::TICKETS_READY;
+pub use sql::tickets::{TICKETS_READY, next_burst};
 pub(crate) use sql::tolerate;
 
 /// The names of the workloads that need nodes to listen for SQL.

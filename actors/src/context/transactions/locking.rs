@@ -29,6 +29,14 @@ pub(crate) struct Locking {
     pub(crate) held: HeldLocks,
 }
 
+impl Locking {
+    fn awaits_predecessors(&self, txn: TxnId) -> bool {
+        self.victims
+            .get(&txn)
+            .is_some_and(|(request, _)| request.keys.iter().all(|lock| lock.awaits_predecessors))
+    }
+}
+
 impl Transactions {
     pub(crate) fn locking(&self) -> MutexGuard<'_, Locking> {
         self.locking.lock().expect("no holder of the lock panics")
@@ -57,6 +65,10 @@ impl Transactions {
         match call {
             // A transaction that no longer waits has acquired its lock or given up.
             DeadlockCall::Waits { txn, .. } if !locking.victims.contains_key(&txn) => {
+                Probed::Forward(Vec::new())
+            }
+            // A late report of its previous wait would add a false edge.
+            DeadlockCall::Waits { txn, .. } if locking.awaits_predecessors(txn) => {
                 Probed::Forward(Vec::new())
             }
             DeadlockCall::Waits { txn, behind, tickets } => locking.waits.set(txn, behind, tickets),

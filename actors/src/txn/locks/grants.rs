@@ -77,10 +77,12 @@ impl Locks<'_> {
         // Only a snapshot shows whether the statement has to wait, and afterwards how its row has changed.
         tracing::debug!(target: LOG_TARGET, txn = %request.txn, "a lock request filters its rows on a snapshot");
         let at = match snapshot {
-            Some(at) => *at,
-            None => self.kv.timestamp(context).await?,
+            // A snapshot would wait for the commits that the request can follow.
+            _ if *tries_latest && locks.iter().all(|lock| lock.accepts_pending) => None,
+            Some(at) => Some(*at),
+            None => Some(self.kv.timestamp(context).await?),
         };
-        let values = read(Some(at)).await?;
+        let values = read(at).await?;
         let passing = self.passes_filter(locks, &values, filter.as_ref()).await;
 
         // Other requests wait in the order of their partitions too, so two statements on the same rows do not deadlock.
@@ -91,7 +93,7 @@ impl Locks<'_> {
 
         let mut keys = vec![KeyOutcome::default(); locks.len()];
         order.into_iter().zip(reply.keys).for_each(|(position, outcome)| keys[position] = outcome);
-        Ok(LockReply { keys, seen: Some(SeenRows { at: Some(at), values }), ..reply })
+        Ok(LockReply { keys, seen: Some(SeenRows { at, values }), ..reply })
     }
 
     /// Which keys have a row that passes the filter. If the filter fails, none do: the session evaluates it again and reports the error.

@@ -17,6 +17,7 @@ pub use read::{Page, Range, ReadMode, ScanKind, Values};
 use crate::{Error, Timestamp};
 use bytes::Bytes;
 use std::pin::Pin;
+use std::time::Duration;
 use trandb_memory::Account;
 
 /// The future of an operation.
@@ -97,8 +98,8 @@ pub trait Transaction: Send + Sync {
     /// Whether it has a predecessor that is not known to have committed.
     fn has_predecessors(&self) -> bool;
 
-    /// Waits until its predecessors have committed. Fails with `conflict`, which ends it, if one has not.
-    fn await_predecessors(&mut self) -> Pending<'_, Result<(), Error>>;
+    /// Returns whether its predecessors have committed within a time. Fails with `conflict`, which ends it, if one has failed.
+    fn await_predecessors(&mut self, limit: Duration) -> Pending<'_, Result<bool, Error>>;
 
     /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.
     fn unlock<'a>(

@@ -3,6 +3,7 @@
 use super::MemoryCluster;
 use crate::sql;
 use bytes::Bytes;
+use std::time::Duration;
 use trandb_api::txn::{
     BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
     Pending, Range, ReadMode, ScanKind, Transaction, Values,
@@ -74,8 +75,8 @@ impl Transaction for MemoryTransaction {
         self.core.has_predecessors()
     }
 
-    fn await_predecessors(&mut self) -> Pending<'_, Result<(), Error>> {
-        Box::pin(sql::await_predecessors(&mut self.cluster, &mut self.core))
+    fn await_predecessors(&mut self, limit: Duration) -> Pending<'_, Result<bool, Error>> {
+        Box::pin(sql::await_predecessors(&mut self.cluster, &mut self.core, limit))
     }
 
     fn unlock<'a>(

@@ -4,17 +4,17 @@ use crate::runner::Runner;
 use trandb_cluster::Timestamp;
 
 /// A timestamp near the replicas' clocks, which start at one second.
-fn at(ms: u64) -> Timestamp {
+pub(crate) fn at(ms: u64) -> Timestamp {
     Timestamp::from_millis(1000 + ms)
 }
 
 /// Runs commands, separated by semicolons, and returns their output.
-fn run(runner: &mut Runner, commands: &str) -> String {
+pub(crate) fn run(runner: &mut Runner, commands: &str) -> String {
     goldenscript::generate(runner, &format!("{}\n---\n", commands.replace("; ", "\n"))).unwrap()
 }
 
 /// `n1` leads, and its followers know all that it has committed.
-fn led() -> Runner {
+pub(crate) fn led() -> Runner {
     let mut runner = Runner::default();
     run(&mut runner, "lead n1; pass 50; settle");
     runner

@@ -3,4 +3,5 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod commit_path;
+mod early_release;
 mod runner;

@@ -55,6 +55,8 @@ pub(crate) struct Runner {
     time: Duration,
     next_caller: u64,
     exits: Exits,
+    /// None below cluster version 12.
+    pub(crate) revocations: Option<Arc<txn::Revocations>>,
 }
 
 impl Default for Runner {
@@ -96,6 +98,7 @@ impl Default for Runner {
             time,
             next_caller: 1,
             exits: Exits::default(),
+            revocations: None,
         }
     }
 }
@@ -112,7 +115,7 @@ fn catalog() -> KeyspaceId {
     KeyspaceId::new(7, Placement::Hash, KeyKind::Text)
 }
 
-fn key(text: &str) -> EncodedKey {
+pub(crate) fn key(text: &str) -> EncodedKey {
     let keyspace = if text.starts_with("catalog/") { catalog() } else { KeyspaceId::DEFAULT };
     EncodedKey::from_parts(keyspace, text.as_bytes())
 }
@@ -187,6 +190,7 @@ impl Runner {
             lease: LEASE,
             exits: self.exits.clone(),
             catalog: Some(catalog()),
+            revocations: self.revocations.clone(),
             ..Now::default()
         };
         let node = self.at(id);
@@ -283,7 +287,7 @@ impl Runner {
         self.call(id, |caller| Input::Keys { ops: Arc::new(ops), refused: None, caller })
     }
 
-    fn call(&mut self, id: NodeId, input: impl FnOnce(u64) -> Input<u64>) -> String {
+    pub(crate) fn call(&mut self, id: NodeId, input: impl FnOnce(u64) -> Input<u64>) -> String {
         let caller = self.next_caller;
         self.next_caller += 1;
         self.give(id, input(caller))

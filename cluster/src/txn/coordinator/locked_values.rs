@@ -72,6 +72,11 @@ impl Coordinator {
         }
     }
 
+    /// Whether the statement has seen a key. If it reads nothing else, it needs no snapshot.
+    pub fn has_seen(&self, key: &EncodedKey) -> bool {
+        self.known.seen.iter().any(|(seen, _)| seen == key)
+    }
+
     /// The result that a lock request would have, if the transaction holds that lock and knows the value.
     pub fn known_lock(&mut self, key: &EncodedKey, mode: LockMode) -> Option<LockedValue> {
         let check = self.check_of(key);

@@ -26,6 +26,7 @@ impl Coordinator {
         let keeps_snapshot =
             !self.is_read_committed() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
         let observes_existence = self.checks_reads() && self.own(key).is_none();
+        let has_checksum = self.check_of(key).checksum.is_some();
         let check = self.check_mut(key)?;
         check.lock = check.lock.max(Some(mode));
         if mode == LockMode::KeyShare {
@@ -33,7 +34,7 @@ impl Coordinator {
             check.existed = check.existed.or(observes_existence.then_some(at));
             return Ok(());
         }
-        if check.checksum.is_some() {
+        if has_checksum {
             return Ok(());
         }
         check.observe(at);

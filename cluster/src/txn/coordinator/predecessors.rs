@@ -6,7 +6,7 @@
 use super::{Check, Coordinator};
 use crate::error::Error;
 use crate::key::EncodedKey;
-use crate::txn::{Conflict, Isolation, Keep, KeyLock, LockMode, LockedValue};
+use crate::txn::{Isolation, Keep, KeyLock, LockMode, LockedValue};
 
 /// The most pending values of one transaction at a time. Further locks wait for their holders.
 pub const PENDING_VALUES_MAX: usize = 16;
@@ -52,7 +52,11 @@ impl Coordinator {
 
     /// The requests that return once all predecessors have ended. It has these locks already.
     pub fn predecessor_locks(&self) -> Vec<KeyLock> {
-        let lock = |key: &EncodedKey| KeyLock::new(key.clone(), LockMode::Update, Some(LockMode::Update));
+        // A request that gives locks back must not weaken them.
+        let lock = |key: &EncodedKey| KeyLock {
+            awaits_predecessors: true,
+            ..KeyLock::new(key.clone(), LockMode::Update, Some(LockMode::Exclusive))
+        };
         self.pending.iter().map(|(key, _)| lock(key)).collect()
     }
 
@@ -64,10 +68,12 @@ impl Coordinator {
         &mut self,
         mut found: impl Iterator<Item = Option<&'a LockedValue>>,
     ) -> Result<(), Error> {
-        for (key, pending) in &self.pending {
+        for (_, pending) in &self.pending {
             let committed = found.next().flatten().and_then(|found| found.value.as_ref());
             if committed.is_none_or(|committed| committed.value != *pending) {
-                return Err(Error::conflict(Conflict::Predecessor { key: key.clone() }.to_string()));
+                return Err(Error::conflict(
+                    "could not serialize access: the preceding update of a locked row has failed",
+                ));
             }
         }
         self.pending.clear();

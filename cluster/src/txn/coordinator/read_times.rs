@@ -11,6 +11,7 @@ impl Coordinator {
     /// The next read needs a new snapshot. Until then [`Self::read_at`] is only a timestamp of the past.
     pub fn defer_snapshot(&mut self) {
         self.is_snapshot_due = true;
+        self.known.seen.clear();
     }
 
     /// Whether [`Self::set_statement_snapshot`] must precede a read at the snapshot.

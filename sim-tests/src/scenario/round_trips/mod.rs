@@ -3,6 +3,7 @@
 //! Every message between nodes takes the same time, and clients, disks and processors take none, so a duration is a count of messages
 //! in sequence. The result is a table, followed by the requests that each operation sent through its slowest node.
 
+pub(super) mod costs;
 mod meter;
 mod operations;
 mod report;

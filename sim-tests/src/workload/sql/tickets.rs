@@ -1,12 +1,12 @@
 //! Gapless ticket numbers from one busy row, whose updates commit in a pipeline.
 //!
 //! Each update records its buyer and the previous one in the counter, and a trigger issues a ticket with both. So the tickets must form
-//! one chain, which contains every acknowledged buyer and every previous buyer that a client has seen.
+//! one chain, which contains every acknowledged buyer and every ticket that a client has seen.
 
 use super::session::{Failure, Session};
 use super::{Board, Kind, Work, Workload, tolerate};
 use crate::cluster::Cluster;
-use crate::history::History;
+use crate::history::{History, now};
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -37,7 +37,7 @@ const SCHEMA: &str = "
     CREATE OR REPLACE TRIGGER issue_ticket AFTER UPDATE ON counters FOR EACH ROW EXECUTE FUNCTION issue_ticket();
     CREATE OR REPLACE FUNCTION buy_ticket(me int, fails bool) RETURNS void LANGUAGE plpgsql AS $$ DECLARE own counters; BEGIN
         UPDATE counters SET n = n + 1, previous = buyer, buyer = me WHERE id = 1 RETURNING * INTO own;
-        IF fails THEN RAISE EXCEPTION '%', own.previous; END IF;
+        IF fails THEN RAISE EXCEPTION '% %', own.n - 1, own.previous; END IF;
         PERFORM FROM tickets WHERE counter = 1 AND n = own.n - 1;
         ASSERT FOUND OR own.n = 1;
     END $$";
@@ -49,11 +49,20 @@ const AUDIT: &str = "SELECT n, buyer, previous FROM (
 /// If an attempt without an answer has created the tables, other nodes may not know them for this long.
 const CATALOG_AGE_MAX: Duration = Duration::from_millis(600);
 
-/// The SQL sessions of one client.
-const SESSIONS: usize = 3;
+/// The SQL sessions of all clients. They are more than the entries that a leader has in flight.
+const SESSIONS: usize = 15;
+
+/// All sessions begin a transaction at the multiples of this time. So they contend, although they run few.
+const BURST: Duration = Duration::from_millis(600);
 
 /// The longest pause of a block between its update and its end.
 const HOLD_MS_MAX: u64 = 6;
+
+/// Waits until the sessions begin their next transactions.
+pub async fn next_burst() {
+    let elapsed = Duration::from_millis((now().as_millis() % BURST.as_millis()) as u64);
+    sleep(BURST.saturating_sub(elapsed)).await;
+}
 
 #[derive(Default)]
 struct Tickets {
@@ -63,8 +72,8 @@ struct Tickets {
     /// The buyers whose commits were acknowledged, and those whose transactions have certainly failed.
     acknowledged: RefCell<BTreeSet<i64>>,
     refused: RefCell<BTreeSet<i64>>,
-    /// The buyers that a row or an error has shown to another client.
-    seen: RefCell<BTreeSet<i64>>,
+    /// The numbers and buyers of the tickets that a row or an error has shown to another client.
+    seen: RefCell<BTreeSet<[i64; 2]>>,
     violations: RefCell<Vec<String>>,
 }
 
@@ -79,7 +88,11 @@ impl Workload for Tickets {
                 self.is_ready.set(true);
                 tracing::info!("{TICKETS_READY}");
             }
-            try_join_all((0..SESSIONS).map(|_| self.buy_all(&cluster, node, random.random()))).await?;
+            try_join_all(
+                (0..SESSIONS.div_ceil(cluster.clients()))
+                    .map(|_| self.buy_all(&cluster, node, random.random())),
+            )
+            .await?;
             if self.is_ready.get() {
                 let audited = self.board.eventually(async || self.audit(&mut session).await).await;
                 audited.map_err(|failure| format!("tickets: the last audit has failed: {failure}"))?;
@@ -104,6 +117,7 @@ impl Tickets {
             if !self.is_ready.get() {
                 continue;
             }
+            next_burst().await;
             self.last_buyer.update(|last| last + 1);
             let buyer = self.last_buyer.get();
             match self.buy(&mut session, buyer, &mut random).await {
@@ -128,17 +142,17 @@ impl Tickets {
             8 | 9 => {
                 format!("INSERT INTO counters VALUES (1, 0, 0, 0) ON CONFLICT (id) DO UPDATE SET {change}")
             }
-            10..13 => format!("{update} RETURNING previous"),
-            13 => format!("SELECT 0 FROM buy_ticket({buyer}, false)"),
-            14 => format!("SELECT 0 FROM buy_ticket({buyer}, true)"),
+            10..13 => format!("{update} RETURNING n - 1, previous"),
+            13 => format!("SELECT 0, 0 FROM buy_ticket({buyer}, false)"),
+            14 => format!("SELECT 0, 0 FROM buy_ticket({buyer}, true)"),
             _ => "UPDATE counters SET n = -1 - n WHERE id = 1".to_owned(),
         };
         let is_block = random.random_bool(0.5);
         if is_block {
             session.query("BEGIN").await?;
         }
-        let previous = session.integers::<1>(&statement).await?;
-        self.seen.borrow_mut().extend(previous.as_flattened());
+        let previous = session.integers::<2>(&statement).await?;
+        self.seen.borrow_mut().extend(previous);
         if !is_block {
             return Ok(true);
         }
@@ -152,7 +166,8 @@ impl Tickets {
         match &failure.state {
             Some(state) if *state == SqlState::CHECK_VIOLATION => {}
             Some(state) if *state == SqlState::RAISE_EXCEPTION => {
-                self.seen.borrow_mut().insert(failure.message.parse().unwrap_or(-1));
+                let (n, buyer) = failure.message.split_once(' ').unwrap_or_default();
+                self.seen.borrow_mut().insert([n, buyer].map(|number| number.parse().unwrap_or(-1)));
             }
             Some(state) if *state == SqlState::ASSERT_FAILURE => {
                 self.violate("a read has missed the ticket of its predecessor".into());
@@ -192,8 +207,10 @@ impl Tickets {
         if let Some(buyer) = acknowledged.difference(&buyers).next() {
             self.violate(format!("a lost update: the acknowledged buyer {buyer} has no ticket"));
         }
-        if let Some(buyer) = seen.difference(&buyers).next() {
-            self.violate(format!("a dirty read: a client has seen the buyer {buyer}, who has no ticket"));
+        let issued: BTreeSet<[i64; 2]> =
+            tickets.iter().map(|&[n, buyer, _]| [n, buyer]).chain([[0, 0]]).collect();
+        if let Some([n, buyer]) = seen.difference(&issued).next() {
+            self.violate(format!("a dirty read: a client has seen that buyer {buyer} has ticket {n}"));
         }
         if let Some(buyer) = self.refused.borrow().intersection(&buyers).next() {
             self.violate(format!("the buyer {buyer} has a ticket, although the transaction has failed"));

@@ -113,6 +113,7 @@ impl Exec<'_> {
                 let Value::Int(pid) = self.compute(&args[0], row, outer).await? else {
                     return Ok(Value::Null);
                 };
+                self.store.await_predecessors().await?;
                 Value::Bool(
                     crate::system::signal(pid as i32, *signal, self.environment, &*self.database).await?,
                 )
@@ -120,6 +121,7 @@ impl Exec<'_> {
             SubplanKind::Lock { function, args } => {
                 let args = self.compute_all(args, row, outer).await?;
                 self.sequence_values().expire_reserves();
+                self.store.await_predecessors().await?;
                 Box::pin(self.lock_function(*function, &args)).await?
             }
         })

@@ -203,6 +203,10 @@ impl Session {
     pub(crate) async fn release_failed(&mut self) {
         let Some(open) = &mut self.open else { return };
         if !open.savepoints.is_empty() {
+            // The error has interrupted the wait for its predecessors, which the rollback would repeat.
+            if open.store.has_predecessors() {
+                return;
+            }
             // If this fails, `ROLLBACK TO` reports the error.
             drop(open.store.roll_back_to_savepoint().await);
             roll_back_table_locks(self).await;

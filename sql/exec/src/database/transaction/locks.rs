@@ -7,7 +7,8 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_api::ErrorCode;
-use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, LockRequest, LockResult, Values};
+use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, LockRequest, LockResult, LockTimeout, Values};
+use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::{Result, SqlError};
 
 impl KvTransaction {
@@ -60,12 +61,15 @@ impl KvTransaction {
         self.coordinator.as_ref().is_some_and(|coordinator| coordinator.has_predecessors())
     }
 
-    /// Waits until its predecessors have committed, and fails with `40001` if one has not.
-    pub(crate) async fn await_predecessors(&mut self) -> Result<()> {
-        match self.coordinator.as_mut().filter(|coordinator| coordinator.has_predecessors()) {
-            Some(coordinator) => coordinator.await_predecessors().await.map_err(translated),
-            None => Ok(()),
+    /// Waits until its predecessors have committed, and fails with `40001` if one has not. That counts as a wait for a lock.
+    pub(crate) async fn await_predecessors(&mut self, mut timeout: LockTimeout) -> Result<()> {
+        while let Some(coordinator) =
+            self.coordinator.as_mut().filter(|coordinator| coordinator.has_predecessors())
+        {
+            check_cancelled()?;
+            coordinator.await_predecessors(timeout.wait()?).await.map_err(translated)?;
         }
+        Ok(())
     }
 
     /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.

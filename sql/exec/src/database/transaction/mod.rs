@@ -27,8 +27,8 @@ use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql_catalog::store::{
-    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Mutation, ReadAt, Snapshot,
-    TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
+    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, LockTimeout, Mutation, ReadAt,
+    Snapshot, TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
 };
 use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -283,7 +283,7 @@ impl KvTransaction {
 
     /// A timestamp for reads that bypass the coordinator.
     async fn fresh_timestamp(&mut self) -> Result<Timestamp> {
-        self.await_predecessors().await?;
+        self.await_predecessors(LockTimeout::new(None)).await?;
         self.database.fresh_timestamp().await
     }
 

@@ -60,7 +60,7 @@ impl SqlTransaction {
 
     /// Waits until those versions are committed, and fails with `40001` if one is lost.
     pub fn await_predecessors(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.destinations.kv.await_predecessors())
+        Box::pin(self.destinations.kv.await_predecessors(self.lock_timeout))
     }
 
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.

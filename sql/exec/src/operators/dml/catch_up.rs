@@ -81,6 +81,7 @@ pub fn catch_up<'f>(
         }
         let rules = trandb_sql_planner::bind::write_rules(table, true, exec.environment)?;
         // The rows are locked, so their committed versions are the before-images.
+        exec.store.await_predecessors().await?;
         let begin = Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
         exec.store.begin_statement();

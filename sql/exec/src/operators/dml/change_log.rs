@@ -129,6 +129,7 @@ pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFutu
             !exclusive.any(|index| differs(table, index, &old.values, &new.values))
         };
         // The rows are locked, so their committed versions are the before-images.
+        exec.store.await_predecessors().await?;
         let begin = Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() };
         let mut committed = exec.database.begin(begin).await?;
         exec.store.begin_statement();

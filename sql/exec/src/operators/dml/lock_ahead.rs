@@ -9,7 +9,7 @@ use crate::operators::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
-use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult};
+use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
 use trandb_sql_types::error::Result;
@@ -58,6 +58,30 @@ pub(super) async fn lock_remote_rows(
     Ok((keys, locked))
 }
 
+/// Decodes the latest version of a row, and returns it if it passes the scan's filter.
+async fn filtered(
+    scan: &Scan,
+    key: Bytes,
+    value: Option<Bytes>,
+    exec: &mut Exec<'_>,
+) -> Result<Option<(Row, StoredRow)>> {
+    let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? else {
+        return Ok(None);
+    };
+    let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
+    Ok(exec.condition_holds(scan.filter.as_ref(), &found).await?.then_some((found, row)))
+}
+
+/// The result of a lock request for a row whose latest version fails the scan's filter. None if it passes.
+async fn unless_passing(scan: &Scan, key: &Bytes, exec: &mut Exec<'_>) -> Result<Option<LockResult>> {
+    let reads_one_key = std::mem::replace(&mut exec.store.views.current.reads_one_key, true);
+    let value = exec.store.get(&scan.table.rows.keyspace, key.clone(), ReadMode::Snapshot).await;
+    exec.store.views.current.reads_one_key = reads_one_key;
+    let value = value?;
+    let passes = filtered(scan, key.clone(), value.clone(), exec).await?.is_some();
+    Ok((!passes).then_some(LockResult::Latest { value, is_locked: false }))
+}
+
 /// Locks the rows that a statement names by their primary keys.
 ///
 /// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns the result of its scan, with
@@ -70,13 +94,28 @@ pub(super) async fn lock_by_key(
 ) -> Result<Option<Option<(Row, StoredRow)>>> {
     let began = exec.measuring_time();
     let tries_latest = !exec.store.has_single_snapshot() && scan.reads_one_key() && is_only_read;
-    let (key, locked) = if tries_latest && scan.tests_only_key() {
-        let Some(key) = key_of(scan, &NO_OUTER, exec).await? else { return Ok(None) };
+    let keyspace = &scan.table.rows.keyspace;
+    let key = match tries_latest && (scan.tests_only_key() || is_by_primary_key(scan)) {
+        true => key_of(scan, &NO_OUTER, exec).await?,
+        false => None,
+    };
+    let is_filtered_here =
+        |key: &Bytes| scan.tests_only_key() || !exec.database.is_remote(keyspace, from_ref(key));
+    let (key, locked) = if let Some(key) = key.filter(is_filtered_here) {
         exec.check()?;
-        let (keyspace, keys) = (&scan.table.rows.keyspace, from_ref(&key));
-        let ahead =
-            LockRequest::Rows { keyspace, keys, mode, filter: None, wait: Duration::MAX, tries_latest };
-        let locked = exec.store.lock_ahead(ahead).await?;
+        let failing = match scan.tests_only_key() {
+            true => None,
+            false => Box::pin(unless_passing(scan, &key, exec)).await?,
+        };
+        let (keys, wait) = (from_ref(&key), Duration::MAX);
+        let locked = match failing {
+            Some(latest) => latest,
+            None => {
+                exec.store
+                    .lock_ahead(LockRequest::Rows { keyspace, keys, mode, filter: None, wait, tries_latest })
+                    .await?
+            }
+        };
         (Some(key), locked)
     } else if exec.database.is_distributed() && is_by_primary_key(scan) {
         let lock_options = (mode, LockWait::Wait);
@@ -89,11 +128,8 @@ pub(super) async fn lock_by_key(
     let (Some(key), LockResult::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
 
     exec.count_scans(&scan.table, &scan.access, 1);
-    let (mut result, exists) = (None, value.is_some());
-    if let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
-        let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
-        result = exec.condition_holds(scan.filter.as_ref(), &found).await?.then_some((found, row));
-    }
+    let exists = value.is_some();
+    let result = filtered(scan, key, value, exec).await?;
     if result.is_some() && !is_locked {
         // The leader could not evaluate the filter.
         return Ok(None);
