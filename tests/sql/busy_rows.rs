@@ -28,6 +28,8 @@ const UPSERT: &str = "INSERT INTO shows VALUES (1, 0) ON CONFLICT (id) DO UPDATE
 
 const AUDIT: &str = "SELECT concat_ws(' ', sold, (SELECT count(*) FROM seats), (SELECT n FROM totals)) FROM shows WHERE id = 1";
 
+const EARLY_LOCKS: &str = "trandb_txn_early_locks_total";
+
 /// How long a statement must go without an answer to count as waiting.
 const SILENCE: Duration = Duration::from_millis(150);
 
@@ -35,7 +37,7 @@ const SILENCE: Duration = Duration::from_millis(150);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 fn early_locks(cluster: &Cluster) -> f64 {
-    cluster.nodes.iter().map(|node| node.metric("trandb_txn_early_locks_total", &[])).sum()
+    cluster.nodes.iter().map(|node| node.metric(EARLY_LOCKS, &[])).sum()
 }
 
 /// One partition, whose leader's lease outlasts a short pause of both followers.
@@ -52,6 +54,26 @@ fn start() -> Cluster {
 fn leader(cluster: &Cluster) -> &Node {
     let leads = |node: &&Node| node.metric("trandb_raft_is_leader", &["partition=\"1\""]) > 0.0;
     eventually("a leader", || cluster.nodes.iter().find(leads).ok_or("none"))
+}
+
+fn await_early_lock(node: &Node, before: f64) {
+    eventually("an early lock", || (node.metric(EARLY_LOCKS, &[]) > before).then_some(()).ok_or("none"));
+}
+
+/// They continue when this is dropped.
+struct PausedFollowers<'a>(Vec<&'a Node>);
+
+impl<'a> PausedFollowers<'a> {
+    fn of(cluster: &'a Cluster, leader: &Node) -> Self {
+        let followers = cluster.nodes.iter().filter(|node| node.ports.postgres != leader.ports.postgres);
+        Self(followers.inspect(|node| node.sigstop()).collect())
+    }
+}
+
+impl Drop for PausedFollowers<'_> {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|node| node.sigcont());
+    }
 }
 
 /// Runs `work` in a session of the leader, while the commit of `predecessor` waits for the stopped followers. Returns whether `work` has
@@ -72,20 +94,20 @@ fn behind_for(
     work: impl FnOnce(&mut Client) -> String + Send,
 ) -> (bool, String) {
     let leader = leader(cluster);
-    let followers = || cluster.nodes.iter().filter(|node| node.ports.postgres != leader.ports.postgres);
-    let [mut first, mut second] = [(); 2].map(|()| connect(&leader.ports.postgres));
+    let [mut first, mut second, mut probe] = [(); 3].map(|()| connect(&leader.ports.postgres));
     run(&mut first, &format!("BEGIN; {predecessor}"));
     run(&mut second, "BEGIN");
-    let early_locks = || leader.metric("trandb_txn_early_locks_total", &[]);
-    let before = early_locks();
 
-    followers().for_each(Node::sigstop);
     let outcome = scope(|scope| {
+        let paused = PausedFollowers::of(cluster, leader);
         scope.spawn(|| run(&mut first, "COMMIT"));
+        // Every predecessor writes this row, so this returns once its commit is pending.
+        run(&mut probe, "BEGIN; UPDATE totals SET n = n WHERE id = 1; ROLLBACK");
+        let before = leader.metric(EARLY_LOCKS, &[]);
         let working = scope.spawn(|| work(&mut second));
-        eventually("an early lock", || (early_locks() > before).then_some(()).ok_or("none"));
+        await_early_lock(leader, before);
         let has_ended = within(pause, || working.is_finished().then_some(()).ok_or(())).is_ok();
-        followers().for_each(Node::sigcont);
+        drop(paused);
         (has_ended, working.join().expect("the session ends"))
     });
     run(&mut second, "COMMIT");
@@ -171,30 +193,29 @@ fn a_successor_can_take_a_unique_value_that_its_predecessor_has_freed() {
 fn a_successor_maintains_an_index_that_was_added_while_it_waited() {
     let cluster = start();
     let leader = leader(&cluster);
-    let followers = || cluster.nodes.iter().filter(|node| node.ports.postgres != leader.ports.postgres);
-    let [mut admin, mut first, mut second] = [(); 3].map(|()| connect(&leader.ports.postgres));
+    let [mut admin, mut builder, mut first, mut second] = [(); 4].map(|()| connect(&leader.ports.postgres));
     let mut others = [(); 9].map(|()| connect(&leader.ports.postgres));
     let raise = "UPDATE totals SET n = n + 1 WHERE id = 1";
     run(&mut admin, "CREATE TABLE others (id int PRIMARY KEY)");
     run(&mut first, &format!("BEGIN; {raise}"));
-    let (first_pid, second_pid) = (pid(&mut first), pid(&mut second));
+    let [first_pid, second_pid, builder_pid] = [&mut first, &mut second, &mut builder].map(pid);
     scope(|scope| {
         scope.spawn(|| run(&mut second, raise));
         wait_for_blockers(&mut admin, &second_pid, &[&first_pid]);
-        run(&mut admin, "CREATE UNIQUE INDEX CONCURRENTLY ON totals (n)");
-        run(&mut first, "UPDATE shows SET code = code WHERE false");
+        scope.spawn(|| run(&mut builder, "CREATE UNIQUE INDEX CONCURRENTLY ON totals (n)"));
+        let is_waiting = format!("SELECT {first_pid} = ANY (pg_blocking_pids({builder_pid}))");
+        eventually("the index is built", || (ask(&mut admin, &is_waiting) == "t").then_some(()).ok_or("no"));
+        run(&mut first, "UPDATE totals SET n = n WHERE id = 1");
 
         // These fill the entries in flight, so the predecessor stays in the queue, where no read waits for it.
-        followers().for_each(Node::sigstop);
+        let _paused = PausedFollowers::of(&cluster, leader);
         for (id, other) in others.iter_mut().enumerate() {
             scope.spawn(move || run(other, &format!("INSERT INTO others VALUES ({id})")));
-            std::thread::sleep(SILENCE / 4);
+            std::thread::sleep(SILENCE / 10);
         }
         scope.spawn(|| run(&mut first, "COMMIT"));
-        let early = || leader.metric("trandb_txn_early_locks_total", &[]);
-        eventually("an early lock", || (early() > 0.0).then_some(()).ok_or("none"));
+        await_early_lock(leader, 0.0);
         std::thread::sleep(SILENCE);
-        followers().for_each(Node::sigcont);
     });
     assert_eq!(
         ask(&mut admin, "INSERT INTO totals VALUES (2, 1), (3, 0); SELECT n FROM totals ORDER BY n"),
