@@ -203,6 +203,13 @@ fn allocations_and_messages_are_within_budget() {
 
 #[test]
 #[ignore = "ci/scenarios"]
+fn only_row_counts_return_before_a_predecessor_has_committed() {
+    let (ok, report) = simulate(&["--scenario", "predecessors"]);
+    assert!(ok && covered(&report, "early locks") > 20, "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
 fn hot_rows_hold_across_partitions() {
     let (ok, report) = simulate(&["--scenario", "hot_rows"]);
     assert!(ok, "{report}");
@@ -484,7 +491,7 @@ fn reference_tables_and_local_indexes_hold_under_splits_and_failures() {
 #[cfg(debug_assertions)]
 fn chains_of_commits_on_a_busy_row_survive_the_loss_of_predecessors() {
     let (ok, report) = simulate(&["--scenario", "busy_rows", "--seed", "1"]);
-    assert!(ok && !report.contains("early locks 0"), "{report}");
+    assert!(ok && covered(&report, "early locks") > 0, "{report}");
     for (fault, symptom) in [
         ("results-ignore-predecessors", "a dirty read"),
         ("pending-values-unchecked", "a lost update"),

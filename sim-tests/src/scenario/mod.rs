@@ -33,6 +33,7 @@ mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
 mod placements;
+mod predecessors;
 mod regions;
 mod replication_slot;
 mod rollback;
@@ -89,6 +90,7 @@ pub const SCENARIOS: &[Scenario] = &[
     hot_rows::SCENARIO,
     hot_rows::SPILLS,
     busy_rows::SCENARIO,
+    predecessors::SCENARIO,
     exclusion::SCENARIO,
     tokens::SCENARIO,
     placements::SCENARIO,

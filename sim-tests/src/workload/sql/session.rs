@@ -26,6 +26,11 @@ impl Failure {
         Self { state: None, message: why.to_string() }
     }
 
+    /// Its SQLSTATE.
+    pub(crate) fn code(&self) -> &str {
+        self.state.as_ref().map_or("no answer", SqlState::code)
+    }
+
     /// Whether the statement certainly had no effect.
     pub(super) fn is_definite(&self) -> bool {
         let unknown = [SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN, SqlState::TRANSACTION_RESOLUTION_UNKNOWN];
@@ -44,7 +49,7 @@ impl From<tokio_postgres::Error> for Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.message, self.state.as_ref().map_or("no answer", SqlState::code))
+        write!(f, "{} ({})", self.message, self.code())
     }
 }
 
