@@ -29,22 +29,22 @@ pub const TICKETS_READY: &str = "the ticket counter is ready";
 
 /// Each statement can be repeated.
 const SCHEMA: &str = "
-    CREATE TABLE IF NOT EXISTS counters (id int PRIMARY KEY, n int NOT NULL CHECK (n >= 0), buyer int, previous int);
-    CREATE TABLE IF NOT EXISTS tickets (counter int REFERENCES counters, n int, buyer int, previous int, PRIMARY KEY (counter, n));
-    INSERT INTO counters VALUES (1, 0, 0, 0) ON CONFLICT DO NOTHING;
+    CREATE TABLE IF NOT EXISTS ticket_counters (id int PRIMARY KEY, n int NOT NULL CHECK (n >= 0), buyer int, previous int);
+    CREATE TABLE IF NOT EXISTS issued_tickets (counter int REFERENCES ticket_counters, n int, buyer int, previous int, PRIMARY KEY (counter, n));
+    INSERT INTO ticket_counters VALUES (1, 0, 0, 0) ON CONFLICT DO NOTHING;
     CREATE OR REPLACE FUNCTION issue_ticket() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-        INSERT INTO tickets VALUES (NEW.id, NEW.n, NEW.buyer, NEW.previous); RETURN NULL; END $$;
-    CREATE OR REPLACE TRIGGER issue_ticket AFTER UPDATE ON counters FOR EACH ROW EXECUTE FUNCTION issue_ticket();
-    CREATE OR REPLACE FUNCTION buy_ticket(me int, fails bool) RETURNS void LANGUAGE plpgsql AS $$ DECLARE own counters; BEGIN
-        UPDATE counters SET n = n + 1, previous = buyer, buyer = me WHERE id = 1 RETURNING * INTO own;
+        INSERT INTO issued_tickets VALUES (NEW.id, NEW.n, NEW.buyer, NEW.previous); RETURN NULL; END $$;
+    CREATE OR REPLACE TRIGGER issue_ticket AFTER UPDATE ON ticket_counters FOR EACH ROW EXECUTE FUNCTION issue_ticket();
+    CREATE OR REPLACE FUNCTION buy_ticket(me int, fails bool) RETURNS void LANGUAGE plpgsql AS $$ DECLARE own ticket_counters; BEGIN
+        UPDATE ticket_counters SET n = n + 1, previous = buyer, buyer = me WHERE id = 1 RETURNING * INTO own;
         IF fails THEN RAISE EXCEPTION '% %', own.n - 1, own.previous; END IF;
-        PERFORM FROM tickets WHERE counter = 1 AND n = own.n - 1;
+        PERFORM FROM issued_tickets WHERE counter = 1 AND n = own.n - 1;
         ASSERT FOUND OR own.n = 1;
     END $$";
 
 /// One statement, so that it has one snapshot. The counter comes first.
 const AUDIT: &str = "SELECT n, buyer, previous FROM (
-    SELECT 0 AS part, n, buyer, previous FROM counters UNION ALL SELECT 1, n, buyer, previous FROM tickets) AS rows ORDER BY part, n";
+    SELECT 0 AS part, n, buyer, previous FROM ticket_counters UNION ALL SELECT 1, n, buyer, previous FROM issued_tickets) AS rows ORDER BY part, n";
 
 /// If an attempt without an answer has created the tables, other nodes may not know them for this long.
 const CATALOG_AGE_MAX: Duration = Duration::from_millis(600);
@@ -134,18 +134,20 @@ impl Tickets {
 
     /// Runs one transaction, and returns whether it has committed.
     async fn buy(&self, session: &mut Session, buyer: i64, random: &mut StdRng) -> Result<bool, Failure> {
-        let change = format!("n = counters.n + 1, previous = counters.buyer, buyer = {buyer}");
-        let update = format!("UPDATE counters SET {change} WHERE id = 1");
+        let change = format!("n = ticket_counters.n + 1, previous = ticket_counters.buyer, buyer = {buyer}");
+        let update = format!("UPDATE ticket_counters SET {change} WHERE id = 1");
         let statement = match random.random_range(0..16) {
             0..6 => update,
             6 | 7 => format!("{update} AND n >= 0"),
             8 | 9 => {
-                format!("INSERT INTO counters VALUES (1, 0, 0, 0) ON CONFLICT (id) DO UPDATE SET {change}")
+                format!(
+                    "INSERT INTO ticket_counters VALUES (1, 0, 0, 0) ON CONFLICT (id) DO UPDATE SET {change}"
+                )
             }
             10..13 => format!("{update} RETURNING n - 1, previous"),
             13 => format!("SELECT 0, 0 FROM buy_ticket({buyer}, false)"),
             14 => format!("SELECT 0, 0 FROM buy_ticket({buyer}, true)"),
-            _ => "UPDATE counters SET n = -1 - n WHERE id = 1".to_owned(),
+            _ => "UPDATE ticket_counters SET n = -1 - n WHERE id = 1".to_owned(),
         };
         let is_block = random.random_bool(0.5);
         if is_block {
