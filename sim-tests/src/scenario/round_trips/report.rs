@@ -1,7 +1,7 @@
 //! Compares measurements with their budgets, and prints them.
 
 use super::meter::{Timing, Timings, Traffic, round_trips};
-use super::operations::Operation;
+use super::operations::{Operation, Work};
 use crate::observe::Call;
 
 /// Allows for the rounding of means.
@@ -63,11 +63,14 @@ impl Row {
 
     /// The budgets that it exceeds, and measurements that cannot be right.
     pub(super) fn faults(&self) -> Vec<&'static str> {
-        let is_replicated = self.traffic.entries > 0.0 && self.cells().iter().all(|cell| *cell >= 1.0);
+        let is_contended = matches!(self.operation.work, Work::Contended(_));
+        let take_a_round_trip = self.cells().iter().all(|cell| *cell >= 1.0);
+        let is_replicated = self.traffic.entries > 0.0 && (is_contended || take_a_round_trip);
         let checks = [
             ("round trips", self.has_too_many_round_trips()),
             ("messages", self.has_too_many_messages()),
             ("entries", self.has_too_many_entries()),
+            ("not pipelined", is_contended && self.is_colocated && take_a_round_trip),
             ("not replicated", self.operation.colocated.0 > 0 && !is_replicated),
         ];
         checks.into_iter().filter(|(_, is_fault)| *is_fault).map(|(name, _)| name).collect()
