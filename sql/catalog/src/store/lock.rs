@@ -39,7 +39,7 @@ impl LockTimeout {
     const WAIT_MAX: Duration = Duration::from_secs(15);
 
     /// From the setting `lock_timeout`. As in PostgreSQL, zero stands for no limit.
-    pub fn new(lock_timeout: Option<&String>) -> Self {
+    pub fn new(lock_timeout: Option<&str>) -> Self {
         let ms = lock_timeout.and_then(|ms| ms.parse().ok());
         Self {
             left: ms.filter(|&ms| ms > 0).map_or(Duration::MAX, Duration::from_millis),

@@ -3,7 +3,6 @@
 use super::routines::CallSignature;
 use super::seeded::{SPLIT_MIX_STEP, SeededRandom, split_mix};
 use super::variables::Frame;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use trandb_sql_catalog::deferred::Deferred;
@@ -12,7 +11,7 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_catalog::store::Begin;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::value::{Row, Value};
+use trandb_sql_types::value::{Row, SettingValues, Value};
 
 /// How a query is printed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -116,7 +115,7 @@ pub struct Calls {
     open_detached: Option<OpenDetached>,
     detached: Mutex<Option<Box<dyn DetachedSession>>>,
     /// The session's settings after the last call.
-    settings: Mutex<Option<Arc<BTreeMap<String, String>>>>,
+    settings: Mutex<Option<Arc<SettingValues>>>,
     /// How often `set_config` or a function has changed them.
     setting_changes: AtomicU64,
 }
@@ -151,7 +150,7 @@ pub struct Environment {
     /// The session's hypothetical indexes.
     pub hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
     /// Settings by name.
-    pub settings: Arc<BTreeMap<String, String>>,
+    pub settings: Arc<SettingValues>,
     /// The state of the random number generator.
     pub random: AtomicU64,
     /// The generator of `setseed`. None outside of a session.
@@ -229,11 +228,11 @@ impl Environment {
         let newer = self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner);
         setting
             .and_then(|(_, value, _)| value.clone())
-            .or_else(|| newer.as_ref().unwrap_or(&self.settings).get(&name).cloned())
+            .or_else(|| newer.as_ref().unwrap_or(&self.settings).get(&name).map(str::to_owned))
     }
 
     /// Makes [`Self::setting`] show the changes of a function that the statement has called.
-    pub fn follow_settings(&self, settings: &Arc<BTreeMap<String, String>>) {
+    pub fn follow_settings(&self, settings: &Arc<SettingValues>) {
         let before =
             self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner).replace(settings.clone());
         let before = before.as_ref().unwrap_or(&self.settings);

@@ -3,7 +3,7 @@
 use super::{Envelope, Identity, Response, decode, encode};
 use crate::kv::store::User;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use trandb_backend::{Backend, ForwardedStatement, Leader};
 use trandb_sql::kv::{Feature, translated};
 use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
 use trandb_sql::session::{Prepared, Receiver, Session, StatementResult};
-use trandb_sql::value::Value;
+use trandb_sql::value::{SettingValues, Value};
 use trandb_sql::{Result, SqlError, state};
 
 /// How long a session trusts its view of the leaders.
@@ -25,8 +25,6 @@ const DECLINED_MAX: usize = 256;
 
 /// The bytes of such a statement's text that are compared.
 const DECLINED_TEXT_BYTES_MAX: usize = 512;
-
-type SettingValues = Arc<BTreeMap<String, String>>;
 
 /// Where the leaders of a session's database are.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +41,7 @@ pub(crate) struct Forwarder {
     user: User,
     placement: Option<(Instant, Placement)>,
     /// The encoded [`Identity`], and the settings in it.
-    identity: Option<(SettingValues, Bytes)>,
+    identity: Option<(Arc<SettingValues>, Bytes)>,
     /// The texts, without constants, of statements that need the client's own session.
     declined: BTreeSet<Box<str>>,
     is_handed_back: bool,

@@ -9,7 +9,7 @@ pub(super) use definitions::quantity_of;
 use crate::Session;
 use definitions::{Definition, MESSAGE_LEVELS, REPORTED};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use trandb_sql_catalog::store::{Isolation, LockTimeout};
 use trandb_sql_expr::functions::names::parse_name;
@@ -18,7 +18,7 @@ use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::text_search::configuration_oid;
 use trandb_sql_types::value::zone::Zone;
-use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, Value, from_text, to_text};
+use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, SettingValues, Value, from_text, to_text};
 
 /// The setting with which the first schema change of a transaction block runs online too.
 pub(crate) const ONLINE_DDL: &str = "trandb.online_ddl";
@@ -29,9 +29,9 @@ const RECOVERY: [&str; 2] = ["in_hot_standby", "transaction_read_only"];
 /// See the [module](self).
 #[derive(Debug, Clone)]
 pub struct Settings {
-    all: Arc<BTreeMap<String, String>>,
+    all: Arc<SettingValues>,
     /// The values that `RESET` restores: the built-in ones, and those that the client gave at startup.
-    defaults: Arc<BTreeMap<String, String>>,
+    defaults: Arc<SettingValues>,
     known: Arc<Known>,
     pub(crate) roles: Arc<NamedRoles>,
 }
@@ -125,14 +125,14 @@ impl AsOf {
 /// Settings with their new values. One without a value is removed.
 pub(crate) type Changes = Vec<(String, Option<String>)>;
 
-fn changes(old: &Arc<BTreeMap<String, String>>, new: &Arc<BTreeMap<String, String>>) -> Changes {
+fn changes(old: &Arc<SettingValues>, new: &Arc<SettingValues>) -> Changes {
     if Arc::ptr_eq(old, new) {
         return Vec::new();
     }
-    let set = new.iter().filter(|(name, value)| old.get(*name) != Some(*value));
-    let removed = old.keys().filter(|name| !new.contains_key(*name));
-    set.map(|(name, value)| (name.clone(), Some(value.clone())))
-        .chain(removed.map(|name| (name.clone(), None)))
+    let set = new.iter().filter(|(name, value)| old.get(name) != Some(value));
+    let removed = old.iter().filter(|(name, _)| new.get(name).is_none());
+    set.map(|(name, value)| (name.to_owned(), Some(value.to_owned())))
+        .chain(removed.map(|(name, _)| (name.to_owned(), None)))
         .collect()
 }
 
@@ -149,8 +149,8 @@ fn parse_path(text: &str, user: &str) -> Arc<[String]> {
 }
 
 impl Known {
-    fn of(all: &BTreeMap<String, String>) -> Self {
-        let text = |name: &str| all.get(name).map_or("", String::as_str);
+    fn of(all: &SettingValues) -> Self {
+        let text = |name: &str| all.get(name).unwrap_or_default();
         let time = |name: &str| text(name).parse().ok().map(Duration::from_millis);
         let current_user = text(if text("role") == "none" { "session_authorization" } else { "role" });
         Self {
@@ -183,7 +183,7 @@ impl Known {
             has_extra_checks: ["plpgsql.extra_errors", "plpgsql.extra_warnings"]
                 .into_iter()
                 .any(|name| !matches!(text(name), "" | "none")),
-            application_name: all.get("application_name").cloned(),
+            application_name: all.get("application_name").map(str::to_owned),
         }
     }
 }
@@ -191,9 +191,15 @@ impl Known {
 impl Settings {
     /// The settings of a new session.
     pub fn new(user: &str) -> Self {
-        let all = definitions::all().map(|(name, value, _)| (name.to_lowercase(), (*value).to_owned()));
-        let mut all: BTreeMap<String, String> = all.collect();
-        all.insert("session_authorization".to_owned(), user.to_owned());
+        static BUILT_IN: LazyLock<SettingValues> = LazyLock::new(|| {
+            let mut all = SettingValues::default();
+            for &(name, value, _) in definitions::all() {
+                all.insert(&*name.to_lowercase().leak(), value);
+            }
+            all
+        });
+        let mut all = BUILT_IN.clone();
+        all.insert("session_authorization", user.to_owned());
         let (known, all) = (Arc::new(Known::of(&all)), Arc::new(all));
         let roles = Arc::new(NamedRoles { login: user.to_owned(), chosen: Vec::new() });
         Self { known, defaults: all.clone(), all, roles }
@@ -210,19 +216,21 @@ impl Settings {
         self.take_identity(&self.defaults.clone());
     }
 
-    fn take_identity(&mut self, from: &BTreeMap<String, String>) {
+    fn take_identity(&mut self, from: &SettingValues) {
         let entries =
-            ["role", "session_authorization"].into_iter().filter_map(|name| from.get_key_value(name));
-        self.change(|all| all.extend(entries.map(|(name, value)| (name.clone(), value.clone()))));
+            ["role", "session_authorization"].into_iter().filter_map(|name| Some((name, from.get(name)?)));
+        self.change(|all| entries.for_each(|(name, value)| all.insert(name, value.to_owned())));
     }
 
     /// Replaces old names of roles by new ones.
     pub(crate) fn rename_roles(&mut self, renames: &BTreeMap<String, String>) {
         let rename =
             |name: &mut String| renames.get(name.as_str()).into_iter().for_each(|new| name.clone_from(new));
-        let rename_in = |all: &mut BTreeMap<String, String>| {
+        let rename_in = |all: &mut SettingValues| {
             for setting in ["role", "session_authorization"] {
-                all.get_mut(setting).into_iter().for_each(rename);
+                if let Some(new) = all.get(setting).and_then(|name| renames.get(name)) {
+                    all.insert(setting, new.clone());
+                }
             }
         };
         rename_in(Arc::make_mut(&mut self.defaults));
@@ -248,7 +256,7 @@ impl Settings {
         &self.known
     }
 
-    fn change(&mut self, change: impl FnOnce(&mut BTreeMap<String, String>)) {
+    fn change(&mut self, change: impl FnOnce(&mut SettingValues)) {
         change(Arc::make_mut(&mut self.all));
         self.known = Arc::new(Known::of(&self.all));
     }
@@ -257,8 +265,8 @@ impl Settings {
     pub(crate) fn set_locale(&mut self, (collate, ctype): (Option<String>, Option<String>)) {
         for (name, value) in [("lc_collate", collate), ("lc_ctype", ctype)] {
             let Some(value) = value else { continue };
-            Arc::make_mut(&mut self.defaults).insert(name.to_owned(), value.clone());
-            self.change(|all| drop(all.insert(name.to_owned(), value)));
+            Arc::make_mut(&mut self.defaults).insert(name, value.clone());
+            self.change(|all| all.insert(name, value));
         }
     }
 
@@ -267,7 +275,7 @@ impl Settings {
         let value = if is_superuser { "on" } else { "off" };
         let differs = self.known.is_superuser != Some(is_superuser);
         if differs {
-            self.change(|all| drop(all.insert("is_superuser".to_owned(), value.to_owned())));
+            self.change(|all| all.insert("is_superuser", value));
         }
         differs
     }
@@ -277,17 +285,17 @@ impl Settings {
         let differs = self.known.is_in_recovery != is_in_recovery;
         if differs {
             let value = if is_in_recovery { "on" } else { "off" };
-            self.change(|all| all.extend(RECOVERY.map(|name| (name.to_owned(), value.to_owned()))));
+            self.change(|all| RECOVERY.into_iter().for_each(|name| all.insert(name, value)));
         }
         differs
     }
 
     /// Whether the client has changed a setting since startup.
     pub(crate) fn differ_from_defaults(&self) -> bool {
-        let differs = |(name, value): (&String, &String)| {
+        let differs = |(name, value): (&str, &str)| {
             name != "is_superuser"
-                && !RECOVERY.contains(&name.as_str())
-                && self.defaults.get(name).map_or("", String::as_str) != value
+                && !RECOVERY.contains(&name)
+                && self.defaults.get(name).unwrap_or_default() != value
         };
         !Arc::ptr_eq(&self.all, &self.defaults) && self.all.iter().any(differs)
     }
@@ -307,15 +315,15 @@ impl Settings {
         self.change(|all| {
             for (name, value) in changes {
                 match value {
-                    Some(value) => drop(all.insert(name, value)),
-                    None => drop(all.remove(&name)),
+                    Some(value) => all.insert(name, value),
+                    None => all.remove(&name),
                 }
             }
         });
     }
 
     /// All settings.
-    pub fn all(&self) -> &Arc<BTreeMap<String, String>> {
+    pub fn all(&self) -> &Arc<SettingValues> {
         &self.all
     }
 
@@ -326,7 +334,7 @@ impl Settings {
 
     /// The value of a setting.
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.all.get(&name.to_lowercase()).map(String::as_str)
+        self.all.get(name).or_else(|| self.all.get(&name.to_lowercase()))
     }
 
     /// Changes a setting, or resets it for `None`. Returns whether the setting is reported to clients.
@@ -335,15 +343,13 @@ impl Settings {
     /// `42704` for an unknown name, `22023` for an invalid value.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
         let defaults = self.defaults.clone();
-        let value = value.or_else(|| defaults.get(&name.to_lowercase()).map(String::as_str));
+        let value = value.or_else(|| defaults.get(&name.to_lowercase()));
         let Some(definition @ &(name, default, _)) =
             definitions::all().find(|(known, ..)| known.eq_ignore_ascii_case(name))
         else {
             // Names with a dot belong to applications.
             if name.contains('.') {
-                self.change(|all| {
-                    drop(all.insert(name.to_lowercase(), value.unwrap_or_default().to_owned()))
-                });
+                self.change(|all| all.insert(name.to_lowercase(), value.unwrap_or_default().to_owned()));
                 return Ok(false);
             }
             return Err(SqlError::new(
@@ -370,7 +376,7 @@ impl Settings {
         self.change(|all| {
             all.insert(name.to_lowercase(), stored);
             if name == "session_authorization" {
-                all.insert("role".to_owned(), "none".to_owned());
+                all.insert("role", "none");
             }
         });
         Ok(REPORTED.contains(&name))

@@ -61,7 +61,7 @@ impl Settings {
     fn row(&self, definition: &Definition, environment: &Environment) -> Row {
         let &(name, default, values) = definition;
         let current = environment.setting(name).unwrap_or_default();
-        let initial = self.defaults.get(&name.to_lowercase()).map_or(default, String::as_str);
+        let initial = self.defaults.get(&name.to_lowercase()).unwrap_or(default);
         let is_fixed = matches!(values, Values::Fixed);
         let source = match is_fixed {
             false if current != initial => "session",

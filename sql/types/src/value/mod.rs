@@ -21,6 +21,7 @@ pub mod range;
 mod record;
 mod scalar;
 pub mod scalars;
+mod settings;
 pub mod size;
 pub mod spatial;
 mod style;
@@ -42,6 +43,7 @@ pub use packed::{pack, unpack};
 pub use range::{Cut, Range};
 pub use record::typed_fields;
 pub use scalar::{AnyScalar, Scalar};
+pub use settings::SettingValues;
 pub use style::OutputStyle;
 pub use text::{bounds, from_text, natural_type, to_text};
 

@@ -7,10 +7,9 @@ use super::datetime::{styled_date, styled_timestamp, write_timestamp};
 use super::digits::write_integer;
 use super::float_text::legacy_float_text;
 use super::zone::present;
-use super::{Array, Cut, Range, Value, natural_type, to_text};
+use super::{Array, Cut, Range, SettingValues, Value, natural_type, to_text};
 use crate::data_types::Type;
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
@@ -41,8 +40,8 @@ thread_local! {
 
 impl OutputStyle {
     /// The style of validated settings, by their lower-case names.
-    pub fn of_settings(settings: &BTreeMap<String, String>) -> Self {
-        let text = |name: &str| settings.get(name).map_or("", String::as_str);
+    pub fn of_settings(settings: &SettingValues) -> Self {
+        let text = |name: &str| settings.get(name).unwrap_or_default();
         Self {
             dates: DateFormat::Iso.of_style(DateOrder::Mdy, text("datestyle")).unwrap_or_default().0,
             intervals: match text("intervalstyle") {

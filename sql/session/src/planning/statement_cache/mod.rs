@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use trandb_memory::{Charge, Kind};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::value::SettingValues;
 
 const SLOTS: u64 = 128;
 
@@ -25,7 +26,7 @@ struct Cached {
     text: String,
     types: Vec<u32>,
     /// Literals depend on the time zone and the date style.
-    settings: Arc<BTreeMap<String, String>>,
+    settings: Arc<SettingValues>,
     prepared: Arc<Prepared>,
     _charge: Charge,
 }

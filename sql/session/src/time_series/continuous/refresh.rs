@@ -94,7 +94,7 @@ impl Refresh {
         session.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
         let brief = self.window.is_none().then(|| MERGE_WAIT_MS.to_string());
         session.transaction().store.lock_timeout =
-            LockTimeout::new(brief.as_ref().or(session.settings.all().get("lock_timeout")));
+            LockTimeout::new(brief.as_deref().or(session.settings.all().get("lock_timeout")));
         let open = session.transaction();
         let mut state = LockedState::lock(aggregate(self.id, &open.catalog)?.1, &mut open.store).await?;
         if state.is_new() && self.window.is_some() {

@@ -84,8 +84,8 @@ async fn run_detached_step(
     table: &Table,
     task: &mut Task,
 ) -> Result<bool> {
-    let timeout = session.settings.all().get("lock_timeout").filter(|ms| *ms != "0").cloned();
-    let lock_timeout = LockTimeout::new(timeout.as_ref().or(Some(&WAIT_MS.to_owned())));
+    let timeout = session.settings.all().get("lock_timeout").filter(|ms| *ms != "0");
+    let lock_timeout = LockTimeout::new(timeout.or(Some(WAIT_MS)));
     for attempt in 0..ATTEMPTS_MAX {
         session.check_cancelled()?;
         task.wait = if attempt < YIELDING_ATTEMPTS { LockWait::Fail } else { LockWait::Wait };
