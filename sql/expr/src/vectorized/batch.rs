@@ -2,7 +2,7 @@
 //!
 //! A column is decoded or computed when it is first used, and only for the selected rows.
 
-use super::{Input, Layout, NO_ROW, Vector, kernels};
+use super::{Input, Layout, NO_ROW, Vector, json, kernels};
 use crate::functions::Environment;
 use crate::plan::{Expr, SortKey};
 use std::rc::Rc;
@@ -189,7 +189,11 @@ impl<'a> Batch<'a> {
             }
             (Column::Computed(expr, columns), None) => {
                 let current = std::mem::replace(&mut self.current, columns);
-                let values = kernels::evaluate(expr, self);
+                let values = if expr.ty == Type::Jsonb {
+                    json::documents(expr, self)
+                } else {
+                    kernels::evaluate(expr, self)
+                };
                 self.current = current;
                 values?
             }

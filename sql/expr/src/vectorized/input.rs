@@ -27,7 +27,7 @@ impl<'a> Input<'a> {
 
     /// Returns a column of these rows. Later calls may only ask for some of the same rows.
     pub(super) fn column(&mut self, index: usize, ty: Type, rows: &[usize]) -> Option<Vector<'a>> {
-        let mut column = Vector::with_capacity(Layout::of(ty)?, rows.len());
+        let mut column = Vector::with_capacity(Layout::of_column(ty)?, rows.len());
         spend(rows.len()).ok()?;
         match self {
             Self::Decoded(all) => {
@@ -39,7 +39,9 @@ impl<'a> Input<'a> {
                 }
             }
             Self::Stored { reader, entries, cells } => match reader.source(index)? {
-                Source::Key(_, stored) | Source::Value(stored) if Layout::of(stored)? != column.layout => {
+                Source::Key(_, stored) | Source::Value(stored)
+                    if Layout::of_column(stored)? != column.layout =>
+                {
                     return None;
                 }
                 Source::Key(part, _) => {
@@ -82,6 +84,8 @@ fn push_cell<'a>(column: &mut Vector<'a>, cell: Option<&'a [u8]>) -> Option<()> 
     match (cell, column.layout) {
         (None, _) => column.push_null(),
         (Some(cell), Layout::Text | Layout::Character | Layout::Uuid) => column.push_string(cell),
+        // The text follows the version of the binary format.
+        (Some(cell), Layout::Json) => column.push_string(cell.strip_prefix(&[1])?),
         (Some(cell), Layout::Decimal(_)) => {
             let (digits, scale) = decode_decimal(cell)?;
             column.push_decimal(digits, scale)?;

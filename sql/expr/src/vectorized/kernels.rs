@@ -2,7 +2,7 @@
 //!
 //! All operands are evaluated for all rows, also where `eval` would skip them. That is safe because a failure only causes a fallback.
 
-use super::{Batch, Layout, Vector, power_of_ten};
+use super::{Batch, Layout, Vector, json, power_of_ten};
 use crate::eval::{call, is_searchable, quantified_array};
 use crate::functions::{Function, LikePattern};
 use crate::plan::{Expr, Kind, Test};
@@ -10,7 +10,7 @@ use std::iter::zip;
 use std::rc::Rc;
 use trandb_sql_types::budget::{Allowance, TURN, spend};
 use trandb_sql_types::data_types::{Modifier, Type};
-use trandb_sql_types::value::{Comparison, DAY, Value, bounds};
+use trandb_sql_types::value::{Comparison, DAY, Value, bounds, from_text};
 
 pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<Vector<'a>>> {
     let length = batch.selection().len();
@@ -100,6 +100,7 @@ pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<V
         {
             like(&*evaluate(text, batch)?, pattern, function.name == "~~")?
         }
+        Kind::Call { function, args } if matches!(function.name, "->>" | "#>>") => json::texts(args, batch)?,
         Kind::Call { function, args } => {
             let args: Vec<_> = args.iter().map(|arg| evaluate(arg, batch)).collect::<Option<_>>()?;
             call_each(function, &args, expr.ty, batch)?
@@ -230,6 +231,9 @@ fn cast(operand: Rc<Vector<'_>>, from: Type, to: Type) -> Option<Rc<Vector<'_>>>
     if from == to || matches!((from, to), (Type::Text | Type::Varchar, Type::Text | Type::Varchar)) {
         return Some(operand);
     }
+    if from == Type::Text && (to.is_integer() || matches!(to, Type::Numeric | Type::Bool)) {
+        return parse(&operand, to).map(Rc::new);
+    }
     let mut result = Rc::unwrap_or_clone(operand);
     match (from, to) {
         _ if from.is_integer() && to.is_integer() => result = check_bounds(result, to)?,
@@ -249,6 +253,17 @@ fn cast(operand: Rc<Vector<'_>>, from: Type, to: Type) -> Option<Rc<Vector<'_>>>
         _ => return None,
     }
     Some(Rc::new(result))
+}
+
+fn parse(texts: &Vector<'_>, ty: Type) -> Option<Vector<'static>> {
+    let mut results = Vector::with_capacity(Layout::of(ty)?, texts.len());
+    for (text, is_null) in zip(&texts.strings, &texts.nulls) {
+        match is_null {
+            true => results.push_null(),
+            false => results.push_value(&from_text(std::str::from_utf8(text).ok()?, ty).ok()?)?,
+        }
+    }
+    Some(results)
 }
 
 fn integer_arithmetic(operator: &str, left: &Vector<'_>, right: &Vector<'_>) -> Option<Vector<'static>> {

@@ -6,6 +6,7 @@
 mod aggregate;
 mod batch;
 mod input;
+mod json;
 mod kernels;
 
 pub(crate) use aggregate::aggregate;
@@ -31,6 +32,8 @@ enum Layout {
     /// Trailing spaces do not count in comparisons.
     Character,
     Uuid,
+    /// The text of `jsonb` values. Only [`json`] uses it, because texts do not compare as documents do.
+    Json,
 }
 
 impl Layout {
@@ -49,8 +52,12 @@ impl Layout {
         })
     }
 
+    fn of_column(ty: Type) -> Option<Self> {
+        if ty == Type::Jsonb { Some(Self::Json) } else { Self::of(ty) }
+    }
+
     fn is_string(self) -> bool {
-        matches!(self, Self::Text | Self::Character | Self::Uuid)
+        matches!(self, Self::Text | Self::Character | Self::Uuid | Self::Json)
     }
 }
 
@@ -221,6 +228,7 @@ impl<'a> Vector<'a> {
             Layout::Text => Value::Text(text()?),
             Layout::Character => Value::Character(text()?),
             Layout::Uuid => Value::Uuid(Arc::new(self.strings[row].try_into().ok()?)),
+            Layout::Json => return None,
         })
     }
 }

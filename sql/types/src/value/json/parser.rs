@@ -196,6 +196,24 @@ impl Json {
         })
     }
 
+    /// The text of a member of a stored `jsonb` value, whose keys are unique. Later members are not read. None if it is no object.
+    pub fn stored_member<'a>(text: &'a str, name: &str) -> Result<Option<&'a str>> {
+        let mut parser = Parser::new(text, false);
+        if !parser.skip_spaces().eat(b'{') || parser.skip_spaces().eat(b'}') {
+            return Ok(None);
+        }
+        loop {
+            let (key, value) = (parser.key()?, parser.raw_value()?);
+            let is_escaped = key.bytes().any(|byte| byte == b'\\');
+            if if is_escaped { decode(key)? == name } else { key[1..key.len() - 1] == *name } {
+                return Ok(Some(value));
+            }
+            if !parser.skip_spaces().eat(b',') {
+                return parser.expect(b'}').map(|()| None);
+            }
+        }
+    }
+
     /// A valid text as SQL text: a string without its quotes, and none for `null`.
     pub fn unquoted(text: &str) -> Result<Option<String>> {
         match text.trim() {
