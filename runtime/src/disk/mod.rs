@@ -124,6 +124,15 @@ pub trait DiskFile: Send + Sync {
     /// If the disk is full.
     fn allocate(&self, bytes: u64) -> io::Result<()>;
 
+    /// Initializes an allocated range that has never been written, so that later syncs of it need not update the file's metadata. It still
+    /// reads as zeros.
+    ///
+    /// # Errors
+    /// As [`DiskFile::write_at`].
+    fn initialize(&self, _range: std::ops::Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Makes the file's data and its length durable.
     ///
     /// # Errors

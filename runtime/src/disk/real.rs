@@ -108,6 +108,10 @@ impl DiskFile for RealFile {
         }
     }
 
+    fn initialize(&self, range: std::ops::Range<u64>) -> io::Result<()> {
+        self.write_at(&vec![0; (range.end - range.start) as usize], range.start)
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }

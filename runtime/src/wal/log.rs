@@ -201,11 +201,15 @@ impl Wal {
         let seal = self.current.header.seal();
         let places = encode_batch(seal, self.next_batch, carry.iter().chain(records), &mut self.buffer);
 
-        let path = &self.current.path;
-        self.current.file.write_at(&self.buffer, self.offset).map_err(WalError::retryable("write", path))?;
+        let current = &mut self.current;
+        current
+            .file
+            .write_at(&self.buffer, self.offset)
+            .map_err(WalError::retryable("write", &current.path))?;
+        current.initialize_after(self.offset..self.offset + self.buffer.len() as u64)?;
         let began = Instant::now();
         if !is_planted(Planted::AckBeforeSync) {
-            self.current.file.sync_data().map_err(WalError::io("sync", path))?;
+            current.file.sync_data().map_err(WalError::io("sync", &current.path))?;
         }
         self.meters.sync_seconds.record(began.elapsed().as_secs_f64());
         self.meters.batch_records.record(records.len() as f64);

@@ -226,7 +226,7 @@ fn load(segments: &Segments, sequence: u64, path: &Path) -> Result<(Segment, Vec
         let what = format!("the segment's header has number {}", header.sequence);
         return Err(corrupt(path, 0, None, what));
     }
-    Ok((Segment { path: path.to_owned(), file, header, bytes: len }, bytes))
+    Ok((Segment { path: path.to_owned(), file, header, bytes: len, unwritten: 0 }, bytes))
 }
 
 /// Checks that nothing is missing between where one segment ended and where the next begins.

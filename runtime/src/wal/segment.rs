@@ -13,11 +13,15 @@ use super::format::SegmentHeader;
 use crate::disk::{Disk, DiskFile};
 use crate::fault::{Planted, is_planted};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Retired segments kept for recycling: one for the next rotation, one more for a burst.
 const FREE_SEGMENTS_MAX: usize = 2;
+
+/// The bytes that [`Segment::initialize_after`] initializes at a time.
+const INITIALIZED_BYTES: u64 = 512 << 10;
 
 /// The log's directory.
 pub(super) struct Segments {
@@ -35,6 +39,25 @@ pub(super) struct Segment {
     pub(super) header: SegmentHeader,
     /// Its size in bytes, all of it writable.
     pub(super) bytes: u64,
+    /// From here on, nothing has been written to the file as far as this process knows.
+    pub(super) unwritten: u64,
+}
+
+impl Segment {
+    /// Follows the write of a batch. The first sync of a newly allocated block also commits metadata, so a small batch initializes the
+    /// blocks of the next ones. Large batches would only be written twice.
+    pub(super) fn initialize_after(&mut self, batch: Range<u64>) -> Result<(), WalError> {
+        if batch.end > self.unwritten && batch.end - batch.start <= INITIALIZED_BYTES / 4 {
+            let end = self.bytes.min(batch.end + INITIALIZED_BYTES);
+            self.file.initialize(batch.end..end).map_err(WalError::retryable("write", &self.path))?;
+            self.unwritten = end;
+        }
+        Ok(())
+    }
+}
+
+fn is_recycled(raw: &Path) -> bool {
+    raw.extension().is_some_and(|extension| extension == "free")
 }
 
 impl Segments {
@@ -112,7 +135,7 @@ impl Segments {
             self.sync_dir()?;
         }
         let bytes = file.len().map_err(WalError::io("measure", &path))?;
-        Ok(Segment { path, file, header, bytes })
+        Ok(Segment { path, file, header, bytes, unwritten: if is_recycled(&raw) { bytes } else { 0 } })
     }
 
     /// Removes an incomplete segment file, if it exists.
@@ -135,7 +158,7 @@ impl Segments {
 
     /// Prepares a complete segment file under its temporary name.
     fn prepare(&self, raw: &Path, header: SegmentHeader, bytes: u64) -> Result<Arc<dyn DiskFile>, WalError> {
-        let file = if raw.extension().is_some_and(|extension| extension == "free") {
+        let file = if is_recycled(raw) {
             self.disk.open(raw).map_err(WalError::retryable("open", raw))?
         } else {
             self.remove_incomplete(raw)?;
