@@ -10,6 +10,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
 
+/// Values up to this length are stored in one allocation with their key. Copying a longer one costs more than the allocations that packing saves.
+pub const PACKED_VALUE_BYTES_MAX: usize = 1024;
+
 /// A version's memory cost besides its value: its timestamp, its log index and allocator rounding.
 pub const VERSION_OVERHEAD_BYTES: usize = 32;
 

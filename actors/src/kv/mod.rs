@@ -53,6 +53,9 @@ const RETRY: Duration = Duration::from_millis(15);
 /// The maximum number of operations in one call to a partition. It bounds the size of the messages.
 const OPS_PER_CALL_MAX: usize = 256;
 
+/// The operations for which a new group has capacity.
+const GROUP_OPS_RESERVED: usize = 16;
+
 /// The maximum size of one call to a partition. A call always holds at least one operation.
 const BYTES_PER_CALL_MAX: usize = 1 << 20;
 
@@ -243,6 +246,8 @@ impl KvClient {
         let epoch = routes.table.epoch();
         let mut parts: BTreeMap<(PartitionId, bool), Part> = BTreeMap::new();
         let mut full: Vec<Group> = Vec::new();
+        // Most requests have few groups, and growing a vector is slower than a few unused slots.
+        let expected = ops.len().min(GROUP_OPS_RESERVED);
         for (position, mut op) in ops.into_iter().enumerate() {
             if replies[position].is_some() {
                 continue;
@@ -263,7 +268,9 @@ impl KvClient {
             }
             let partition = routes.table.map().partition_of(op.key()).ok_or_else(no_map)?;
             let writes = op.is_write();
-            let (ops, positions, bytes) = parts.entry((partition, writes)).or_default();
+            let (ops, positions, bytes) = parts
+                .entry((partition, writes))
+                .or_insert_with(|| (Vec::with_capacity(expected), Vec::with_capacity(expected), 0));
             let weight = op.weight();
             if !ops.is_empty() && (ops.len() >= OPS_PER_CALL_MAX || *bytes + weight > BYTES_PER_CALL_MAX) {
                 let (ops, positions) = (std::mem::take(ops), std::mem::take(positions));

@@ -14,6 +14,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
+use trandb_api::boxed;
 use trandb_api::txn::BeginOptions;
 use trandb_backend::RequestContext;
 use trandb_cluster::txn::{Coordinator, TxnOutcome};
@@ -52,11 +53,11 @@ impl Actor for CoordinatorActor {
             // The caller has given up and may have retried the operation, so it must not run.
             TxnAction::Op(.., reply) if reply.is_closed() => {}
             TxnAction::Op(op, request, reply) => {
-                let result = Box::pin(open.run(*op, &request)).await;
+                let result = boxed(|| open.run(*op, &request)).await;
                 OpenTransaction::end_if_lost(&mut slot).await.then(|| drop(reply.send(result)));
             }
             TxnAction::Commit(request, meter, reply) => {
-                let (result, outcome) = metered(meter, Box::pin(open.commit(&request))).await;
+                let (result, outcome) = metered(meter, boxed(|| open.commit(&request))).await;
                 OpenTransaction::end(&mut slot, outcome).await.then(|| drop(reply.send(result)));
             }
             TxnAction::Abort(reply) => {
@@ -131,7 +132,7 @@ pub(super) async fn begin(
     let is_stale = read_only && at.is_some_and(|at| context.time.closed.may_cover(at));
     let begin = match now.or(early).or_else(|| is_stale.then(|| TxnIds::of(kv).spare_timestamp()).flatten()) {
         Some(begin) => begin,
-        None => Box::pin(kv.timestamp(&inner)).await?,
+        None => boxed(|| kv.timestamp(&inner)).await?,
     };
     let read_at = at.unwrap_or(begin);
     if read_at > begin && !is_stale {

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep};
+use trandb_api::boxed;
 use trandb_api::txn::{
     BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
     Pending, Range, ReadMode, ScanKind, Transaction, Values,
@@ -115,7 +116,7 @@ impl ResultSize for LockResult {
 /// It is a macro because the future of an async closure cannot be required to be `Send`.
 macro_rules! run {
     ($this:ident, $access:expr, may_spill: $may_spill:expr, |$storage:ident, $core:ident| $operation:expr) => {
-        Box::pin(async move {
+        boxed(|| async move {
             let (access, mut context) = ($access, $this.context(REQUEST_MAX));
             loop {
                 let attempt = async {
@@ -311,7 +312,7 @@ impl Transaction for SqlHandle {
     }
 
     fn verify_locks(&self, asks_oracle: bool) -> Pending<'_, Result<(), Error>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let mut context = self.context(REQUEST_MAX);
             loop {
                 let result = self.try_verify_locks(asks_oracle, &context).await;
@@ -347,7 +348,7 @@ impl Transaction for SqlHandle {
         &mut self,
         CommitOptions { result, siblings, lease }: CommitOptions,
     ) -> Pending<'_, Result<(), Error>> {
-        Box::pin(async move {
+        boxed(|| async move {
             if let Some(lease) = lease {
                 self.kv.context.transactions.set_catalog_lease(self.txn, lease);
             }
@@ -373,7 +374,7 @@ impl Transaction for SqlHandle {
     }
 
     fn abort(&mut self) -> Pending<'_, ()> {
-        Box::pin(async move {
+        boxed(|| async move {
             if self.handle.idle.has_ended() {
                 return;
             }

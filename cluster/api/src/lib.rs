@@ -7,6 +7,7 @@
 //! - [`txn`], the interface of transactions.
 
 pub mod error;
+mod future;
 mod ids;
 mod lifetime;
 mod reason;
@@ -15,6 +16,7 @@ pub mod txn;
 pub mod wire;
 
 pub use error::{Error, ErrorCode};
+pub use future::boxed;
 pub use ids::{ClusterId, Epoch, InstanceId, NodeId, PartitionId};
 pub use lifetime::{Lifetime, TTL_MS_MAX};
 pub use reason::{ABORTED_BY_INQUIRY, AbortCause, Reason, SlotRefusal};

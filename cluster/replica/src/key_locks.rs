@@ -255,7 +255,7 @@ impl<C: Caller> Replica<C> {
                 && let Some(value) = self.pending_value(&place.0, txn, mode, now.time)
                 && let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&place)
             {
-                self.locks.reports.end(txn);
+                effects.lock_waits.extend(self.locks.reports.granted(txn, self.me));
                 let response = LockResponse::Early {
                     grant: self.locks.early_grant(),
                     found: LockedValue::pending(value),
@@ -377,7 +377,7 @@ impl<C: Caller> Replica<C> {
         for event in events {
             match event {
                 LockEvent::Granted { key, txn } => {
-                    self.locks.reports.end(txn);
+                    effects.lock_waits.extend(self.locks.reports.granted(txn, self.me));
                     if let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&(key, txn)) {
                         let grant = self.locks.grant(1);
                         self.locks.granted.push((caller, grant));

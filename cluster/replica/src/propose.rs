@@ -6,7 +6,7 @@ use super::{Caller, Effects, Now, Replica};
 use trandb_cluster::command::{Command, Write, WriteBatch};
 use trandb_cluster::error::Error;
 use trandb_cluster::fault::{Planted, is_planted};
-use trandb_cluster::partition::PACKED_VALUE_BYTES_MAX;
+use trandb_cluster::mvcc::PACKED_VALUE_BYTES_MAX;
 use trandb_cluster::raft::RaftError;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{Prepare, TxnEntry, TxnStep};

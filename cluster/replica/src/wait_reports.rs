@@ -23,8 +23,10 @@ impl WaitReports {
         self.0.entry(txn).or_insert((now + DELAY, None));
     }
 
-    pub(crate) fn end(&mut self, txn: TxnId) {
-        self.0.remove(&txn);
+    /// Ends a wait with a grant. Returns the report that removes the edges of a local waiter, because the former holder may queue behind it
+    /// before it has run. Between nodes, the delay of that holder's report leaves time for the grant to arrive.
+    pub(crate) fn granted(&mut self, txn: TxnId, here: NodeId) -> Option<Report> {
+        (self.0.remove(&txn).is_none() && txn.node == here).then(|| (txn, Vec::new(), Tickets::default()))
     }
 
     /// Returns the report unless it is delayed.
@@ -37,7 +39,7 @@ impl WaitReports {
                 None
             }
             _ => {
-                self.end(*txn);
+                self.0.remove(txn);
                 Some(report)
             }
         }
@@ -87,7 +89,7 @@ mod tests {
         assert_eq!(reports.update(report(local, txn(3, 1)), HERE), Some(report(local, txn(3, 1))));
         assert_eq!(reports.update(report(short, txn(4, 2)), HERE), None);
 
-        reports.end(short);
-        assert_eq!(reports.next_due(), None);
+        assert_eq!((reports.granted(short, HERE), reports.next_due()), (None, None));
+        assert_eq!(reports.granted(local, HERE), Some((local, Vec::new(), Tickets::default())));
     }
 }

@@ -4,7 +4,7 @@ use super::PartitionState;
 use super::chain::Chain;
 use super::expiry::index;
 use super::gc::Horizon;
-use super::keys::Place;
+use super::keys::{PREFETCHED_KEYS, Place};
 use crate::command::{Applied, Command, Write, WriteBatch, WriteOutcome};
 use crate::key::EncodedKey;
 use crate::mvcc::{PAST_OVERHEAD_BYTES, Version};
@@ -53,9 +53,13 @@ impl PartitionState {
         self.last_timestamp = batch.timestamp.plus(used - 1);
         let mut timestamp = batch.timestamp;
         let mut outcomes = Vec::with_capacity(batch.writes.len());
-        for write in batch.writes {
-            outcomes.push(self.apply_write(index, timestamp, write));
-            timestamp = timestamp.plus(1);
+        let mut writes = batch.writes.into_iter();
+        while !writes.as_slice().is_empty() {
+            self.keys.prefetch(writes.as_slice().iter().map(|write| &write.key.as_bytes()[..]));
+            for write in writes.by_ref().take(PREFETCHED_KEYS) {
+                outcomes.push(self.apply_write(index, timestamp, write));
+                timestamp = timestamp.plus(1);
+            }
         }
         Applied::Writes(outcomes)
     }

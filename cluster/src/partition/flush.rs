@@ -10,6 +10,7 @@ use super::counters::KeyspaceTotals;
 use super::expiry::index::IndexFlush;
 use super::ingested::IngestedEntries;
 use super::key_list::KeyList;
+use super::keys::PREFETCHED_KEYS;
 use super::open::Manifest;
 use super::txn::records;
 use super::{PartitionHeader, PartitionState};
@@ -129,7 +130,11 @@ impl Flush {
             }
             return (entries.bytes() > 0).then_some(entries);
         }
-        for _ in 0..KEYS_MAX {
+        for visited in 0..KEYS_MAX {
+            if visited % PREFETCHED_KEYS == 0 {
+                let key_at = |offset: &usize| self.keys.at(*offset).map_or(&[][..], |(key, _)| key);
+                state.keys.prefetch(self.remaining.iter().rev().map(key_at));
+            }
             let Some((key, _)) = self.remaining.last().and_then(|&offset| self.keys.at(offset)) else {
                 break;
             };

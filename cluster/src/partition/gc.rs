@@ -9,7 +9,7 @@
 use super::PartitionState;
 use super::chain::Chain;
 use super::expiry::Ends;
-use super::keys::Place;
+use super::keys::{PREFETCHED_KEYS, Place};
 use super::packed::Kept;
 use super::txn::is_mark;
 use crate::key::is_internal;
@@ -149,10 +149,12 @@ impl PartitionState {
     pub fn gc_step(&mut self, steps_max: usize) -> usize {
         let horizon = self.horizon();
         let (mut steps, mut count) = (0, self.free_purged(steps_max));
-        for (due, key) in self.garbage.upto(horizon.timestamp, steps_max) {
-            if steps >= steps_max {
-                break;
+        let mut rest = self.garbage.upto(horizon.timestamp, steps_max).into_iter();
+        for visited in 0.. {
+            if visited % PREFETCHED_KEYS == 0 {
+                self.keys.prefetch(rest.as_slice().iter().map(|(_, key)| &**key));
             }
+            let Some((due, key)) = rest.next().filter(|_| steps < steps_max) else { break };
             let left = steps_max - steps;
             // A mark has no history either, but its last version counts until the floor has passed it.
             let for_last = if is_mark(&key) { horizon } else { horizon.of(&key) };

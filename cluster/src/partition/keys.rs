@@ -23,12 +23,16 @@ use super::leaf_bounds::LeafBounds;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use coverage::{Coverage, Used};
-use memchr::memchr_iter;
+use memchr::{memchr, memchr_iter};
+use std::hint::black_box;
 use std::ops::{Bound, RangeBounds};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Keys in a leaf before it is split. Few in tests, so that there are many leaves.
 const LEAF_MAX: usize = if cfg!(test) { 8 } else { 128 };
+
+/// The number of keys whose memory is fetched together.
+pub(super) const PREFETCHED_KEYS: usize = 32;
 
 /// The number of slots by which a leaf grows.
 const LEAF_GROWTH: usize = 8;
@@ -97,11 +101,35 @@ impl Keys {
 
     /// The key's position, or as an error the index of the leaf where it belongs.
     fn look_up(&self, key: &[u8]) -> Result<Place, usize> {
-        let candidates = self.heads.candidates(key);
-        let leaf = candidates.start + self.leaves[candidates].partition_point(|leaf| *leaf.from <= *key) - 1;
+        let leaf = self.leaf_of(key);
         let Leaf { tags, chains, .. } = &*self.leaves[leaf];
         let nth = memchr_iter(tag(key), tags).find(|&nth| chains[nth].key() == key);
         nth.map(|nth| Place { leaf, nth }).ok_or(leaf)
+    }
+
+    fn leaf_of(&self, key: &[u8]) -> usize {
+        let candidates = self.heads.candidates(key);
+        candidates.start + self.leaves[candidates].partition_point(|leaf| *leaf.from <= *key) - 1
+    }
+
+    /// Loads the memory that lookups of the first [`PREFETCHED_KEYS`] keys will read. One lookup is a series of cache misses, and in a tight
+    /// loop the processor overlaps those of different keys.
+    pub(super) fn prefetch<'k>(&self, keys: impl ExactSizeIterator<Item = &'k [u8]>) {
+        if keys.len() < PREFETCHED_KEYS / 4 {
+            return;
+        }
+        let keys = keys.take(PREFETCHED_KEYS);
+        let leaves: Vec<_> = keys.map(|key| (&*self.leaves[self.leaf_of(key)], tag(key))).collect();
+        black_box(
+            leaves.iter().flat_map(|(leaf, _)| leaf.tags.iter().step_by(64)).fold(0, |all, tag| all ^ tag),
+        );
+        let chains: Vec<_> =
+            leaves.iter().filter_map(|(leaf, tag)| leaf.chains.get(memchr(*tag, &leaf.tags)?)).collect();
+        black_box(chains.iter().filter(|chain| matches!(chain, Chain::Packed(_))).count());
+        black_box(chains.iter().fold(0, |all, chain| all ^ chain.key().len() ^ chain.len()));
+        black_box(chains.iter().fold(0, |all, chain| {
+            all ^ chain.newest().timestamp.0 ^ u64::from(chain.key().last().copied().unwrap_or(0))
+        }));
     }
 
     pub(super) fn at(&self, place: Place) -> &Chain {

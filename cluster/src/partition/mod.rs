@@ -79,7 +79,6 @@ pub use flush::Flush;
 pub use history::DIGEST_HISTORY_MAX;
 pub use load::{KeyLoad, Load, Loaded};
 pub use open::Manifest;
-pub use packed::PACKED_VALUE_BYTES_MAX;
 pub use read::NotInMemory;
 pub use restore::PartitionRestore;
 pub use retention::Retention;

@@ -7,11 +7,8 @@
 //! **Caveat:** every read copies the value.
 
 use crate::limits::BINARY_KEY_BYTES_MAX;
-use crate::mvcc::{Value, Version, VersionView};
+use crate::mvcc::{PACKED_VALUE_BYTES_MAX, Value, Version, VersionView};
 use crate::timestamp::Timestamp;
-
-/// Values up to this length are packed. Copying a longer one costs more than the allocations that packing saves.
-pub const PACKED_VALUE_BYTES_MAX: usize = 1024;
 
 const HEADER_BYTES: usize = 8 + 8 + 2;
 

@@ -4,6 +4,7 @@
 //! where a version in memory overrides the one on disk.
 
 use super::PartitionState;
+use super::keys::PREFETCHED_KEYS;
 use super::load::Load;
 use crate::compression;
 use crate::ids::KeyspaceId;
@@ -13,9 +14,6 @@ use crate::run::{Access, RunPage, RunScan};
 use crate::wire::{PackedPage, RangePage, RangeScan, Versioned};
 use bytes::Bytes;
 use std::cmp::Ordering;
-
-/// The number of keys whose memory is fetched together.
-const PREFETCHED: usize = 32;
 
 /// Keys that are read from the runs at least, so that the next few short scans find them in memory.
 const LOADED_KEYS_MIN: usize = if cfg!(test) { 1 } else { 32 };
@@ -75,9 +73,9 @@ impl PartitionState {
         let limit = scan.limit as usize;
         let more = self.visit(scan, &mut Budget::of(scan), |key, version| {
             let value = version.value.as_deref().unwrap_or_default();
-            if page.ends.len() == PREFETCHED {
+            if page.ends.len() == PREFETCHED_KEYS {
                 page.bytes
-                    .reserve((page.bytes.len() * (limit / PREFETCHED + 1)).min(scan.bytes_max as usize));
+                    .reserve((page.bytes.len() * (limit / PREFETCHED_KEYS + 1)).min(scan.bytes_max as usize));
                 page.ends.reserve(limit);
             }
             page.bytes.extend_from_slice(&key[prefix..]);
@@ -112,7 +110,7 @@ impl PartitionState {
             return Ok(false);
         }
         let (keyspace, now) = (scan.start.keyspace(), self.time_of(scan.at));
-        let batch_len = PREFETCHED.min(budget.entries + 1);
+        let batch_len = PREFETCHED_KEYS.min(budget.entries + 1);
         let mut leaves = self.keys.parts(scan.start.as_bytes(), end.as_bytes());
         while let Some(leaf) = if scan.is_reverse { leaves.next_back() } else { leaves.next() } {
             if !leaf.coverage.answers(scan.at) {

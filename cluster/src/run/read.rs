@@ -3,11 +3,12 @@
 use super::cursor::Cursor;
 use super::gaps::{self, Gap};
 use super::slice::Hidden;
-use super::{Access, Run, RunError, filter};
+use super::{Access, Entry, Run, RunError, filter};
 use crate::change_records::RECORDS;
 use crate::key::EncodedKey;
-use crate::mvcc::{StoredVersion, Version};
+use crate::mvcc::{PACKED_VALUE_BYTES_MAX, StoredVersion, Version};
 use crate::timestamp::Timestamp;
+use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 
 /// The newest version of `key` at or below `at`, a tombstone too.
@@ -133,7 +134,7 @@ fn scan_to_gap(runs: &[Arc<Run>], scan: &RunScan, page: &mut RunPage) -> Result<
     // Newest first.
     let mut inputs: Vec<Visible> = Vec::new();
     let mut bytes: usize = page.entries.iter().map(StoredVersion::weight).sum();
-    let (mut key, mut gap) = (Vec::new(), None::<Gap>);
+    let (mut key, mut gap, mut buffer) = (Vec::new(), None::<Gap>, BytesMut::new());
     loop {
         inputs.retain(|input| !input.is_done);
         // Of equal keys the first one wins, which is from the newest run.
@@ -178,8 +179,7 @@ fn scan_to_gap(runs: &[Arc<Run>], scan: &RunScan, page: &mut RunPage) -> Result<
         let has_expired = scan.at < Timestamp::MAX && entry.expires.is_some_and(|expires| expires <= scan.at);
         if entry.value.is_some() && !has_expired {
             bytes += entry.bytes();
-            page.entries
-                .push(StoredVersion { key: EncodedKey::copied(entry.key), version: entry.to_version() });
+            page.entries.push(copy_entry(entry, &mut buffer));
         }
         entry.key.clone_into(&mut key);
         for input in &mut inputs {
@@ -188,6 +188,23 @@ fn scan_to_gap(runs: &[Arc<Run>], scan: &RunScan, page: &mut RunPage) -> Result<
             }
         }
     }
+}
+
+/// Small keys and values share the allocations of `buffer`. Memory keeps a large value without copying it, so that gets its own.
+fn copy_entry(entry: Entry<'_>, buffer: &mut BytesMut) -> StoredVersion {
+    const BUFFER_BYTES: usize = 8 << 10;
+    let mut copy = |bytes: &[u8]| {
+        if bytes.len() > PACKED_VALUE_BYTES_MAX {
+            return Bytes::copy_from_slice(bytes);
+        }
+        if buffer.capacity() < bytes.len() {
+            *buffer = BytesMut::with_capacity(BUFFER_BYTES);
+        }
+        buffer.extend_from_slice(bytes);
+        buffer.split().freeze()
+    };
+    let key = EncodedKey::from_stored(copy(entry.key)).unwrap_or_else(|_| EncodedKey::copied(entry.key));
+    StoredVersion { key, version: Version::loaded(entry.timestamp, entry.value.map(copy), entry.expires) }
 }
 
 /// For each key of one run, the version that a snapshot sees. Other versions are skipped by seeking, not read.

@@ -13,8 +13,8 @@ mod waits;
 
 pub use commit::Commit;
 pub use coordinator::{
-    Bounds, Coordinator, KNOWN_VALUES_MAX, PENDING_VALUES_MAX, Plan, SPILL_PAGE_BYTES, Spill, SpillFile,
-    SpillJob, SpillPage, SpillRead,
+    Bounds, Coordinator, KNOWN_VALUES_MAX, Plan, SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage,
+    SpillRead,
 };
 pub use held_locks::{Claim, ClaimCursor, ClaimPage, Grant, HeldLock, HeldLocks, by_precedence};
 pub use id_block::{ID_AGE_MS_MAX, IDS_PER_GRANT, IdBlock};

@@ -66,7 +66,7 @@ const SELL: &str = "UPDATE shows SET sold = sold + 1 WHERE id = 1";
 const RAISE: &str = "UPDATE totals SET n = n + 1 WHERE id = 1";
 
 /// Statements in a block, whether they wait, and their rows or their SQLSTATE.
-const CASES: [(&str, bool, &str); 20] = [
+const CASES: [(&str, bool, &str); 21] = [
     ("SELL", false, ""),
     ("SELL AND sold >= 0", false, ""),
     ("SELL; SELL; SAVEPOINT s; RELEASE s", false, ""),
@@ -84,6 +84,7 @@ const CASES: [(&str, bool, &str); 20] = [
     ("SELL; INSERT INTO seats VALUES (1, 1)", true, "23505"),
     ("SELL; INSERT INTO shows VALUES (3, 0, 2) RETURNING id", true, "3"),
     ("SAVEPOINT s; SELL; ROLLBACK TO s", true, ""),
+    ("SELL; ROLLBACK; BEGIN; SELECT sold FROM shows WHERE id = 1", true, "1"),
     ("SELL; SHOW server_encoding", true, "UTF8"),
     ("SAVEPOINT s; SET lock_timeout = 20; SELL RETURNING sold", false, "55P03"),
     ("SAVEPOINT s; SET statement_timeout = 20; SELL RETURNING sold", false, "57014"),

@@ -324,16 +324,13 @@ pub enum Source {
 /// # Errors
 /// `XX001`.
 pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
-    let missing = |column: &Column| match &column.missing {
-        Some(text) if !column.is_dropped => from_text(text, column.ty()),
-        _ => Ok(Value::Null),
-    };
     spend(value.len())?;
-    let mut values = Row::with_capacity(table.columns.len() + 1);
-    for column in &table.columns {
-        values.push(missing(column)?);
+    let mut values: Row = std::iter::repeat_with(|| Value::Null).take(table.columns.len() + 1).collect();
+    for (column, value) in table.columns.iter().zip(&mut values) {
+        if let Some(text) = column.missing.as_ref().filter(|_| !column.is_dropped) {
+            *value = from_text(text, column.ty())?;
+        }
     }
-    values.push(Value::Null);
     let place = |id: u32| {
         if id == VERSION_CELL {
             return Some((table.columns.len(), Type::Int8));
@@ -356,7 +353,8 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         table.place(part.column).filter(|place| part.part(table.columns.get(*place)).is_exact())
     };
     if table.rows.columns.iter().any(|part| exact_place(part).is_some()) {
-        each_key_column(&key, &table.parts(&table.rows), |number, value| {
+        let parts = table.rows.columns.iter().map(|column| table.part(column));
+        each_key_column(&key, parts, |number, value| {
             if let Some(place) = exact_place(&table.rows.columns[number]) {
                 values[place] = value;
             }

@@ -143,7 +143,7 @@ impl Scheduler {
                 (Limits::of_statement(self.engine.backend(), &session), session.zone.clone());
             let key = job.key.clone();
             let work = limits.run(Box::pin(run(session, job)));
-            running.insert(key, Task(tokio::spawn(async move { zone.within(work).await })));
+            running.insert(key, Task(tokio::spawn(async move { zone.within(Box::pin(work)).await })));
         }
     }
 }

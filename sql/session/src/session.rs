@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError};
+use trandb_api::boxed;
 use trandb_memory::{Account, Charge};
 use trandb_sql_catalog::advisor::Hypotheticals;
 use trandb_sql_catalog::counters::Counts;
@@ -190,7 +191,7 @@ impl Session {
 
     /// Rolls back and releases all resources, after the client has disconnected.
     pub fn end(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.roll_back().await;
             self.locks.release_all().await;
             self.slots.clear();
@@ -305,7 +306,7 @@ impl Session {
     /// # Errors
     /// The catalog cannot be read.
     pub fn type_of(&self, oid: u32) -> BoxFuture<'_, Result<Option<Type>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             match Type::of_oid(oid) {
                 None => Ok(self.catalog(false).await?.type_of(oid)),
                 built_in => Ok(built_in),
@@ -318,7 +319,7 @@ impl Session {
     /// # Errors
     /// The text is not a valid value of the type.
     pub fn read<'f>(&'f self, text: &'f str, ty: Type) -> BoxFuture<'f, Result<Value>> {
-        Box::pin(async move {
+        boxed(|| async move {
             if ty.is_object_number() && ty != Type::Oid {
                 let environment = self.environment(self.catalog(false).await?);
                 return number_of(text, ty, Some(&environment)).map(Value::Int);
@@ -343,7 +344,7 @@ impl Session {
     /// # Errors
     /// `42601`.
     pub fn parse<'f>(&'f mut self, text: &'f str) -> BoxFuture<'f, Result<Vec<Parsed>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let mut script = trandb_sql_types::parse::script(text, &|_| false)?;
             if !script.long_names.is_empty() {
                 // Release 7e9e899 stored long names whole.

@@ -21,17 +21,17 @@ pub(crate) fn now<T>(future: impl Future<Output = T>) -> T {
 
 pub(crate) fn run(session: &mut Session, text: &str) -> trandb_sql::Result<StatementResult> {
     let zone = session.zone.clone();
-    now(zone.within(async {
+    now(zone.within(Box::pin(async {
         let prepared = session.prepare(text, Vec::new()).await?;
         session.execute(&prepared, &[], true, None).await
-    }))
+    })))
 }
 
 /// As `psql` shows it with the options of `ask-postgres`.
 pub(crate) fn shown(session: &mut Session, text: &str) -> String {
     let result = run(session, text);
     let zone = session.zone.clone();
-    now(zone.within(async { lines(result) }))
+    now(zone.within(Box::pin(async { lines(result) })))
 }
 
 fn lines(result: trandb_sql::Result<StatementResult>) -> String {

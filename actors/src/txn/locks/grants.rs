@@ -11,6 +11,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_api::boxed;
 use trandb_backend::RequestContext;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{
@@ -48,7 +49,7 @@ impl Locks<'_> {
     ) -> Result<LockReply, Error> {
         match &request.condition {
             None => self.lock_and_read(request, &request.keys, request.when_busy, context).await,
-            Some(condition) => Box::pin(self.lock_rows(request, condition, context)).await,
+            Some(condition) => boxed(|| self.lock_rows(request, condition, context)).await,
         }
     }
 
@@ -140,21 +141,19 @@ impl Locks<'_> {
             if !committing.is_empty() && !may_wait && !probed.contains(&partition) {
                 // A transaction whose commit has returned must not make a key look busy.
                 probed.push(partition);
-                if Box::pin(self.release_ended(partition, committing, context)).await {
+                if boxed(|| self.release_ended(partition, committing, context)).await {
                     continue;
                 }
             }
             let waits = matches!(when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue);
             if waits && taken.as_ref().is_ok_and(Vec::is_empty) {
                 // A transaction waits for one lock at a time, so that deadlocks can be found.
-                if !reply.waits.is_empty() {
-                    // The report of this wait may be delayed. The edges of the previous one must not close a cycle meanwhile.
-                    let ended = DeadlockCall::Waits { txn, behind: Vec::new(), tickets: Tickets::default() };
-                    find_deadlocks(self.context, ended);
-                }
                 let began = Instant::now();
-                let outcome = Box::pin(self.wait_for_lock(txn, partition, first, until, context)).await;
+                let outcome = boxed(|| self.wait_for_lock(txn, partition, first, until, context)).await;
                 reply.waits.push((first.key.clone(), began.elapsed().as_micros() as u64));
+                if outcome.as_ref().map_or_else(is_moved, |granted| granted.is_some() && rest.len() > 1) {
+                    self.remove_edges(txn);
+                }
                 taken = outcome.map(Vec::from_iter);
             }
             match taken {
@@ -173,9 +172,17 @@ impl Locks<'_> {
         }
 
         if reply.keys.iter().any(|outcome| outcome.grant.is_some() && outcome.found.is_none()) {
-            Box::pin(self.read_granted(txn, locks, &mut reply.keys, floor, context)).await?;
+            boxed(|| self.read_granted(txn, locks, &mut reply, floor, context)).await?;
         }
         Ok(reply)
+    }
+
+    /// Follows a wait if the request goes on. The waiter's node keeps its edges until the response, and they must not close a cycle meanwhile.
+    fn remove_edges(self, txn: TxnId) {
+        find_deadlocks(
+            self.context,
+            DeadlockCall::Waits { txn, behind: Vec::new(), tickets: Tickets::default() },
+        );
     }
 
     /// Locks and reads the first keys of a partition that this node leads, as far as that needs no waiting.
@@ -307,7 +314,7 @@ impl Locks<'_> {
         self,
         txn: TxnId,
         locks: &[KeyLock],
-        outcomes: &mut [KeyOutcome],
+        LockReply { keys: outcomes, waits, .. }: &mut LockReply,
         floor: Timestamp,
         context: &RequestContext,
     ) -> Result<(), Error> {
@@ -321,6 +328,9 @@ impl Locks<'_> {
             }
         }
         if !unread.is_empty() {
+            if !waits.is_empty() {
+                self.remove_edges(txn);
+            }
             tracing::debug!(target: LOG_TARGET, %txn, "locked keys are read at a new timestamp");
             let since = self.kv.timestamp(context).await?;
             let keys: Vec<_> = unread.iter().map(|(key, _)| (EncodedKey::clone(key), Some(since))).collect();

@@ -25,6 +25,7 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
+use trandb_api::boxed;
 use trandb_backend::RequestContext;
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
@@ -157,7 +158,7 @@ impl Locks<'_> {
         let (_span, context) = phase("txn lock wait", self.context.node, Some(request.txn), context);
         match self.lock_local(&request) {
             Some(reply) => Ok(reply),
-            None => Box::pin(self.lock_at_leaders(request, &context)).await,
+            None => boxed(|| self.lock_at_leaders(request, &context)).await,
         }
     }
 
@@ -305,7 +306,7 @@ impl Locks<'_> {
                 Ok(Err(_)) | Err(_) => {}
             }
         }
-        Box::pin(self.grant_locks(request, context)).await
+        boxed(|| self.grant_locks(request, context)).await
     }
 
     /// See [`HeldLocks::granted`](trandb_cluster::txn::HeldLocks::granted).
@@ -336,7 +337,7 @@ impl Locks<'_> {
     /// then: the statement's task is woken by the cancellation.
     pub(super) async fn interrupt_wait(self, txn: TxnId, is_cancelled: fn() -> bool) -> Infallible {
         if is_cancelled() {
-            Box::pin(sleep(CLEANUP_WAIT_MAX)).await;
+            boxed(|| sleep(CLEANUP_WAIT_MAX)).await;
         }
         poll_fn(|_| if is_cancelled() { Poll::Ready(()) } else { Poll::Pending }).await;
         loop {
@@ -344,7 +345,7 @@ impl Locks<'_> {
             if let Some(request) = self.context.transactions.waiting_request(txn) {
                 self.give_up_waits(&request);
             }
-            Box::pin(sleep(RETRY)).await;
+            boxed(|| sleep(RETRY)).await;
         }
     }
 
@@ -379,7 +380,7 @@ impl Locks<'_> {
             if Instant::now() + RETRY >= request.deadline {
                 return;
             }
-            Box::pin(sleep(RETRY)).await;
+            boxed(|| sleep(RETRY)).await;
         }
 
         for (partition, keys) in self.by_partition(keys) {

@@ -25,7 +25,6 @@ mod tests;
 
 pub use locked_values::KNOWN_VALUES_MAX;
 pub use plan::Plan;
-pub use predecessors::PENDING_VALUES_MAX;
 pub use spill::{SPILL_PAGE_BYTES, Spill, SpillFile, SpillJob, SpillPage, SpillRead};
 
 use super::{Checksum, Isolation, LockMode, ReadRange, TxnId};

@@ -9,7 +9,7 @@ use crate::key::EncodedKey;
 use crate::txn::{Isolation, Keep, KeyLock, LockMode, LockedValue};
 
 /// The most pending values of one transaction at a time. Further locks wait for their holders.
-pub const PENDING_VALUES_MAX: usize = 16;
+const PENDING_VALUES_MAX: usize = 16;
 
 impl Coordinator {
     /// Whether the lock of a key may come with a pending value. At other isolation levels, or after an earlier observation of the key,

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
+use std::borrow::{Borrow, Cow};
 use std::sync::Arc;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -353,14 +353,15 @@ pub fn decode_key<'a>(key: &'a [u8], parts: &[Part]) -> Result<(Vec<Value>, &'a 
 }
 
 /// The same without a list: calls `visit` with each column's number and value.
-pub(crate) fn each_key_column<'a>(
-    key: &'a [u8],
-    parts: &[Part],
+pub(crate) fn each_key_column(
+    key: &[u8],
+    parts: impl IntoIterator<Item = impl Borrow<Part>>,
     mut visit: impl FnMut(usize, Value),
-) -> Result<&'a [u8]> {
+) -> Result<&[u8]> {
     let corrupt = || SqlError::new(state::DATA_CORRUPTED, "a stored key cannot be read");
     let (first, mut rest) = unescape(key).ok_or_else(corrupt)?;
-    for (number, part) in parts.iter().enumerate() {
+    for (number, part) in parts.into_iter().enumerate() {
+        let part: &Part = part.borrow();
         let source = if number == 0 { &first[..] } else { rest };
         let mut reader = Reader { rest: source, mask: if part.descending { 0xff } else { 0 } };
         visit(number, reader.value(part.ty).ok_or_else(corrupt)?);

@@ -6,6 +6,7 @@
 use super::{Exec, Outer};
 use futures_util::future::BoxFuture;
 use std::borrow::Cow;
+use trandb_api::boxed;
 use trandb_sql_expr::eval::{Slot, compare_rows, eval_with};
 use trandb_sql_expr::plan::{Expr, Kind, Subplan, SubplanKind};
 use trandb_sql_types::budget::{STEP, spend};
@@ -83,7 +84,7 @@ impl Exec<'_> {
         row: &'f [Value],
         outer: &'f Outer,
     ) -> BoxFuture<'f, Result<Value>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let branch = match &expr.kind {
                 Kind::Subplan(subplan) => return self.cached_subplan(subplan, row, outer).await,
                 Kind::And(parts) => return self.connective(parts, false, row, outer).await,
@@ -126,7 +127,7 @@ impl Exec<'_> {
         {
             return Ok(value.clone());
         }
-        let value = Box::pin(self.subplan(subplan, row, outer)).await?;
+        let value = boxed(|| self.subplan(subplan, row, outer)).await?;
         if !subplan.is_correlated {
             self.expire_function_results();
             self.slots.insert(subplan.slot, Slot(value.clone()));

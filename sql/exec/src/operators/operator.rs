@@ -20,6 +20,7 @@ use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of_node};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
 use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
@@ -309,7 +310,7 @@ impl<'p> Operator<'p> {
         &'a mut self,
         exec: &'a mut Exec<'_>,
     ) -> BoxFuture<'a, Result<Option<Pipeline<'p>>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let place = self.place;
             let (input, step) = match &mut self.state {
                 State::Scan(scan) => return Ok(scan.pipeline(exec)),
@@ -341,18 +342,18 @@ impl<'p> Operator<'p> {
     /// # Errors
     /// Expression and database errors.
     pub fn next<'a>(&'a mut self, exec: &'a mut Exec<'_>) -> BoxFuture<'a, Result<Option<Vec<Row>>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let began = exec.measuring_time();
             loop {
                 // Large futures are boxed separately, because this one is created several times for each small query.
                 let rows = match &mut self.state {
                     State::Waiting(plan) => {
                         let plan = *plan;
-                        self.state = Box::pin(self.gather(plan, exec)).await?;
+                        self.state = boxed(|| self.gather(plan, exec)).await?;
                         continue;
                     }
                     State::System(scan) => {
-                        self.state = State::Rows(Box::pin(scan.rows(&self.outer, exec)).await?.into_iter());
+                        self.state = State::Rows(boxed(|| scan.rows(&self.outer, exec)).await?.into_iter());
                         continue;
                     }
                     State::Rows(rows) => {
@@ -360,7 +361,7 @@ impl<'p> Operator<'p> {
                         if batch.is_empty() { None } else { Some(batch) }
                     }
                     State::Values(rows) => match rows.next() {
-                        Some(exprs) => Some(vec![Box::pin(exec.compute_all(exprs, &[], &self.outer)).await?]),
+                        Some(exprs) => Some(vec![boxed(|| exec.compute_all(exprs, &[], &self.outer)).await?]),
                         None => None,
                     },
                     State::Made(functions) => functions.next(exec)?,
@@ -376,11 +377,11 @@ impl<'p> Operator<'p> {
                         *next += 1;
                         rows.batch(*next - 1).await?
                     }
-                    State::VolatileCte(reader) => Box::pin(reader.next(self.is_deferred, exec)).await?,
-                    State::Recursive(recursive) => Box::pin(recursive.next(exec)).await?,
-                    State::Traverse(traverse) => Box::pin(traverse.next(exec)).await?,
+                    State::VolatileCte(reader) => boxed(|| reader.next(self.is_deferred, exec)).await?,
+                    State::Recursive(recursive) => boxed(|| recursive.next(exec)).await?,
+                    State::Traverse(traverse) => boxed(|| traverse.next(exec)).await?,
                     State::Scan(scan) => scan.next(exec).await?,
-                    State::Compressed(scan) => Box::pin(scan.next(exec)).await?,
+                    State::Compressed(scan) => boxed(|| scan.next(exec)).await?,
                     State::Filter(input, condition) => {
                         input.add_late_filter(condition, exec);
                         match input.next(exec).await? {
@@ -389,13 +390,13 @@ impl<'p> Operator<'p> {
                         }
                     }
                     State::Project(project) => project.next(&self.outer, exec).await?,
-                    State::Join(join) => Box::pin(join.next(exec)).await?,
-                    State::Groups(groups) => Box::pin(groups.next(exec)).await?,
-                    State::Windows(windows) => Box::pin(windows.next(exec)).await?,
+                    State::Join(join) => boxed(|| join.next(exec)).await?,
+                    State::Groups(groups) => boxed(|| groups.next(exec)).await?,
+                    State::Windows(windows) => boxed(|| windows.next(exec)).await?,
                     State::Merge(merge) => merge.next(exec).await?,
                     State::Distinct(distinct) => distinct.next(exec).await?,
                     State::Set(set) => set.next(exec).await?,
-                    State::Lock(locking) => Box::pin(locking.next(&self.outer, exec)).await?,
+                    State::Lock(locking) => boxed(|| locking.next(&self.outer, exec)).await?,
                     State::Singly(input, rows) => {
                         if rows.len() == 0 {
                             *rows = input.next(exec).await?.unwrap_or_default().into_iter();
@@ -461,7 +462,7 @@ impl<'p> Operator<'p> {
                 rows
             }
             Plan::Sequence(sequence) => {
-                let position = Box::pin(exec.sequences.position(sequence, &*exec.database)).await?;
+                let position = boxed(|| exec.sequences.position(sequence, &*exec.database)).await?;
                 vec![vec![Value::Int(position.last_value), Value::Int(0), Value::Bool(position.is_called)]]
             }
             Plan::Rows { calls, with_number } => {
@@ -477,7 +478,7 @@ impl<'p> Operator<'p> {
             Plan::With { rows, runs_last, .. }
                 if exec.written.is_none() && (*runs_last || !rows.changes().is_empty()) =>
             {
-                Box::pin(run_query(plan, outer, exec)).await?
+                boxed(|| run_query(plan, outer, exec)).await?
             }
             Plan::With { input, runs_last: true, .. } => return Ok(self.begin_input(input).state),
             Plan::With { id, rows, input, .. } => {

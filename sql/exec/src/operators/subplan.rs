@@ -2,6 +2,7 @@
 
 use super::{Exec, Outer, within};
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_catalog::definitions::SequenceFunction;
 use trandb_sql_expr::eval::quantified;
 use trandb_sql_expr::plan::{Expr, Fold, Kind, Plan, Subplan, SubplanKind, Test};
@@ -89,10 +90,10 @@ impl Exec<'_> {
             }
             SubplanKind::Routine(call) => {
                 let args = self.compute_all(&call.args, row, outer).await?;
-                Box::pin(self.call(call, &args)).await?
+                boxed(|| self.call(call, &args)).await?
             }
-            SubplanKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
-            SubplanKind::Watermark(log, ty) => Box::pin(super::continuous::watermark(log, *ty, self)).await?,
+            SubplanKind::Fold(fold) => boxed(|| self.fold(fold, row, outer)).await?,
+            SubplanKind::Watermark(log, ty) => boxed(|| super::continuous::watermark(log, *ty, self)).await?,
             SubplanKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             SubplanKind::Sleep { args } => {
                 let Value::Float(seconds) = self.compute(&args[0], row, outer).await? else {
@@ -122,7 +123,7 @@ impl Exec<'_> {
                 let args = self.compute_all(args, row, outer).await?;
                 self.sequence_values().expire_reserves();
                 self.store.await_predecessors().await?;
-                Box::pin(self.lock_function(*function, &args)).await?
+                boxed(|| self.lock_function(*function, &args)).await?
             }
         })
     }

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use std::slice::from_ref;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
+use trandb_api::boxed;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
 use trandb_coordinator::{page_of, scan_request};
@@ -137,14 +138,14 @@ impl SnapshotReader for Reader {
 
     /// A single-key query has no snapshot before this call.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.read_scope = ReadScope::More;
             Ok(self.read_timestamp().await?.unwrap_or_default())
         })
     }
 
     fn get<'a>(&'a mut self, keyspace: &'a str, key: Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let at = self.read_timestamp().await?;
             Ok(read_key(&self.source, keyspace, &key, at).await?.map(|found| found.value))
         })
@@ -155,7 +156,7 @@ impl SnapshotReader for Reader {
         keyspace: &'a str,
         keys: &'a [Bytes],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let at = self.read_timestamp().await?;
             if let [key] = keys {
                 return Ok(vec![read_key(&self.source, keyspace, key, at).await?.map(|found| found.value)]);
@@ -167,7 +168,7 @@ impl SnapshotReader for Reader {
     }
 
     fn scan(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(async move {
+        boxed(|| async move {
             if !self.prefixes.is_empty()
                 && let Some(page) =
                     Box::pin(self.begin_token_read(Some(scan_in_direction(range.clone(), is_reverse)))).await
@@ -213,7 +214,7 @@ impl SnapshotReader for Reader {
     }
 
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let at = match self.read_timestamp().await? {
                 Some(at) => at,
                 None => self.read_from(self.source.fresh_timestamp().await?),
@@ -227,7 +228,7 @@ impl SnapshotReader for Reader {
         range: Range,
         fragment: Arc<Fragment>,
     ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let Some(at) = self.read_timestamp().await? else { return Ok(None) };
             pushdown::push_down(&self.source, range, fragment, at)
         })

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_api::boxed;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_backend::{Backend, RequestContext};
 pub(crate) use trandb_backend::{REQUEST_MAX, RETRY_PAUSE};
@@ -166,7 +167,7 @@ impl Transactions for Source {
     }
 
     fn begin_transaction(&self, options: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.with_retries(REQUEST_MAX, |context| self.backend.begin_session(options.clone(), context))
                 .await
                 .map_err(translated)
@@ -182,7 +183,7 @@ impl Transactions for Source {
         mutation: Mutation,
         before: Option<Timestamp>,
     ) -> BoxFuture<'_, Result<Option<bool>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let Mutation { keyspace, key, value, is_new, .. } = mutation;
             let write = self.single_write(
                 &keyspace,
@@ -203,7 +204,7 @@ impl Transactions for Source {
 
     /// It is that of a new transaction ID.
     fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>> {
-        Box::pin(async move {
+        boxed(|| async move {
             match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {
                 TxnResponse::Names { first, .. } => Ok(first.begin),
                 other => Err(SqlError::internal(format!(
@@ -214,7 +215,7 @@ impl Transactions for Source {
     }
 
     fn skip_timestamps(&self, count: u64) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let feeds = self.slot_feeds()?;
             self.with_retries(REQUEST_MAX, |context| feeds.skip_timestamps(count, context))
                 .await

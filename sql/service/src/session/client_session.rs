@@ -14,6 +14,7 @@ use crate::kv::watch::Limits;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_backend::Place;
 use trandb_runtime::workers::CpuUsage;
 use trandb_sql::bind::hints::Hint;
@@ -48,18 +49,18 @@ struct Scope {
 }
 
 impl Scope {
-    fn run<'a, T>(self: Arc<Self>, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
-        let work = watched(self.watch.clone(), self.zone.within(work));
+    fn run<'a, F: Future + Send + 'a>(self: Arc<Self>, work: impl FnOnce() -> F) -> BoxFuture<'a, F::Output> {
+        let work = watched(self.watch.clone(), self.zone.within(boxed(work)));
         Box::pin(async move { self.cpu.run(work).await })
     }
 
-    fn run_if_any<'a, T>(
+    fn run_if_any<'a, F: Future + Send + 'a>(
         scope: Option<Arc<Self>>,
-        work: impl Future<Output = T> + Send + 'a,
-    ) -> BoxFuture<'a, T> {
+        work: impl FnOnce() -> F,
+    ) -> BoxFuture<'a, F::Output> {
         match scope {
             Some(scope) => scope.run(work),
-            None => Box::pin(work),
+            None => boxed(work),
         }
     }
 }
@@ -144,7 +145,7 @@ impl ClientSession {
         client: &'a mut dyn Client,
         text: &'a str,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        self.scope.clone().run(|| async move {
             if self.begin_step()? {
                 self.close_statement("");
                 self.close_portal("");
@@ -170,7 +171,7 @@ impl ClientSession {
         text: &'a str,
         type_oids: &'a [u32],
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        self.scope.clone().run(|| async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -187,7 +188,7 @@ impl ClientSession {
         text: &'a str,
         hints: &'a [Hint],
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        self.scope.clone().run(|| async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -206,7 +207,7 @@ impl ClientSession {
         let prepared = self.statement(&binding.statement);
         let is_trivial = prepared.as_ref().is_ok_and(|prepared| binding.is_trivial(&prepared.params));
         let scope = (!is_trivial).then(|| self.scope.clone());
-        Scope::run_if_any(scope, async move {
+        Scope::run_if_any(scope, || async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -230,7 +231,7 @@ impl ClientSession {
         rows_max: Option<usize>,
         is_last: bool,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        self.scope.clone().run(|| async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -246,7 +247,7 @@ impl ClientSession {
         client: &'a mut dyn Client,
         call: FunctionCall,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(async move {
+        self.scope.clone().run(|| async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -277,7 +278,7 @@ impl ClientSession {
         client: &'a mut dyn Client,
         error: SqlError,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(self.end_step(client, Err(error.into())))
+        self.scope.clone().run(|| self.end_step(client, Err(error.into())))
     }
 
     /// Ends the batch, and commits its implicit transaction.
@@ -285,7 +286,7 @@ impl ClientSession {
     pub fn sync<'a>(&'a mut self, client: &'a mut dyn Client) -> BoxFuture<'a, Result<(), End>> {
         // It runs SQL only to commit.
         let scope = self.runner.session.has_implicit_transaction().then(|| self.scope.clone());
-        Scope::run_if_any(scope, async move {
+        Scope::run_if_any(scope, || async move {
             self.runner.check_terminated()?;
             self.end_batch(client).await;
             Ok(())

@@ -6,6 +6,7 @@ use crate::introspection::system_views::system_view_rows;
 use crate::{Open, Session};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_memory::Account;
 use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::counters::Counts;
@@ -58,7 +59,7 @@ impl Host for Session {
         key: &'a [u8],
         change: Change,
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.transaction().log(Some((table, key)), change))
+        boxed(|| self.transaction().log(Some((table, key)), change))
     }
 
     fn sequence_values(&mut self) -> &mut SessionSequences {
@@ -105,7 +106,7 @@ impl Host for Session {
         {
             return Box::pin(std::future::ready(function.call(args, caller)));
         }
-        Box::pin(self.call_from_statement(invocation, caller, memory_max))
+        boxed(|| self.call_from_statement(invocation, caller, memory_max))
     }
 }
 

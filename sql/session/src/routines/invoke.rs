@@ -7,6 +7,7 @@ use crate::natives::call::run_native;
 use crate::planning::demand::Demand;
 use crate::{Session, Settings, StatementResult};
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_catalog::definitions::routines::Language;
 use trandb_sql_catalog::definitions::{Catalog, Routine, Volatility};
 use trandb_sql_catalog::privileges::Privileges;
@@ -40,7 +41,7 @@ impl Session {
             if let Some(native) = native_of(routine) {
                 self.refuse_if_forwarded()?;
                 self.nest(invocation, caller)?;
-                return Box::pin(run_native(self, native, call, args)).await;
+                return boxed(|| run_native(self, native, call, args)).await;
             }
             if !routine.is_anonymous() {
                 authority.require(routine.id, Privileges::EXECUTE, catalog)?;
@@ -104,10 +105,10 @@ impl Session {
             Invocation::Trigger(trigger) => plpgsql::pass_trigger(&mut activation, trigger),
         };
         match &code.body {
-            Body::Sql(statements) => Box::pin(activation.run_sql(statements, returns))
+            Body::Sql(statements) => boxed(|| activation.run_sql(statements, returns))
                 .await
                 .map_err(|error| error.in_function(&code.title)),
-            Body::PlPgSql(program) => Box::pin(plpgsql::run(activation, program, returns)).await,
+            Body::PlPgSql(program) => boxed(|| plpgsql::run(activation, program, returns)).await,
         }
     }
 

@@ -9,6 +9,7 @@ use crate::transaction::predecessors::{admits_predecessors, is_pipelined};
 use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_expr::functions::variables::Variables;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -134,7 +135,7 @@ impl Session {
         };
         let outcome = match self.is_nested() && (is_query || matches!(statement, Statement::Dml(_))) {
             true => self.run_in_function(prepared, statement, values).await,
-            false => Box::pin(self.run_like_client(prepared, statement, values)).await,
+            false => boxed(|| self.run_like_client(prepared, statement, values)).await,
         };
         (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);
         outcome
@@ -152,7 +153,7 @@ impl Session {
             self.await_predecessors().await?;
         }
         let was_pipelined = self.set_pipelined(self.is_pipelined && is_pipelined(statement));
-        let answer = if is_planned { None } else { Box::pin(self.control(statement, prepared)).await };
+        let answer = if is_planned { None } else { boxed(|| self.control(statement, prepared)).await };
         let answer = match answer {
             Some(answer) => answer,
             None if analyzed(statement).is_some() => analyze_nested(self, prepared, statement, values).await,
@@ -177,7 +178,7 @@ impl Session {
 impl Activation<'_> {
     /// Runs a statement of the body.
     pub(crate) fn execute<'s>(&'s mut self, sql: &'s Sql, demand: Demand) -> BoxFuture<'s, Result<Outcome>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let cached = self.cached(sql);
             let prepared = match cached.prepared.get() {
                 Some(prepared) => prepared,
@@ -206,7 +207,7 @@ impl Activation<'_> {
         params: Vec<Typed>,
         demand: Demand,
     ) -> BoxFuture<'s, Result<Outcome>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.step().await?;
             self.change_session().run_dynamic(text, params, demand).await
         })

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use trandb_api::boxed;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
@@ -43,7 +44,7 @@ impl Session {
         receiver: Option<&'f mut (dyn Receiver + '_)>,
     ) -> BoxFuture<'f, Result<StatementResult>> {
         let mut receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
-        Box::pin(async move {
+        boxed(|| async move {
             self.apply_zone_settings();
             self.follow_recovery();
             self.follow_renamed_roles();
@@ -77,7 +78,7 @@ impl Session {
                 {
                     Some(Box::pin(self.fetch(&cursor.name, *direction, *returns_rows, receiver.take())).await)
                 }
-                _ => Box::pin(self.control(statement, prepared)).await,
+                _ => boxed(|| self.control(statement, prepared)).await,
             };
             let result = match controlled {
                 Some(result) => result,
@@ -165,7 +166,10 @@ impl Session {
             let mut result = match trandb_sql_types::budget::check_refused().and(result) {
                 Ok(answer) if is_autocommit && !matches!(answer, StatementResult::CopyIn(_)) => {
                     match self.secure_result(&answer).await {
-                        Ok(()) => self.end_implicit().await.map(|()| answer),
+                        Ok(()) if self.has_implicit_transaction() => {
+                            self.end_implicit().await.map(|()| answer)
+                        }
+                        Ok(()) => Ok(answer),
                         Err(error) => Err(error),
                     }
                 }

@@ -10,6 +10,7 @@ use crate::schema::table_locks::weak::use_planned;
 use crate::statement_result::Outcome;
 use crate::{Prepared, Receiver, Session, StatementResult};
 use std::sync::{Arc, PoisonError};
+use trandb_api::boxed;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, ReadScope};
 use trandb_sql_exec::operators::dml::{Changed, lock_single_row, run};
@@ -72,7 +73,7 @@ impl Session {
     ) -> Result<StatementResult> {
         if !matches!(statement, Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_)) {
             self.sequence_values.expire_reserves();
-            return Box::pin(self.run_utility(prepared, statement, params, receiver)).await;
+            return boxed(|| self.run_utility(prepared, statement, params, receiver)).await;
         }
         let mut ready = self.plan_and_lock(prepared, statement, params).await?;
         let Executed { rows, count, taken, suspended } =
@@ -83,7 +84,7 @@ impl Session {
         let fields = ready.planned.fields().to_vec();
         if let Statement::Declare(declared) = statement {
             let opened = (fields, rows, suspended);
-            return Box::pin(self.declare(declared, prepared.full_text(), opened, ready.environment)).await;
+            return boxed(|| self.declare(declared, prepared.full_text(), opened, ready.environment)).await;
         }
         self.routines.suspended = suspended;
         let names = ready.plans.summary.shows_names.then_some(ready.environment);
@@ -114,7 +115,7 @@ impl Session {
         params: &[Value],
     ) -> Result<(Arc<Catalog>, bool)> {
         if self.may_become_stale() {
-            Box::pin(self.become_stale()).await?;
+            boxed(|| self.become_stale()).await?;
         }
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         open.store.lock_timeout = self.settings.known().lock_timeout;
@@ -157,7 +158,7 @@ impl Session {
     ) -> Result<Ready> {
         // The one-time report of lost locks must not keep their release from running. Commits check them anyway.
         if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
-            drop(Box::pin(self.locks.verify(&*self.shared.database)).await);
+            drop(boxed(|| self.locks.verify(&*self.shared.database)).await);
         }
         let (catalog, is_new) = self.start_statement(statement, params).await?;
         self.require_origin_catalog(catalog.version)?;
@@ -204,7 +205,7 @@ impl Session {
         }
         let execution = Execution { prepared, plans, params, environment };
         let watched = match plans.watch {
-            Some(_) => Some(Box::pin(begin_watched(self, execution, &mut ready.planned)).await?),
+            Some(_) => Some(boxed(|| begin_watched(self, execution, &mut ready.planned)).await?),
             None => None,
         };
         if environment.catalog.has_routines() || plans.calls_native {
@@ -304,7 +305,7 @@ impl Session {
         }
         if let Some(prefix) = self.prefix_of(query, statement).filter(|_| !changes) {
             let (rows, suspended) =
-                Box::pin(self.run_prefix(planned.clone(), environment, params, prefix)).await?;
+                boxed(|| self.run_prefix(planned.clone(), environment, params, prefix)).await?;
             self.apply_side_effects(environment).await?;
             return Ok(Executed { count: rows.len() as u64, rows: Some(rows), taken: 0, suspended });
         }
@@ -316,7 +317,7 @@ impl Session {
         }
         let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
         let locked = match summary.locks_rows {
-            true => Box::pin(lock_single_row(&query.plan, &mut exec)).await?,
+            true => boxed(|| lock_single_row(&query.plan, &mut exec)).await?,
             false => None,
         };
         let (rows, taken) = match (locked, SingleRowQuery::of(&query.plan), receiver) {
@@ -325,7 +326,7 @@ impl Session {
             (None, None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
             (None, None, Some((receiver, taken))) => {
                 let names = summary.shows_names.then_some(&**environment);
-                (Box::pin(stream_rows(&mut exec, query, names, receiver, taken)).await?, *taken)
+                (boxed(|| stream_rows(&mut exec, query, names, receiver, taken)).await?, *taken)
             }
         };
         self.apply_side_effects(environment).await?;
@@ -352,7 +353,7 @@ impl Session {
             Some(rows) => (rows, 0),
             None => {
                 let names = summary.shows_names.then_some(environment);
-                Box::pin(read_returned(&mut exec, &mut changed, names, receiver)).await?
+                boxed(|| read_returned(&mut exec, &mut changed, names, receiver)).await?
             }
         };
         drop(exec);
@@ -375,7 +376,7 @@ impl Session {
         }
         let notifications =
             std::mem::take(&mut *environment.notifications.lock().unwrap_or_else(PoisonError::into_inner));
-        if notifications.is_empty() { Ok(()) } else { Box::pin(self.notify(notifications)).await }
+        if notifications.is_empty() { Ok(()) } else { boxed(|| self.notify(notifications)).await }
     }
 
     fn refuse_nested_write(&self, statement: &Statement) -> Result<()> {

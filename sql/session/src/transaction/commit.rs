@@ -13,6 +13,7 @@ use crate::schema::table_locks::strong::{release_table_locks, roll_back_table_lo
 use crate::schema::table_locks::weak::lock_written_tables;
 use crate::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
+use trandb_api::boxed;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Begin, is_temporary, table_of_keyspace};
 use trandb_sql_exec::kv::{Feature, SqlTransaction};
@@ -49,7 +50,7 @@ impl Session {
     /// The errors of a commit.
     pub fn end_implicit(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.has_implicit_transaction() {
-            true => Box::pin(self.commit()),
+            true => boxed(|| self.commit()),
             false => Box::pin(std::future::ready(Ok(()))),
         }
     }

@@ -34,7 +34,7 @@ impl Client {
             });
             values.collect::<Vec<_>>().join("|")
         });
-        Ok(now(self.session.zone.within(async { lines.collect() })))
+        Ok(now(self.session.zone.within(Box::pin(async { lines.collect() }))))
     }
 
     #[track_caller]

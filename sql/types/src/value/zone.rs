@@ -270,25 +270,25 @@ impl OwnZone {
     }
 
     /// Runs a future in it.
-    pub fn within<F>(&self, inner: F) -> Within<F> {
-        Within { zone: self.clone(), inner: Box::pin(inner) }
+    pub fn within<F: Unpin>(&self, inner: F) -> Within<F> {
+        Within { zone: self.clone(), inner }
     }
 }
 
 /// A future that runs in a session's zone.
 pub struct Within<F> {
     zone: OwnZone,
-    inner: Pin<Box<F>>,
+    inner: F,
 }
 
-impl<F: Future> Future for Within<F> {
+impl<F: Future + Unpin> Future for Within<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let (zone, date_order, style, now) = self.zone.get();
         let _clock = Clock { before: NOW.replace(now) };
         let before = style.make_current();
-        let polled = within(&zone, || date_order.within(|| self.inner.as_mut().poll(context)));
+        let polled = within(&zone, || date_order.within(|| Pin::new(&mut self.inner).poll(context)));
         before.make_current();
         polled
     }

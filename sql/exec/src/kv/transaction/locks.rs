@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use trandb_api::boxed;
 use trandb_sql_catalog::store::{
     ListedLock, Lock, LockRequest, LockResult, LockTarget, LockTimeout, Mutation, ReadMode, Values,
 };
@@ -24,7 +25,7 @@ impl SqlTransaction {
         lock: Lock,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.flush_keys(keyspace, keys).await?;
             self.destinations.try_lock(keyspace, keys, lock, wait).await
         })
@@ -37,7 +38,7 @@ impl SqlTransaction {
         keys: &'a [Bytes],
         lock: Lock,
     ) -> BoxFuture<'a, Result<Values>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.flush_keys(keyspace, keys).await?;
             self.wait_for(keyspace, keys, lock).await
         })

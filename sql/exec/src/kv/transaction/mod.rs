@@ -35,6 +35,7 @@ use futures_util::future::BoxFuture;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use trandb_api::boxed;
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::{
@@ -106,7 +107,7 @@ impl dyn Database + '_ {
     /// Begins a transaction outside of a session.
     pub fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<SqlTransaction>>> {
         let database = self.to_shared();
-        Box::pin(async move {
+        boxed(|| async move {
             let kv = KvTransaction::begin(database, begin).await?;
             Ok(SqlTransaction::new(Destinations::new(kv, None, None), None))
         })
@@ -271,7 +272,7 @@ impl SqlTransaction {
 
     /// Makes all writes durable and visible, together.
     pub fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
-        Box::pin(async move {
+        boxed(|| async move {
             let result = match self.write_last().await {
                 Ok(()) => self.destinations.commit().await,
                 Err(error) => {
@@ -286,7 +287,7 @@ impl SqlTransaction {
 
     /// Rolls the transaction back.
     pub fn abort(mut self: Box<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.destinations.abort().await;
             self.locks.release().await;
         })

@@ -4,6 +4,7 @@ use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_catalog::store::{Page, Range, ReadMode};
 use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
@@ -11,7 +12,7 @@ use trandb_sql_types::error::Result;
 impl SqlTransaction {
     /// The keys of a range that the transaction has written or deleted, without values.
     pub fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.flush().await?;
             self.destinations.written(range).await
         })
@@ -24,7 +25,7 @@ impl SqlTransaction {
         key: Bytes,
         read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.check_access(keyspace)?;
             if self.views.has_images(keyspace, read_mode) {
                 return Ok(self.get_all(keyspace, vec![key], read_mode).await?.pop().flatten());
@@ -54,7 +55,7 @@ impl SqlTransaction {
         keys: Vec<Bytes>,
         read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.flush_keys(keyspace, &keys).await?;
             let (has_images, is_tracked) =
                 (self.views.has_images(keyspace, read_mode), self.tracks_reads(keyspace, read_mode));
@@ -81,7 +82,7 @@ impl SqlTransaction {
     }
 
     fn scan_page(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.prepare_scan(&range.keyspace).await?;
             if range.read_mode == ReadMode::Checked
                 && !is_reverse
@@ -98,7 +99,7 @@ impl SqlTransaction {
 
     /// The first page of each range. The ranges may be read concurrently, and a page may exceed its limit by a few entries.
     pub fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             for range in &ranges {
                 self.prepare_scan(&range.keyspace).await?;
             }
@@ -125,7 +126,7 @@ impl SqlTransaction {
         range: Range,
         fragment: Arc<Fragment>,
     ) -> BoxFuture<'_, Result<Option<Box<dyn FragmentResults>>>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.check_access(&range.keyspace)?;
             for keyspace in fragment.joined_keyspaces() {
                 self.check_access(&Arc::from(keyspace))?;

@@ -6,6 +6,7 @@ use super::{Key, SqlTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::store::{DuplicateError, Mutation, table_of_keyspace};
 use trandb_sql_types::error::Result;
@@ -28,7 +29,7 @@ const NEW_MAX: usize = 1024;
 impl SqlTransaction {
     /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
     pub fn write_all(&mut self, mutations: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
-        Box::pin(async move {
+        boxed(|| async move {
             self.flush().await?;
             for same in mutations.chunk_by(|left, right| left.keyspace == right.keyspace) {
                 if self.views.needs_before_images(&same[0].keyspace) {
@@ -60,7 +61,7 @@ impl SqlTransaction {
         duplicate_error: Option<DuplicateError>,
     ) -> BoxFuture<'a, Result<()>> {
         if self.session.is_none() {
-            return Box::pin(async move {
+            return boxed(|| async move {
                 let done = self
                     .destinations
                     .write(vec![Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some())])
@@ -68,7 +69,7 @@ impl SqlTransaction {
                 duplicate_error.filter(|_| done == 0).map_or(Ok(()), |duplicate| Err(duplicate()))
             });
         }
-        Box::pin(async move {
+        boxed(|| async move {
             self.check_access(keyspace)?;
             if !self.written.contains(keyspace) {
                 self.written.insert(keyspace.clone());
@@ -109,7 +110,7 @@ impl SqlTransaction {
     pub fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.buffered.is_empty() {
             true => Box::pin(std::future::ready(Ok(()))),
-            false => Box::pin(self.write_buffered()),
+            false => boxed(|| self.write_buffered()),
         }
     }
 
@@ -127,7 +128,7 @@ impl SqlTransaction {
         if self.destinations.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty())
             && !self.views.is_in_function()
         {
-            return Box::pin(async move {
+            return boxed(|| async move {
                 self.flush().await?;
                 match &mut self.destinations.bulk {
                     Some(bulk) => bulk.loads.flush_all().await,

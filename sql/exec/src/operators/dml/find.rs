@@ -17,6 +17,7 @@ use crate::operators::{Exec, NO_OUTER, Operator, Outer};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_catalog::definitions::TriggerTiming;
 use trandb_sql_catalog::encoding::has_pointers;
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
@@ -226,7 +227,7 @@ impl<'p> ToChange<'p> {
             rows.locked = Vec::from_iter(candidate).into_iter();
         } else {
             rows.source = Source::of(plan, part.change, exec);
-            Box::pin(rows.lock_batch(part, exec)).await?;
+            boxed(|| rows.lock_batch(part, exec)).await?;
         }
         Ok(rows)
     }
@@ -248,7 +249,7 @@ impl<'p> ToChange<'p> {
                 if matches!(self.source, Source::Ended) {
                     return Ok(None);
                 }
-                Box::pin(self.lock_batch(part, exec)).await?;
+                boxed(|| self.lock_batch(part, exec)).await?;
                 continue;
             };
             let (table, rewrites) = (member.table(), self.rewrites);
@@ -282,7 +283,7 @@ impl<'p> ToChange<'p> {
             }
         }
         if self.source.is_reading() && !can_alternate(self.plan, part) {
-            Box::pin(self.source.gather(exec)).await?;
+            boxed(|| self.source.gather(exec)).await?;
             // A join may return a row again in a later batch.
             if self.lock.is_some() && has_node(self.plan, &|node| matches!(node, Plan::Join(_))) {
                 exec.pending().touched.get_or_insert_default();
@@ -306,7 +307,7 @@ impl<'p> ToChange<'p> {
         // Another transaction has given a row a new key, where the scan would find this statement's write.
         let has_moved = |row: &Candidate| row.newest.as_ref().is_some_and(|newest| newest.key != row.key);
         if self.source.is_reading() && batch.iter().any(has_moved) {
-            Box::pin(self.source.gather(exec)).await?;
+            boxed(|| self.source.gather(exec)).await?;
         }
         (self.locked, self.rewrites) = (batch.into_iter(), exec.nested_rewrites());
         Ok(())

@@ -6,6 +6,7 @@ use super::statement::{Written, begin, finish};
 use super::{insert, merge, references, unique};
 use crate::operators::{Exec, Outer};
 use futures_util::future::BoxFuture;
+use trandb_api::boxed;
 use trandb_sql_catalog::definitions::TriggerEvent;
 use trandb_sql_catalog::definitions::publications::Operation;
 use trandb_sql_catalog::store::LockMode;
@@ -21,7 +22,7 @@ const EVENTS: [TriggerEvent; 3] = [TriggerEvent::Insert, TriggerEvent::Update, T
 /// # Errors
 /// Constraint violations, and expression and database errors. The transaction may then hold partial changes, and must not commit.
 pub fn run<'f>(change: &'f Change, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Changed>> {
-    Box::pin(async move {
+    boxed(|| async move {
         begin(change.has_overlap, exec);
         let done = run_rows(Part::new(change, None), exec).await;
         finish(done, exec).await
@@ -62,7 +63,7 @@ pub fn run_copy_batch<'f>(
     is_last: bool,
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<u64>> {
-    Box::pin(async move {
+    boxed(|| async move {
         exec.charge(written.queued_bytes())?;
         exec.scratch = written.scratch.take();
         exec.written = Some(std::mem::take(written));

@@ -14,6 +14,7 @@ use super::Activation;
 use crate::planning::demand::Demand;
 use crate::statement_result::Typed;
 use futures_util::future::BoxFuture;
+use trandb_api::boxed;
 use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError};
@@ -84,7 +85,7 @@ pub(crate) async fn run<'a>(
 
 impl<'a> Interpreter<'a> {
     fn statements(&mut self, mut statements: &'a [Statement]) -> BoxFuture<'_, Result<Flow>> {
-        Box::pin(async move {
+        boxed(|| async move {
             loop {
                 self.call.step().await?;
                 let Some((statement, rest)) = self.assign_leading(statements)?.split_first() else {
@@ -124,8 +125,8 @@ impl<'a> Interpreter<'a> {
     async fn statement(&mut self, statement: &'a StatementKind) -> Result<Flow> {
         use StatementKind as S;
         match statement {
-            S::Block(block) => return Box::pin(self.block(block)).await,
-            S::Loop(repeated) => return Box::pin(self.repeat(repeated)).await,
+            S::Block(block) => return boxed(|| self.block(block)).await,
+            S::Loop(repeated) => return boxed(|| self.repeat(repeated)).await,
             S::If { branches, otherwise } => return self.branch(branches, Some(otherwise)).await,
             S::Case { operand, branches, otherwise } => {
                 if let Some((slot, operand)) = operand {
@@ -142,33 +143,33 @@ impl<'a> Interpreter<'a> {
             S::Return(None) => return Ok(Flow::Return(None)),
             S::Return(Some(value)) => return Ok(Flow::Return(Some(self.call.evaluate(value).await?))),
             S::ReturnNext(value) => self.return_next(value.as_ref()).await?,
-            S::ReturnQuery(query) => Box::pin(self.return_query(query)).await?,
+            S::ReturnQuery(query) => boxed(|| self.return_query(query)).await?,
             S::Assign(target, value) if self.is_array(target) => {
-                Box::pin(self.assign_array(target.slot, value)).await?
+                boxed(|| self.assign_array(target.slot, value)).await?
             }
             S::Assign(target, value) => {
                 let value = self.call.evaluate(value).await?;
                 self.assign(target, value)?;
             }
             S::AssignPart { slot, accessors, part, value } => {
-                Box::pin(self.assign_part(*slot, accessors, part, value)).await?
+                boxed(|| self.assign_part(*slot, accessors, part, value)).await?
             }
-            S::Raise(raise) => Box::pin(self.raise(raise)).await?,
+            S::Raise(raise) => boxed(|| self.raise(raise)).await?,
             S::Reraise => return Err(self.reraise()),
-            S::Assert { condition, message } => Box::pin(self.assert(condition, message.as_ref())).await?,
+            S::Assert { condition, message } => boxed(|| self.assert(condition, message.as_ref())).await?,
             S::Diagnostics { is_stacked, items } => self.diagnostics(*is_stacked, items)?,
-            S::Run(command, into) => Box::pin(self.run_command(command, into.as_ref())).await?,
+            S::Run(command, into) => boxed(|| self.run_command(command, into.as_ref())).await?,
             S::Perform(query) => {
                 let count = self.call.execute(query, Demand::All).await?.count;
                 self.set_row_count(count.unwrap_or(0));
             }
-            S::Call(sql, call, targets) => Box::pin(self.call_procedure(sql, call, targets)).await?,
+            S::Call(sql, call, targets) => boxed(|| self.call_procedure(sql, call, targets)).await?,
             S::EndTransaction { commits, chains } => {
-                Box::pin(self.end_transaction(*commits, *chains)).await?
+                boxed(|| self.end_transaction(*commits, *chains)).await?
             }
-            S::Open(cursor, source) => Box::pin(self.open(*cursor, source)).await?,
+            S::Open(cursor, source) => boxed(|| self.open(*cursor, source)).await?,
             S::Fetch { cursor, direction, targets } => {
-                Box::pin(self.fetch(*cursor, direction, targets)).await?
+                boxed(|| self.fetch(*cursor, direction, targets)).await?
             }
             S::Close(cursor) => self.close(*cursor)?,
             S::Null => {}
