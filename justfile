@@ -73,6 +73,11 @@ profile WORKLOAD *ARGS:
 compare BASELINE CANDIDATE *ARGS:
     tests/bench/compare.py {{BASELINE}} {{CANDIDATE}} {{ARGS}}
 
+# Profiles the release build, and rewrites the list of functions that the linker places together
+hot-functions *ARGS:
+    cargo build --release
+    tests/bench/hot_functions.py {{ARGS}}
+
 # Measures one commit, and regenerates docs/benchmarks.md and the README's table (--help lists the sections and options)
 benchmarks *ARGS:
     tests/bench/report/run {{ARGS}}

@@ -1,4 +1,4 @@
-//! Embeds the git commit in the programs, and aligns the node's code for huge pages.
+//! Embeds the git commit in the programs, and lays out the node's code.
 
 use std::process::Command;
 
@@ -9,9 +9,26 @@ fn git(args: &[&str]) -> Option<String> {
     Some(text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
+/// Places the functions of ordinary requests together, which saves misses in the processor's caches.
+fn place_hot_functions() {
+    let variable = |name: &str| std::env::var(name).unwrap_or_default();
+    // Some linkers do not accept the script, and a profile-guided build has an order of its own.
+    let flags = variable("CARGO_ENCODED_RUSTFLAGS");
+    let is_custom = ["fuse-ld", "linker", "profile-"].iter().any(|flag| flags.contains(flag));
+    let is_tested = variable("TARGET") == "x86_64-unknown-linux-gnu";
+    if variable("PROFILE") == "release" && is_tested && !is_custom && variable("RUSTC_LINKER").is_empty() {
+        println!(
+            "cargo::rustc-link-arg-bin=trandb-node=-T{}/hot-functions.ld",
+            variable("CARGO_MANIFEST_DIR")
+        );
+        println!("cargo::rerun-if-changed=hot-functions.ld");
+    }
+}
+
 fn main() {
     if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system == "linux") {
         println!("cargo::rustc-link-arg-bin=trandb-node=-Wl,-z,max-page-size=0x200000");
+        place_hot_functions();
     }
     // A build without git, in a container say, can name the commit itself.
     let commit = std::env::var("TRANDB_COMMIT").ok().or_else(|| git(&["rev-parse", "--short=12", "HEAD"]));

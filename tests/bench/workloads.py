@@ -1,4 +1,4 @@
-"""Temporary clusters on loopback, and the workloads that profile_nodes.py and compare.py run on them."""
+"""Temporary clusters on loopback, and the workloads that the scripts beside this file run on them."""
 
 import argparse
 import contextlib
@@ -16,9 +16,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-MIXES = {"puts": "put:100", "gets": "get:100", "scans": "scan:100", "transactions": "rmw:100"}
+MIXES = {"puts": "put:100", "gets": "get:100", "mixed": "get:80,put:20", "scans": "scan:100", "transactions": "rmw:100"}
 PGBENCH_SCRIPTS = {"pgbench": "tpcb-like", "pgbench-select": "select-only"}
-WORKLOADS = [*MIXES, *PGBENCH_SCRIPTS]
+TPCC_MIX = {"new_order": 45, "payment": 43, "order_status": 4, "delivery": 4, "stock_level": 4}
+WORKLOADS = [*MIXES, *PGBENCH_SCRIPTS, "tpcc"]
 
 READY_SECONDS_MAX = 60
 WARM_UP_SECONDS = 2
@@ -59,7 +60,7 @@ def require(program: str | Path, advice: str) -> None:
 
 
 def require_tools(workload: str) -> None:
-    if workload in PGBENCH_SCRIPTS:
+    if workload not in MIXES:
         require("pgbench", "install PostgreSQL (Debian: apt-get install postgresql)")
 
 
@@ -86,6 +87,9 @@ class Node:
                     return
             time.sleep(0.1)
         sys.exit(f"the node did not start:\n{self.log.read_text()[-4000:]}")
+
+    def url(self) -> str:
+        return f"postgresql://trandb@127.0.0.1:{self.port + POSTGRES}/trandb"
 
     def disk_bytes(self) -> int:
         return int(subprocess.run(["du", "-s", "-B1", self.log.with_suffix("")], capture_output=True, text=True).stdout.split()[0])
@@ -126,9 +130,12 @@ class Workload:
         """Loads the data and warms up."""
         if self.name in MIXES:
             self._bench(WARM_UP_SECONDS)
+            return
+        if self.name == "tpcc":
+            self._load_tpcc()
         else:
             self._pgbench(self.nodes[0], "--initialize", "--quiet", f"--scale={self.options.scale}")
-            self.run(WARM_UP_SECONDS)
+        self.run(WARM_UP_SECONDS)
 
     def run(self, seconds: int) -> float:
         """Returns the operations per second."""
@@ -137,10 +144,25 @@ class Workload:
 
         # Any node may be the leader, so each gets its share of the clients.
         clients = -(-self.options.clients // len(self.nodes))
-        load = [f"--builtin={PGBENCH_SCRIPTS[self.name]}", f"--client={clients}", f"--protocol={self.options.protocol}"]
+        load = [*self._scripts(), f"--client={clients}", f"--protocol={self.options.protocol}", "--max-tries=10", "--random-seed=rand"]
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             reports = pool.map(lambda node: self._pgbench(node, "--no-vacuum", f"--time={seconds}", *load), self.nodes)
         return sum(float(re.findall(r"tps = ([\d.]+)", report)[0]) for report in reports)
+
+    def _load_tpcc(self) -> None:
+        """Loads one warehouse."""
+        districts = [f"CALL load_district(1, {district})" for district in range(1, 11)]
+        statements = ["ALTER TABLE item SET (placement = 'reference')", "CALL load_warehouse(1)", *districts, "ANALYZE"]
+        commands = [f"--file={Path(__file__).with_name('sql') / 'tpcc.sql'}", *(f"--command={statement}" for statement in statements)]
+        output("psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1", *commands, self.nodes[0].url())
+
+    def _scripts(self) -> list[str]:
+        if self.name != "tpcc":
+            return [f"--builtin={PGBENCH_SCRIPTS[self.name]}"]
+        directory = self.nodes[0].log.parent
+        for name in TPCC_MIX:
+            (directory / name).write_text(f"\\set d random(1, 10)\nSELECT {name}(1, :d, 1);\n")
+        return [f"--file={directory / name}@{weight}" for name, weight in TPCC_MIX.items()]
 
     def _bench(self, seconds: int, *flags: str) -> float:
         addresses = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
@@ -151,4 +173,4 @@ class Workload:
         return float(report["results"][-1]["ops_per_second"])
 
     def _pgbench(self, node: Node, *flags: str) -> str:
-        return output("pgbench", *flags, f"postgresql://trandb@127.0.0.1:{node.port + POSTGRES}/trandb")
+        return output("pgbench", *flags, node.url())
