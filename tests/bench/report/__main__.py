@@ -31,6 +31,7 @@ def absolute(text: str) -> Path:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="just benchmarks", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--programs", type=absolute, help="a directory with release builds of trandb-node, trandb and etcd-load")
+    parser.add_argument("--profile-guided", type=absolute, help="a directory with the programs of deploy/packaging/build")
     parser.add_argument("--rounds", type=positive, default=3, help="turns of each system")
     parser.add_argument("--seconds", type=positive, default=2, help="the duration of a turn")
     parser.add_argument("--trial", action="store_true", help="test the sections with little data, and write the pages to --results")
@@ -82,12 +83,13 @@ def measure(options: argparse.Namespace) -> None:
     provenance.require_tools(options.postgres)
     require_free_ports(options.port)
     programs = options.programs or provenance.build()
+    profile_guided = options.profile_guided or (programs if options.trial else provenance.build_profile_guided())
 
     with tempfile.TemporaryDirectory(dir=options.data) as scratch:
         # All servers keep their data here, and PostgreSQL may run as another user.
         os.chmod(scratch, 0o711)
         tempfile.tempdir = scratch
-        run = Run(programs, options.postgres, Path(scratch), options.port, options.rounds, options.seconds, options.trial)
+        run = Run(programs, profile_guided, options.postgres, Path(scratch), options.port, options.rounds, options.seconds, options.trial)
         described = provenance.describe(run)
 
         def is_saved(section: str) -> bool:

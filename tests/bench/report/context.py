@@ -26,6 +26,7 @@ Side = TypeVar("Side")
 @dataclass(frozen=True)
 class Run:
     programs: Path
+    profile_guided_programs: Path
     postgres_programs: Path
     scratch: Path
     port: int

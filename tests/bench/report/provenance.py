@@ -40,6 +40,15 @@ def build() -> Path:
     return ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "release"
 
 
+def build_profile_guided() -> Path:
+    """Reuses the programs of an earlier build of this commit."""
+    directory = ROOT / "target" / "shipped"
+    node, commit = directory / "trandb-node", output("git", "-C", ROOT, "rev-parse", "--short=12", "HEAD").strip()
+    if not (node.exists() and commit in output(node, "--version")) and subprocess.run([ROOT / "deploy/packaging/build"]).returncode:
+        sys.exit("the profile-guided build failed")
+    return directory
+
+
 def extract(pattern: str, text: str) -> str:
     found = re.search(pattern, text)
     if not found:
@@ -47,12 +56,18 @@ def extract(pattern: str, text: str) -> str:
     return found[1]
 
 
-def describe_programs(directory: Path) -> dict[str, str]:
+def commit_of(program: Path) -> str:
+    return extract(r"\(([0-9a-f]{12,})\)", output(program, "--version"))
+
+
+def describe_programs(directory: Path, profile_guided: Path) -> dict[str, str]:
     for name in PROGRAMS:
         require(directory / name, f"--programs must have {', '.join(PROGRAMS)}")
-    node, cli = (extract(r"\(([0-9a-f]{12,})\)", output(directory / name, "--version")) for name in PROGRAMS[:2])
-    if node != cli:
-        sys.exit(f"trandb-node is from commit {node}, but trandb from {cli}")
+    require(profile_guided / "trandb-node", "--profile-guided must have trandb-node")
+    node = commit_of(directory / "trandb-node")
+    for other in directory / "trandb", profile_guided / "trandb-node":
+        if commit_of(other) != node:
+            sys.exit(f"trandb-node is from commit {node}, but {other} from {commit_of(other)}")
     return {"commit": node, "node_sha256": hashlib.sha256((directory / "trandb-node").read_bytes()).hexdigest()}
 
 
@@ -86,4 +101,5 @@ def describe_peers(postgres_programs: Path) -> dict[str, str]:
 
 def describe(run: Run) -> dict[str, str]:
     settings = {"rounds": str(run.rounds), "seconds": str(run.seconds), "data": "trial" if run.is_trial else "full"}
-    return describe_programs(run.programs) | describe_machine(run.scratch) | describe_peers(run.postgres_programs) | settings
+    programs = describe_programs(run.programs, run.profile_guided_programs)
+    return programs | describe_machine(run.scratch) | describe_peers(run.postgres_programs) | settings

@@ -11,6 +11,7 @@ SECTIONS: dict[str, Callable[[Run], list[Row]]] = {
     "sql_three_nodes": lambda run: transactions.measure(run, 3),
     "sql_one_node": lambda run: transactions.measure(run, 1),
     "sql_six_partitions": lambda run: transactions.measure(run, 3, "--partitions=6", has_tpcc=False),
+    "sql_profile_guided": transactions.measure_profile_guided,
     "ycsb": ycsb.measure,
     "resources": resources.measure,
     "queries": queries.measure,

@@ -1,5 +1,6 @@
 """pgbench, sysbench and TPC-C, beside as many PostgreSQL servers as TranDB has nodes."""
 
+import dataclasses
 import functools
 import random
 import time
@@ -99,3 +100,9 @@ def measure(run: Run, nodes: int, *flags: str, has_tpcc: bool = True) -> list[Ro
             for database in pair:
                 tpcc.check(database)
     return rows
+
+
+def measure_profile_guided(run: Run) -> list[Row]:
+    run = dataclasses.replace(run, programs=run.profile_guided_programs)
+    sizes = {"one node": 1, "three nodes": 3}
+    return [dataclasses.replace(row, name=f"{size}, {row.name}") for size, nodes in sizes.items() for row in measure(run, nodes)]
