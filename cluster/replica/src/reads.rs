@@ -325,7 +325,12 @@ impl<C: Caller> Replica<C> {
 
     /// The results of reads, if all are in memory.
     fn answer_keys(&self, ops: &[KeyOp]) -> Option<Vec<Result<KeyResult, Error>>> {
-        ops.iter().map(|op| self.answer_key(op).ok()).collect()
+        self.state.prefetch(ops.iter().map(KeyOp::key));
+        let mut results = Vec::with_capacity(ops.len());
+        for op in ops {
+            results.push(self.answer_key(op).ok()?);
+        }
+        Some(results)
     }
 
     pub(crate) fn value(&self, key: &EncodedKey, at: Timestamp) -> Result<Option<Versioned>, NotInMemory> {

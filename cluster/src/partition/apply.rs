@@ -55,7 +55,7 @@ impl PartitionState {
         let mut outcomes = Vec::with_capacity(batch.writes.len());
         let mut writes = batch.writes.into_iter();
         while !writes.as_slice().is_empty() {
-            self.keys.prefetch(writes.as_slice().iter().map(|write| &write.key.as_bytes()[..]));
+            self.prefetch(writes.as_slice().iter().map(|write| &write.key));
             for write in writes.by_ref().take(PREFETCHED_KEYS) {
                 outcomes.push(self.apply_write(index, timestamp, write));
                 timestamp = timestamp.plus(1);

@@ -34,6 +34,9 @@ const LEAF_MAX: usize = if cfg!(test) { 8 } else { 128 };
 /// The number of keys whose memory is fetched together.
 pub(super) const PREFETCHED_KEYS: usize = 32;
 
+/// For fewer keys, the second lookup costs more than it saves.
+const PREFETCHED_KEYS_MIN: usize = 4;
+
 /// The number of slots by which a leaf grows.
 const LEAF_GROWTH: usize = 8;
 
@@ -115,7 +118,7 @@ impl Keys {
     /// Loads the memory that lookups of the first [`PREFETCHED_KEYS`] keys will read. One lookup is a series of cache misses, and in a tight
     /// loop the processor overlaps those of different keys.
     pub(super) fn prefetch<'k>(&self, keys: impl ExactSizeIterator<Item = &'k [u8]>) {
-        if keys.len() < PREFETCHED_KEYS / 4 {
+        if keys.len() < PREFETCHED_KEYS_MIN {
             return;
         }
         let keys = keys.take(PREFETCHED_KEYS);

@@ -34,6 +34,11 @@ impl PartitionState {
         Ok(live.map(|live| Versioned { value: Bytes::new(), version: live.timestamp, ends: live.ends }))
     }
 
+    /// Makes lookups of the first few dozen of these keys faster, if they follow at once.
+    pub fn prefetch<'k>(&self, keys: impl ExactSizeIterator<Item = &'k EncodedKey>) {
+        self.keys.prefetch(keys.map(|key| &key.as_bytes()[..]));
+    }
+
     /// The timestamp of a key's newest version in memory, which may be a tombstone.
     pub fn newest_timestamp(&self, key: &EncodedKey) -> Option<Timestamp> {
         self.keys.get(key.as_bytes()).map(|chain| chain.newest().timestamp)

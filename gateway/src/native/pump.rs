@@ -388,7 +388,7 @@ impl Pump {
             self.phase = Phase::Open;
             return Ok(());
         }
-        let mut work = Work::default();
+        let mut work = Work::for_frames(frames);
         let fault = self
             .input
             .frames(frames)

@@ -16,6 +16,9 @@ use trandb_cluster::upgrade::{UpgradeFrame, UpgradeRequest};
 use trandb_cluster::wire::{KeyOp, Request, RequestFrame, ScanRequest, TraceContext, decode, generic};
 use trandb_cluster::{Error, NodeId};
 
+/// The most operations for which a batch reserves memory. Each frame of a run may need a batch of its own.
+const BATCH_OPS_RESERVED: usize = 16;
+
 /// A request that waits for its reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Waiting {
@@ -131,9 +134,15 @@ pub(super) struct Work {
     pub(super) refused: Vec<(Waiting, Error)>,
     /// The connection switches to SQL once its requests are answered.
     pub(super) opens_sql: bool,
+    /// The capacity of a new batch.
+    batch_ops: usize,
 }
 
 impl Work {
+    pub(super) fn for_frames(count: usize) -> Self {
+        Self { batch_ops: count.min(BATCH_OPS_RESERVED), ..Self::default() }
+    }
+
     /// Decodes and adds one frame's payload.
     ///
     /// # Errors
@@ -193,7 +202,13 @@ impl Work {
                 batch.waiting.push(waiting);
                 batch.ops.push(op);
             }
-            None => self.batches.push(Batch { terms, class, waiting: vec![waiting], ops: vec![op] }),
+            None => {
+                let (mut all_waiting, mut ops) =
+                    (Vec::with_capacity(self.batch_ops), Vec::with_capacity(self.batch_ops));
+                all_waiting.push(waiting);
+                ops.push(op);
+                self.batches.push(Batch { terms, class, waiting: all_waiting, ops });
+            }
         }
     }
 }

@@ -137,3 +137,13 @@ fn no_lock_is_early_below_cluster_version_12() {
     runner.revocations = None;
     assert!(!lock(&mut runner, 2, true).contains("Early"));
 }
+
+#[test]
+fn a_large_commit_keeps_its_lock() {
+    for (reads, is_early) in [(127, true), (128, false)] {
+        let mut runner = locked();
+        let reads = (0..reads).map(|number| read(&format!("b{number}"), at(0), None)).collect();
+        commit(&mut runner, 1, reads, None);
+        assert_eq!(lock(&mut runner, 2, true).contains("Early"), is_early);
+    }
+}

@@ -203,6 +203,7 @@ impl PartitionState {
     /// Validates that no key read or written has changed or is held by a conflicting transaction. Returns the
     /// earliest expiry among the values that must still exist at the commit.
     fn check(&self, txn: TxnId, effects: &Effects, now: Timestamp) -> Result<Option<Timestamp>, Conflict> {
+        self.prefetch(effects.writes.iter().map(|write| &write.key));
         let before = self.check_versions(txn, effects, now)?;
         match effects.reads.iter().find(|read| !self.matches_checksum(read)) {
             Some(read) => Err(Conflict::Predecessor { key: read.key.clone() }),

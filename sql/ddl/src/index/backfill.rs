@@ -1,6 +1,8 @@
 //! The small transactions that build an index beside the writers of its table.
 
-use super::fill::{Functions, entries_of, indexed_columns, needed_columns, rows_from, write_entries};
+use super::fill::{
+    Computed, Functions, entries_of, indexed_columns, needed_columns, rows_from, write_entries,
+};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
@@ -100,11 +102,11 @@ async fn fill_locked(
     table: &Table,
     index: &Index,
     work: Backfill,
-    environment: &Environment,
+    (computed, environment): (&Computed, &Environment),
     functions: Functions<'_>,
 ) -> Result<Option<Bytes>> {
     let adds_entries = !matches!(work, Backfill::Expressions(..));
-    let needed = needed_columns(table, index, environment)?;
+    let needed = needed_columns(table, index, computed);
     let (mut keys, mut next): (Vec<Bytes>, _) = match work {
         Backfill::Rows(start, limit) | Backfill::Expressions(start, limit) => {
             let mut page = store.scan(rows_from(table, start, limit)).await?;
@@ -120,7 +122,8 @@ async fn fill_locked(
     load(store, &table.rows.keyspace, (&keys[..], &mut values[..]), ReadMode::Current, &is_wanted).await?;
 
     let rows = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
-    let puts = entries_of(rows, table, adds_entries.then_some(index), environment, functions).await?;
+    let puts =
+        entries_of(rows, table, adds_entries.then_some(index), (computed, environment), functions).await?;
     let unique = puts.iter().filter(|put| put.is_new).map(|put| put.key.clone()).collect();
     lock_unique(store, index, unique).await?;
     write_entries(store, puts, table, index).await?;
@@ -136,13 +139,13 @@ pub fn fill_next<'f>(
     table: &'f Table,
     index: &'f Index,
     work: Backfill,
-    environment: &'f Environment,
+    expressions: (&'f Computed, &'f Environment),
     functions: Functions<'f>,
 ) -> BoxFuture<'f, Result<Option<Bytes>>> {
     Box::pin(async move {
         let mut store = database.begin(Begin::default()).await?;
         store.join_session(session);
-        match fill_locked(&mut store, table, index, work, environment, functions).await {
+        match fill_locked(&mut store, table, index, work, expressions, functions).await {
             Ok(next) => {
                 store.leave_session();
                 store.commit().await.map(|()| next)

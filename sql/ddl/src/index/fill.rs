@@ -16,6 +16,7 @@ use trandb_sql_exec::kv::rows::scan_stored;
 use trandb_sql_exec::kv::{SortedLoad, SqlTransaction};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::computed;
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -43,14 +44,27 @@ pub fn duplicate(table: &Table, index: &Index) -> SqlError {
 /// The session that runs the user-defined functions of index expressions, if there are any.
 pub(super) type Functions<'a> = Option<&'a mut dyn SchemaHost>;
 
+/// The positions of a table's hidden columns, with their expressions.
+pub type Computed = [(usize, Expr)];
+
+/// Binds the hidden columns of a table. A key of a partial index is computed only for the rows in that index.
+///
+/// # Errors
+/// A stored expression no longer binds.
+pub fn computed_columns(table: &Table, environment: &Environment) -> Result<Vec<(usize, Expr)>> {
+    let mut columns = computed(table, environment)?;
+    trandb_sql_planner::optimize::guard_partial_keys(table, &mut columns);
+    Ok(columns)
+}
+
 /// The numbers of the columns whose large values [`entries_of`] needs.
-pub(super) fn needed_columns(table: &Table, index: &Index, environment: &Environment) -> Result<Vec<u32>> {
+pub(super) fn needed_columns(table: &Table, index: &Index, computed: &Computed) -> Vec<u32> {
     let mut needed: Vec<u32> = index.needs().collect();
-    for (place, expr) in computed(table, environment)? {
-        needed.push(table.columns[place].id);
+    for (place, expr) in computed {
+        needed.push(table.columns[*place].id);
         expr.columns(0, &mut |place| needed.extend(table.columns.get(place).map(|column| column.id)));
     }
-    Ok(needed)
+    needed
 }
 
 /// The entries of rows in an index, if there is one, and the rows whose computed columns were missing.
@@ -58,17 +72,16 @@ pub(super) async fn entries_of(
     rows: Vec<(Bytes, Bytes)>,
     table: &Table,
     index: Option<&Index>,
-    environment: &Environment,
+    (computed, environment): (&Computed, &Environment),
     mut functions: Functions<'_>,
 ) -> Result<Vec<Mutation>> {
-    let mut computed = computed(table, environment)?;
-    trandb_sql_planner::optimize::guard_partial_keys(table, &mut computed);
     let mut puts = Vec::with_capacity(rows.len());
     for (key, value) in rows {
         let mut row = read_row(table, key, value)?;
-        let before = row.clone();
-        for (place, expr) in &computed {
-            row.values[*place] = match &mut functions {
+        // Only large values are compared with the old row.
+        let (before, mut is_changed) = ((!row.large.is_empty()).then(|| row.clone()), false);
+        for (place, expr) in computed {
+            let value = match &mut functions {
                 Some(host) if expr.needs_database() => host.evaluate(expr, &row.values, environment).await?,
                 _ => eval(
                     expr,
@@ -76,11 +89,17 @@ pub(super) async fn entries_of(
                     Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment },
                 )?,
             };
+            is_changed |= value != row.values[*place];
+            row.values[*place] = value;
         }
-        if row.values != before.values {
+        if is_changed {
             // A new large value stays inline until the row's next update.
-            let encoded =
-                encode_update(table, &before, (&row.key[..], &row.values[..], row.version), &|| None)?;
+            let encoded = encode_update(
+                table,
+                before.as_ref().unwrap_or(&row),
+                (&row.key[..], &row.values[..], row.version),
+                &|| None,
+            )?;
             puts.extend(puts_of(table, row.key.clone(), encoded, false));
         }
         let Some(index) = index else { continue };
@@ -192,7 +211,8 @@ impl Schema<'_> {
     async fn write_all_entries(&mut self, table: &Table, index: &Index) -> Result<()> {
         let rows = if index.options.method.is_inverted() { ROWS_PER_BATCH } else { BULK_PAGE_ROWS };
         let environment = self.environment_for(table);
-        let needed = needed_columns(table, index, &environment)?;
+        let computed = computed_columns(table, &environment)?;
+        let needed = needed_columns(table, index, &computed);
         let is_wanted = |column: u32| needed.contains(&column);
         let read_mode = self.prepare_scan(table, LockMode::Share, ReadMode::Snapshot).await?;
         if read_mode == ReadMode::Current && has_expressions(table, index) {
@@ -209,8 +229,14 @@ impl Schema<'_> {
 
         let (mut puts, mut bytes) = (Vec::new(), 0);
         loop {
-            let entries =
-                entries_of(page.entries, table, Some(index), &environment, Some(&mut *self.store.0)).await?;
+            let entries = entries_of(
+                page.entries,
+                table,
+                Some(index),
+                (&computed, &environment),
+                Some(&mut *self.store.0),
+            )
+            .await?;
             bytes += entries.iter().map(Mutation::bytes).sum::<usize>();
             puts.extend(entries);
             if page.next.is_none() || puts.len() >= BATCH_ENTRIES || bytes >= BATCH_BYTES {

@@ -12,8 +12,8 @@ mod placement;
 pub use backfill::{Backfill, fill_next, limit_rows};
 pub(crate) use fill::BULK_PAGE_ROWS;
 pub use fill::{
-    ROWS_PER_BATCH, duplicate, has_expressions, indexed_columns, push_entries, rows_from, scan_indexed,
-    write_entries,
+    Computed, ROWS_PER_BATCH, computed_columns, duplicate, has_expressions, indexed_columns, push_entries,
+    rows_from, scan_indexed, write_entries,
 };
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 

@@ -19,10 +19,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Mark, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
-use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, fill_next};
+use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, computed_columns, fill_next};
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::computed;
 use trandb_sql_types::error::{Result, state};
 
 /// A table and one of its indexes.
@@ -245,12 +244,13 @@ pub(super) async fn fill_page(
     environment: &Environment,
 ) -> Result<Option<Bytes>> {
     let database = (&*session.shared.database, CatalogSteps::of(session).siblings);
-    if !computed(table, environment)?.iter().any(|(_, expr)| expr.needs_database()) {
-        return fill_next(database, table, index, page, environment, None).await;
+    let computed = computed_columns(table, environment)?;
+    if !computed.iter().any(|(_, expr)| expr.needs_database()) {
+        return fill_next(database, table, index, page, (&computed, environment), None).await;
     }
     let mut reader = session.auxiliary();
     reader.begin(Some(Isolation::RepeatableRead), Some(true), true, None).await?;
-    let next = fill_next(database, table, index, page, environment, Some(&mut *reader)).await;
+    let next = fill_next(database, table, index, page, (&computed, environment), Some(&mut *reader)).await;
     reader.roll_back().await;
     next
 }

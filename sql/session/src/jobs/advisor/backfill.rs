@@ -122,14 +122,12 @@ async fn fill_slice(session: &Session, table: ObjectId, index: &Index) -> Result
         let Some(table) = environment.catalog.table(table).filter(has_index) else { break };
 
         // The key has no expressions, so those of other indexes need not run, and no row is written.
-        let mut plain = Table::clone(table);
-        plain.columns.iter_mut().for_each(|column| column.generated = None);
         match fill_next(
             (database, CatalogSteps::of(session).siblings),
-            &plain,
+            table,
             index,
             Backfill::Rows(start.clone(), rows),
-            &environment,
+            (&[], &environment),
             None,
         )
         .await
