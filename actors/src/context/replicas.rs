@@ -20,6 +20,8 @@ pub(crate) struct LocalReplicas {
     pub(crate) system_group: SystemGroup,
     /// The turns of this node's partitions, and its log: all groups write through them.
     pub(crate) turns: Turns,
+    /// Each partition holds a clone while it collects garbage.
+    pub(crate) collecting: Arc<()>,
     /// Groups whose members are being changed.
     pub(crate) changing: Mutex<BTreeSet<PartitionId>>,
     /// Replicas that are behind or stalled.

@@ -155,6 +155,7 @@ impl Starting {
                 checkpoint_turn: Semaphore::new(1),
             },
             replicas: LocalReplicas {
+                collecting: Arc::default(),
                 local: ArcSwap::default(),
                 system_group: SystemGroup::default(),
                 turns,

@@ -203,9 +203,7 @@ impl Partition {
     pub(super) fn flushed(&mut self) {
         self.cache.not_before = None;
         self.configure_cache();
-        if !self.is_collecting {
-            self.collect();
-        }
+        self.start_collecting();
         self.start_merges();
         self.report_memory();
     }
@@ -221,9 +219,7 @@ impl Partition {
         }
         self.cache.evicting = Some(Eviction { bytes, passes: 0, since: Instant::now() });
         self.configure_cache();
-        if !self.is_collecting {
-            self.collect();
-        }
+        self.start_collecting();
         self.start_checkpoint_if_due();
         self.evict_more();
     }

@@ -13,6 +13,7 @@ mod base;
 mod begin;
 mod cache;
 mod checkpoint;
+mod collect;
 mod digests;
 mod effects;
 mod fetch;
@@ -46,7 +47,6 @@ use crate::mailboxes::{InputQueue, Lead, LocalPartition, PartitionMessage, Port,
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
 use trandb_cluster::partition::PartitionState;
@@ -56,15 +56,6 @@ use trandb_replica::{Input, Replica};
 use trandb_runtime::alarm_clock::AlarmClock;
 use trandb_runtime::fault::pace;
 use trandb_runtime::raft::witness;
-
-/// The keys visited and versions removed by one garbage collection step, which blocks the partition for about half a millisecond.
-const COLLECT_MAX: usize = 512;
-
-/// The same while memory is needed. It must outpace a spilled commit, of which each entry supersedes up to 1,024 versions.
-const URGENT_COLLECT_MAX: usize = 4096;
-
-/// The pause between steps while garbage remains. All partitions may have garbage at once.
-const COLLECT_PAUSE: Duration = Duration::from_millis(1);
 
 /// The actor. See the module.
 pub(crate) struct PartitionActor;
@@ -106,7 +97,8 @@ pub(crate) struct Partition {
     flush_bytes: u64,
     audit: audit::Audit,
     transfers: send_snapshot::Transfers,
-    is_collecting: bool,
+    /// Set while a further step of garbage collection is scheduled.
+    collecting: Option<Arc<()>>,
     /// How much history it currently retains.
     history_ms: u64,
     fetching: Option<fetch::Fetching>,
@@ -168,7 +160,7 @@ impl Actor for PartitionActor {
             flush_bytes,
             audit: audit::Audit::default(),
             transfers: send_snapshot::Transfers::default(),
-            is_collecting: false,
+            collecting: None,
             history_ms,
             fetching: None,
             based_at: None,
@@ -289,24 +281,6 @@ impl Partition {
         self.context.replicas.turns.want(&self.input_queue);
     }
 
-    /// Runs a garbage collection step, and schedules another while the steps make progress.
-    fn collect(&mut self) {
-        self.is_collecting = false;
-        let steps = if self.context.budgets.memory.is_evicting() { URGENT_COLLECT_MAX } else { COLLECT_MAX };
-        let (has_freed, has_more) = self.state(|state| {
-            // A step may only shorten the queue, if its keys were evicted meanwhile.
-            let before = state.bytes();
-            (state.gc_step(steps) > 0 || state.bytes() < before, state.has_garbage())
-        });
-        if has_freed && has_more {
-            self.is_collecting = true;
-            self.me.send_after(COLLECT_PAUSE, || PartitionMessage::Local(LocalPartition::Collect));
-        } else if has_more && self.context.budgets.memory.is_short() && !self.state(|state| state.has_runs())
-        {
-            self.force_checkpoint();
-        }
-    }
-
     fn update_history_ms(&mut self) {
         self.history_ms = self.context.history_ms_after(self.id, self.history_ms);
         self.core(|core| core.set_history_ms(self.history_ms));
@@ -317,9 +291,7 @@ impl Partition {
         self.flush_bytes = self.context.flush_bytes();
         self.replica.load().set_split_rate(self.context.system().layout.settings.get(SPLIT_RATE));
         self.configure_cache();
-        if !self.is_collecting {
-            self.collect();
-        }
+        self.start_collecting();
         self.take(Input::Housekeeping);
         self.update_gauges();
         self.end_idle_transfers();

@@ -13,7 +13,7 @@ use trandb_memory::{Charge, Kind};
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::session::{Prepared, Session, StatementKey, StatementResult};
 use trandb_sql::types::Type;
-use trandb_sql::value::Value;
+use trandb_sql::value::{Value, from_text};
 use trandb_sql::{Result, SqlError, state};
 
 /// Binding a further portal fails.
@@ -46,6 +46,11 @@ pub struct Binding {
     pub format_codes: Vec<i16>,
 }
 
+/// Whether the input of a type depends on neither the settings nor the catalog.
+fn is_plain(ty: Type) -> bool {
+    ty.is_integer() || matches!(ty, Type::Bool | Type::Text | Type::Varchar)
+}
+
 impl Binding {
     /// Whether its parameters, of these types, are quick to read and depend on no setting.
     pub(super) fn is_trivial(&self, types: &[Type]) -> bool {
@@ -53,7 +58,7 @@ impl Binding {
             Parameter::Value(value) => value.weight(),
             Parameter::Text(bytes) | Parameter::Binary(bytes) => size_of::<Value>() + bytes.len(),
         };
-        types.iter().all(|ty| ty.is_integer() || matches!(ty, Type::Bool | Type::Text | Type::Varchar))
+        types.iter().copied().all(is_plain)
             && self.parameters.iter().map(bytes).sum::<usize>() <= TRIVIAL_BYTES_MAX
     }
 }
@@ -304,6 +309,7 @@ impl Portals {
                     decode_binary(bytes, current.unwrap_or(*ty), encoding)
                 }
                 Parameter::Text(bytes) => match decode(&bytes, encoding) {
+                    Ok(text) if is_plain(*ty) => from_text(&text, *ty),
                     Ok(text) => session.read(&text, *ty).await,
                     Err(error) => Err(error),
                 },
