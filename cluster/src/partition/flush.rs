@@ -19,8 +19,12 @@ use crate::run::{BlockBuilder, ENTRY_OVERHEAD_BYTES, Entry, RunInfo};
 use crate::timestamp::Timestamp;
 use std::sync::Arc;
 
-/// Keys that one step visits. This takes about half a millisecond.
-const KEYS_MAX: usize = 1024;
+/// The least and the most keys that one step visits, at about a microsecond each. Requests wait for a step, but a large flush must keep
+/// up with entries of a thousand writes.
+const STEP_KEYS: (usize, usize) = (256, 1024);
+
+/// Within those bounds, a flush takes so many steps.
+const STEPS: usize = 64;
 
 /// A checkpoint that is being written as a run.
 #[derive(Debug)]
@@ -34,6 +38,7 @@ pub struct Flush {
     keys: Arc<KeyList>,
     /// Offsets of the remaining keys, in descending key order.
     remaining: Vec<usize>,
+    step_keys: usize,
     /// The last key's versions from this timestamp on were already returned.
     before: Timestamp,
     /// Each is older than the versions that memory has of its key.
@@ -72,6 +77,7 @@ impl PartitionState {
             after,
             keys,
             remaining: Vec::new(),
+            step_keys: STEP_KEYS.0,
             before: Timestamp::MAX,
             ingested: self.ingested.entries(),
             held: held.into_iter(),
@@ -110,6 +116,7 @@ impl Flush {
     pub fn sort(&mut self) {
         self.remaining = self.keys.sorted();
         self.remaining.reverse();
+        self.step_keys = (self.remaining.len() / STEPS).clamp(STEP_KEYS.0, STEP_KEYS.1);
     }
 
     /// The next entries, about `bytes_max` bytes or possibly none. `None` when all have been returned.
@@ -130,7 +137,7 @@ impl Flush {
             }
             return (entries.bytes() > 0).then_some(entries);
         }
-        for visited in 0..KEYS_MAX {
+        for visited in 0..self.step_keys {
             if visited % PREFETCHED_KEYS == 0 {
                 let key_at = |offset: &usize| self.keys.at(*offset).map_or(&[][..], |(key, _)| key);
                 state.keys.prefetch(self.remaining.iter().rev().map(key_at));
