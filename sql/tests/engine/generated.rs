@@ -45,7 +45,7 @@ const VECTORS: Suite = Suite {
     grammar: include_str!("../generated/vectors.txt"),
     tables: include_str!("../generated/vectors.sql"),
     seed: 1,
-    count: 300,
+    count: 400,
 };
 
 const PATTERNS: Suite = Suite {

@@ -19,3 +19,9 @@ INSERT INTO reversed SELECT line, id, b FROM twin;
 CREATE TABLE dim (id int PRIMARY KEY, a int, t text, n numeric(5, 1), r float8);
 INSERT INTO dim SELECT n, nullif(n % 5, 1), (ARRAY['a', 'ab', NULL, 'B', ''])[abs(n) % 5 + 1], nullif(n, 4) / 2.0, n FROM generate_series(-12, 12) AS n WHERE n % 4 <> 3;
 CREATE INDEX ON v (p, i);
+CREATE TABLE docs (id int PRIMARY KEY, d jsonb);
+INSERT INTO docs SELECT n, CASE WHEN n % 37 = 0 THEN NULL WHEN n % 41 = 0 THEN '"a"' WHEN n % 43 = 0 THEN '{}' WHEN n = 2100 THEN '[{"a": 1}, 2]' ELSE jsonb_build_object(
+    'a', nullif(n % 7 - 3, 2), 'ok', n % 3 = 0, 'm', (ARRAY[1.50, -0.25, 0, 1e3, -7])[n % 5 + 1], 'skipped', '[{"s": "]}"}, "\"s\": 1"]'::jsonb, 'k"\', n % 2,
+    's', CASE WHEN n = 1200 THEN E'"\n' ELSE (ARRAY['', 'a', 'null', 'ä', NULL, '{'])[n % 6 + 1] END, 'text', (n % 11)::text,
+    'o', CASE WHEN n = 2300 THEN '[5]' WHEN n % 4 = 0 THEN 'null' ELSE jsonb_build_object('0', n % 2, 'a', n % 5, 'o', jsonb_build_object('s', 'x' || n % 3)) END) END
+    FROM generate_series(1, 3300) AS n;
