@@ -2,11 +2,14 @@
 """Runs workloads on two trandb-node programs or configurations in turn, and prints the ratios of the candidate to the baseline."""
 
 import argparse
+import os
 import statistics
+import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from workloads import WORKLOADS, Workload, argument_parser, cluster, positive, require, require_tools, run_script
+from workloads import NEXT_NODE, WORKLOADS, Workload, argument_parser, cluster, positive, require, require_tools, run_script
 
 
 class Measurement(NamedTuple):
@@ -30,6 +33,22 @@ def measure(program: Path, settings: list[tuple[str, str]], name: str, options: 
         return Measurement(rate, 1e6 * used / (rate * options.seconds), sum(node.disk_bytes() for node in nodes))
 
 
+def measure_together(sides: list[tuple[Path, list[tuple[str, str]]]], name: str, options: argparse.Namespace) -> list[Measurement]:
+    """Runs each side with its clients on a core of its own, so that both meet the same noise from other tenants of the machine."""
+    cores = sorted(os.sched_getaffinity(0))
+    if len(cores) < len(sides):
+        sys.exit(f"--together needs {len(sides)} cores")
+
+    def pinned(nth: int) -> Measurement:
+        # This applies to the calling thread, and to the processes that it starts.
+        os.sched_setaffinity(0, {cores[nth]})
+        own = argparse.Namespace(**vars(options) | {"port": options.port + nth * options.nodes * NEXT_NODE})
+        return measure(*sides[nth], name, own)
+
+    with ThreadPoolExecutor(len(sides)) as pool:
+        return list(pool.map(pinned, range(len(sides))))
+
+
 def summary(ratios: list[float]) -> str:
     return f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
 
@@ -40,7 +59,8 @@ def compare(name: str, options: argparse.Namespace) -> str:
         # The order alternates, so that a drift in the machine's speed favors neither program.
         order = -1 if nth % 2 else 1
         sides = [(options.baseline, options.baseline_env), (options.candidate, options.candidate_env)][::order]
-        baseline, candidate = [measure(program, settings, name, options) for program, settings in sides][::order]
+        results = measure_together(sides, name, options) if options.together else [measure(*side, name, options) for side in sides]
+        baseline, candidate = results[::order]
 
         print(f"{name}: baseline {baseline}, candidate {candidate}", flush=True)
         throughput.append(candidate.per_second / baseline.per_second)
@@ -63,6 +83,7 @@ def main() -> None:
     parser.add_argument("candidate", type=absolute)
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=["puts", "pgbench"], help="the workloads to run")
     parser.add_argument("--rounds", type=positive, default=4, help="runs of each program")
+    parser.add_argument("--together", action="store_true", help="run both at once, on a core each and with twice the ports")
     parser.add_argument("--partitions", type=positive, help="spread the data over so many partitions")
     for side in "baseline", "candidate":
         parser.add_argument(f"--{side}-env", type=variable, action="append", default=[], metavar="NAME=VALUE", help=f"a setting of the {side}")
