@@ -124,8 +124,8 @@ pub trait DiskFile: Send + Sync {
     /// If the disk is full.
     fn allocate(&self, bytes: u64) -> io::Result<()>;
 
-    /// Initializes an allocated range that has never been written, so that later syncs of it need not update the file's metadata. It still
-    /// reads as zeros.
+    /// Initializes an allocated range whose contents are not needed, so that later syncs of it need not update the file's metadata.
+    /// It may overwrite the range with zeros.
     ///
     /// # Errors
     /// As [`DiskFile::write_at`].

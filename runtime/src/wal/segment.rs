@@ -39,7 +39,7 @@ pub(super) struct Segment {
     pub(super) header: SegmentHeader,
     /// Its size in bytes, all of it writable.
     pub(super) bytes: u64,
-    /// From here on, nothing has been written to the file as far as this process knows.
+    /// Blocks from this offset on may never have been written.
     pub(super) unwritten: u64,
 }
 

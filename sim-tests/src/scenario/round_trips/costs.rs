@@ -59,7 +59,7 @@ const OPERATIONS: [(&str, Work, [Cost; 2]); 4] = [
     ("select", Work::Sql(&[SELECT]), [[45.0, 0.5], [125.0, 2.5]]),
     ("tpc-b", Work::Sql(&TPC_B), [[690.0, 4.5], [990.0, 13.5]]),
     ("put", Work::Put, [[290.0, 4.5], [325.0, 6.5]]),
-    ("session", Work::Session, [[1000.0, 0.5], [1010.0, 0.5]]),
+    ("session", Work::Session, [[540.0, 0.5], [550.0, 0.5]]),
 ];
 
 /// The runs of one measurement, and the time that it lasts. That has a constant number of heartbeats.

@@ -135,7 +135,7 @@ impl Session {
         if commits && self.status() != Status::Failed {
             return self.commit().await.and_then(|()| done("COMMIT"));
         }
-        // The session's next query must show the commits that its row counts have relied on. If one has failed, there is nothing to show.
+        // The session's next query must show the commits that its row counts have relied on. `ROLLBACK` succeeds even if that wait fails.
         if self.has_predecessors() && !self.is_failed {
             drop(Box::pin(self.await_predecessors()).await);
         }
