@@ -136,6 +136,10 @@ impl DiskFile for RecordingFile {
         self.recorder.event(DiskOperation::Allocate { file: self.id, bytes }, || self.file.allocate(bytes))
     }
 
+    fn initialize(&self, range: std::ops::Range<u64>) -> io::Result<()> {
+        self.write_at(&vec![0; (range.end - range.start) as usize], range.start)
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.recorder.event(DiskOperation::Sync(self.id), || {
             std::thread::sleep(SYNC);

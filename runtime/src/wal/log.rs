@@ -202,11 +202,12 @@ impl Wal {
         let places = encode_batch(seal, self.next_batch, carry.iter().chain(records), &mut self.buffer);
 
         let current = &mut self.current;
+        // This comes first, so that its failure leaves no complete batch behind.
+        current.initialize_after(self.offset..self.offset + self.buffer.len() as u64)?;
         current
             .file
             .write_at(&self.buffer, self.offset)
             .map_err(WalError::retryable("write", &current.path))?;
-        current.initialize_after(self.offset..self.offset + self.buffer.len() as u64)?;
         let began = Instant::now();
         if !is_planted(Planted::AckBeforeSync) {
             current.file.sync_data().map_err(WalError::io("sync", &current.path))?;

@@ -44,13 +44,14 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Follows the write of a batch. The first sync of a newly allocated block also commits metadata, so a small batch initializes the
+    /// Precedes the write of a batch. The first sync of a newly allocated block also commits metadata, so a small batch initializes the
     /// blocks of the next ones. Large batches would only be written twice.
     pub(super) fn initialize_after(&mut self, batch: Range<u64>) -> Result<(), WalError> {
         if batch.end > self.unwritten && batch.end - batch.start <= INITIALIZED_BYTES / 4 {
-            let end = self.bytes.min(batch.end + INITIALIZED_BYTES);
-            self.file.initialize(batch.end..end).map_err(WalError::retryable("write", &self.path))?;
-            self.unwritten = end;
+            // If the disk has room for the batch alone, its retry succeeds.
+            self.unwritten = self.bytes.min(batch.end + INITIALIZED_BYTES);
+            let ahead = batch.end..self.unwritten;
+            self.file.initialize(ahead).map_err(WalError::retryable("write", &self.path))?;
         }
         Ok(())
     }

@@ -362,6 +362,24 @@ async fn a_threaded_writer_batches_in_order_on_a_real_disk() {
 }
 
 #[test]
+fn initializing_blocks_ahead_erases_no_record() {
+    let home = tempfile::tempdir().unwrap();
+    let options = WalOptions { segment_bytes: 2 << 20, salt: 1 };
+    let mut written = Vec::new();
+    // Small batches follow large ones that have passed the initialized range, a restart, and the end of a segment.
+    for sizes in [[10, 600 << 10, 10, 127 << 10, 129 << 10, 10]; 4] {
+        let (mut wal, _) = Wal::open(Arc::new(RealDisk), home.path(), options).unwrap();
+        for size in sizes {
+            let record = record(1, RecordKind::Entry, written.len() as u64 + 1, &vec![0xab; size]);
+            written.push((wal.write(std::slice::from_ref(&record)).unwrap()[0], record));
+        }
+    }
+    let (wal, recovered) = Wal::open(Arc::new(RealDisk), home.path(), options).unwrap();
+    assert!(indices(&recovered, 1).into_iter().eq(1..=24));
+    assert!(written.into_iter().all(|(location, record)| wal.reader().read(location).unwrap() == record));
+}
+
+#[test]
 fn full_queue_refuses_and_signals_back_pressure() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk).unwrap();
