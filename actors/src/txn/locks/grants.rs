@@ -24,8 +24,9 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId
 /// The released name of this module in logs and `RUST_LOG`.
 const LOG_TARGET: &str = "trandb_actors::database::coordinators::grants";
 
-/// How much earlier than its caller a waiter gives up, so that the response still arrives in time.
+/// The bounds of how much earlier than its caller a waiter gives up, so that the response still arrives in time.
 pub(super) const MARGIN: Duration = Duration::from_millis(50);
+const MARGIN_MAX: Duration = Duration::from_millis(200);
 
 /// How long a transaction keeps its place in a lock's queue after a limited wait, besides the round trip that it needs to ask again.
 const PLACE_KEPT: Duration = Duration::from_millis(100);
@@ -260,8 +261,11 @@ impl Locks<'_> {
         context: &RequestContext,
     ) -> Result<Option<KeyOutcome>, Error> {
         let began = Instant::now();
-        let within = context.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
-        let kept = PLACE_KEPT + self.context.hub.round_trip();
+        let (left, round_trip) =
+            (context.deadline.saturating_duration_since(began), self.context.hub.round_trip());
+        // A late response would blame the leader for a key that is only locked.
+        let within = left.saturating_sub((left / 5).clamp(MARGIN, MARGIN_MAX) + round_trip);
+        let kept = PLACE_KEPT + round_trip;
         let within = until.map_or(within, |until| within.min(until.saturating_duration_since(began) + kept));
         let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
         let message = LockOperation::Lock {
