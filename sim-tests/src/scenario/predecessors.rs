@@ -42,6 +42,7 @@ const SCHEMA: &str = "
     CREATE INDEX ON shows (sold);
     CREATE TABLE seats (show int REFERENCES shows, seat int, PRIMARY KEY (show, seat));
     CREATE TABLE totals (id int PRIMARY KEY, n int);
+    CREATE TABLE counters (id int PRIMARY KEY, n int);
     CREATE TABLE others (id int PRIMARY KEY);
     CREATE FUNCTION sell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         INSERT INTO seats VALUES (NEW.id, NEW.sold);
@@ -54,19 +55,20 @@ const SCHEMA: &str = "
     CREATE TRIGGER sell AFTER UPDATE OF sold ON shows FOR EACH ROW EXECUTE FUNCTION sell()";
 
 const RESET: &str = "DELETE FROM seats; DELETE FROM shows; DELETE FROM totals;
-    INSERT INTO shows VALUES (1, 0, 1), (2, 0, 2); INSERT INTO totals VALUES (1, 0)";
+    INSERT INTO shows VALUES (1, 0, 1), (2, 0, 2); INSERT INTO totals VALUES (1, 0);
+    DELETE FROM counters; INSERT INTO counters SELECT generate_series(1, 17), 0";
 
-/// It sells seat 1, and frees the code 2.
-const PREDECESSOR: &str =
-    "BEGIN; UPDATE shows SET code = 20 WHERE id = 2; UPDATE shows SET sold = sold + 1 WHERE id = 1";
+/// It sells seat 1, frees the code 2, and raises all counters.
+const PREDECESSOR: &str = "BEGIN; UPDATE shows SET code = 20 WHERE id = 2; UPDATE counters SET n = n + 1;
+    UPDATE shows SET sold = sold + 1 WHERE id = 1";
 
 /// `SELL` stands for this in a case.
 const SELL: &str = "UPDATE shows SET sold = sold + 1 WHERE id = 1";
 
 const RAISE: &str = "UPDATE totals SET n = n + 1 WHERE id = 1";
 
-/// Statements in a block, whether they wait, and their rows or their SQLSTATE.
-const CASES: [(&str, bool, &str); 21] = [
+/// Statements in a block, whether they wait, and their rows, their SQLSTATE or `WARNING`.
+const CASES: [(&str, bool, &str); 22] = [
     ("SELL", false, ""),
     ("SELL AND sold >= 0", false, ""),
     ("SELL; SELL; SAVEPOINT s; RELEASE s", false, ""),
@@ -85,6 +87,7 @@ const CASES: [(&str, bool, &str); 21] = [
     ("SELL; INSERT INTO shows VALUES (3, 0, 2) RETURNING id", true, "3"),
     ("SAVEPOINT s; SELL; ROLLBACK TO s", true, ""),
     ("SELL; ROLLBACK; BEGIN; SELECT sold FROM shows WHERE id = 1", true, "1"),
+    ("SET lock_timeout = 20; SELL; ROLLBACK; BEGIN", false, "WARNING"),
     ("SELL; SHOW server_encoding", true, "UTF8"),
     ("SAVEPOINT s; SET lock_timeout = 20; SELL RETURNING sold", false, "55P03"),
     ("SAVEPOINT s; SET statement_timeout = 20; SELL RETURNING sold", false, "57014"),
@@ -100,8 +103,14 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     liveness.whole("after forming").await?;
     run(&mut Session::new(&cluster, 0), SCHEMA).await?;
 
+    // A transaction holds at most 16 pending values.
+    let raise =
+        |rows: u32| (1..=rows).map(|id| format!("UPDATE counters SET n = n + 1 WHERE id = {id};")).collect();
+    let (at_bound, beyond): (String, String) = (raise(16), raise(17));
+    let cases = CASES.into_iter().chain([(&*at_bound, false, ""), (&*beyond, true, "")]);
+
     let mut wrong = Vec::new();
-    for (number, (statements, waits, expected)) in CASES.into_iter().enumerate() {
+    for (number, (statements, waits, expected)) in cases.enumerate() {
         let outcome = follow(&cluster, (number + plan.seed as usize) % NODES, statements).await?;
         if outcome != (waits, expected.to_owned()) {
             wrong.push(format!("{statements} gave {outcome:?} instead of {:?}", (waits, expected)));
@@ -127,10 +136,9 @@ async fn follow(cluster: &Cluster, node: usize, statements: &str) -> Result<(boo
         sleep(STEP).await;
         let began = Instant::now();
         let result = second.query(&statements.replace("SELL", SELL)).await;
-        (
-            began.elapsed() > STALL - 4 * STEP,
-            result.map_or_else(|failure: Failure| failure.code().to_owned(), |rows| rows.concat().join(" ")),
-        )
+        let shown =
+            result.map_or_else(|failure: Failure| failure.code().to_owned(), |rows| rows.concat().join(" "));
+        (began.elapsed() > STALL - 4 * STEP, shown + &"WARNING".repeat(second.warnings()))
     };
     let (committed, outcome) = join(run(&mut first, "COMMIT"), successor).await;
     cluster.slow_disks(Duration::ZERO);

@@ -3,11 +3,14 @@
 use crate::cluster::Cluster;
 use crate::host::POSTGRES_PORT;
 use crate::net::SimNet;
+use std::cell::Cell;
 use std::fmt;
+use std::future::poll_fn;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
+use tokio_postgres::{AsyncMessage, Client, Config, NoTls, SimpleQueryMessage};
 use trandb_runtime::net::Net;
 
 /// How long a statement may take before its connection is given up. Schema changes wait for all nodes.
@@ -71,6 +74,7 @@ pub(crate) struct Session {
     database: &'static str,
     net: SimNet,
     connection: Option<Connection>,
+    warnings: Rc<Cell<usize>>,
 }
 
 impl Session {
@@ -81,7 +85,13 @@ impl Session {
             database: "trandb",
             net: SimNet { background_faults: cluster.background_faults().clone() },
             connection: None,
+            warnings: Rc::default(),
         }
+    }
+
+    /// How many warnings it has received.
+    pub(crate) fn warnings(&self) -> usize {
+        self.warnings.get()
     }
 
     pub(crate) fn in_database(self, database: &'static str) -> Self {
@@ -136,9 +146,19 @@ impl Session {
             none => {
                 let stream = self.net.dial(&self.address).await.map_err(Failure::unanswered)?;
                 let mut config = Config::new();
-                let (client, driver) =
+                let (client, mut driver) =
                     config.user("trandb").dbname(self.database).connect_raw(stream, NoTls).await?;
-                none.insert(Connection { client, task: tokio::task::spawn_local(driver) })
+                let warnings = self.warnings.clone();
+                let task = tokio::task::spawn_local(async move {
+                    while let Some(message) = poll_fn(|context| driver.poll_message(context)).await {
+                        if matches!(message?, AsyncMessage::Notice(notice) if notice.severity() == "WARNING")
+                        {
+                            warnings.update(|count| count + 1);
+                        }
+                    }
+                    Ok(())
+                });
+                none.insert(Connection { client, task })
             }
         };
         Ok(connection.client.simple_query(sql).await?)

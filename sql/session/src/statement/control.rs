@@ -136,8 +136,13 @@ impl Session {
             return self.commit().await.and_then(|()| done("COMMIT"));
         }
         // The session's next query must show the commits that its row counts have relied on. `ROLLBACK` succeeds even if that wait fails.
-        if self.has_predecessors() && !self.is_failed {
-            drop(Box::pin(self.await_predecessors()).await);
+        if self.has_predecessors()
+            && !self.is_failed
+            && let Err(error) = Box::pin(self.await_predecessors()).await
+        {
+            let warning =
+                format!("the row counts of this transaction relied on an unconfirmed commit: {error}");
+            self.notices.push(("WARNING", warning));
         }
         self.roll_back().await;
         done("ROLLBACK")
