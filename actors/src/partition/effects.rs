@@ -13,7 +13,7 @@ use trandb_cluster::raft::{GroupMessage, Record};
 use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_memory::write_rate;
-use trandb_replica::{Effects, Input, LockCheck, Now, Push, Stamps};
+use trandb_replica::{Effects, Input, LockCheck, Now, Push, Stamps, WaitChange};
 use trandb_runtime::fault::reach;
 use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::witness;
@@ -115,6 +115,14 @@ impl Partition {
         if effects.more {
             self.request_turn();
         }
+        for change in effects.lock_waits {
+            match change {
+                WaitChange::Blocked(txn, behind, tickets) => {
+                    find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind, tickets })
+                }
+                WaitChange::Granted(txn, key) => self.context.transactions.remove_edges(txn, &key),
+            }
+        }
         for (waiting_caller, reply) in effects.answers {
             waiting_caller.answer(reply);
         }
@@ -148,9 +156,6 @@ impl Partition {
         }
         for check in effects.lock_checks {
             self.check_locks(check);
-        }
-        for (txn, behind, tickets) in effects.lock_waits {
-            find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind, tickets });
         }
         for (writes, took) in effects.committed {
             self.context.stats.gauges.proposed(writes, took);

@@ -11,7 +11,7 @@
 
 use super::lock_checks::LockChecks;
 use super::responses::{LeaderResponse, LockOperation, LockResponse, Refusal, Reply};
-use super::wait_reports::WaitReports;
+use super::wait_reports::{WaitChange, WaitReports};
 use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
 use std::collections::BTreeMap;
@@ -255,7 +255,7 @@ impl<C: Caller> Replica<C> {
                 && let Some(value) = self.pending_value(&place.0, txn, mode, now.time)
                 && let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&place)
             {
-                effects.lock_waits.extend(self.locks.reports.granted(txn, self.me));
+                effects.lock_waits.extend(self.locks.reports.granted(txn, &place.0, self.me));
                 let response = LockResponse::Early {
                     grant: self.locks.early_grant(),
                     found: LockedValue::pending(value),
@@ -377,7 +377,7 @@ impl<C: Caller> Replica<C> {
         for event in events {
             match event {
                 LockEvent::Granted { key, txn } => {
-                    effects.lock_waits.extend(self.locks.reports.granted(txn, self.me));
+                    effects.lock_waits.extend(self.locks.reports.granted(txn, &key, self.me));
                     if let Some(Waiter { caller, .. }) = self.locks.waiting.remove(&(key, txn)) {
                         let grant = self.locks.grant(1);
                         self.locks.granted.push((caller, grant));
@@ -392,7 +392,8 @@ impl<C: Caller> Replica<C> {
                     }
                 }
                 LockEvent::Behind { txn, behind, tickets } => {
-                    effects.lock_waits.extend(self.locks.reports.update((txn, behind, tickets), self.me));
+                    let report = self.locks.reports.update((txn, behind, tickets), self.me);
+                    effects.lock_waits.extend(report.map(WaitChange::from));
                 }
             }
         }
@@ -452,6 +453,7 @@ impl<C: Caller> Replica<C> {
         self.lock_events(events, effects);
 
         let KeyLocks { reports, core, .. } = &mut self.locks;
-        effects.lock_waits.extend(reports.take_due(now.time).filter(|(txn, ..)| core.is_waiting(*txn)));
+        let due = reports.take_due(now.time).filter(|(txn, ..)| core.is_waiting(*txn));
+        effects.lock_waits.extend(due.map(WaitChange::from));
     }
 }

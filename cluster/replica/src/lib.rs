@@ -55,6 +55,7 @@ mod writes;
 pub use garbage::Garbage;
 pub use responses::{LeaderResponse, LockOperation, LockResponse, Reply};
 pub use turn::{BatchingPolicy, Caller, Effects, Input, LockCheck, Now, Push, Stamps};
+pub use wait_reports::WaitChange;
 pub use writes::keyspace_dropped;
 
 use backlog::Backlog;

@@ -1,6 +1,7 @@
 //! The inputs and effects of a replica's turn.
 
 use super::responses::{LockOperation, Reply};
+use super::wait_reports::WaitChange;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::error::Error;
@@ -14,7 +15,7 @@ use trandb_cluster::raft::{GroupMessage, LogId, Record, SnapshotOffer};
 use trandb_cluster::step_record::StepRecord;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::timestamp::Timestamp;
-use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, Revocations, Tickets, TxnApplied, TxnId, TxnStep};
+use trandb_cluster::txn::{Blocker, HeldLock, LockSpans, Revocations, TxnApplied, TxnId, TxnStep};
 use trandb_cluster::wire::{KeyOp, RangeScan};
 
 /// The sender of a request: a reply port in a node, a number in a test.
@@ -242,8 +243,8 @@ pub struct Effects<C> {
     pub orphans_unlocked: usize,
     /// Commits whose participants must be notified, with their timestamps.
     pub unfinished: Vec<(TxnId, Timestamp, Vec<PartitionId>)>,
-    /// Transactions that wait for locks, each with its blockers.
-    pub lock_waits: Vec<(TxnId, Vec<TxnId>, Tickets)>,
+    /// Changes of the wait-for graph, in order. They precede the answers, after which a transaction may begin another wait.
+    pub lock_waits: Vec<WaitChange>,
     /// Ask all nodes, in this term, which locks their transactions hold here.
     pub gather_locks: Option<u64>,
     /// Requests to the nodes of lock holders.

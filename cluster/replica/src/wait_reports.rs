@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+use trandb_cluster::EncodedKey;
 use trandb_cluster::ids::NodeId;
 use trandb_cluster::txn::{Tickets, TxnId};
 
@@ -13,6 +14,21 @@ const DELAY: Duration = Duration::from_millis(100);
 
 /// A waiter, its blockers, and its place in the queue.
 pub(crate) type Report = (TxnId, Vec<TxnId>, Tickets);
+
+/// A change of a transaction's wait-for edges.
+#[derive(Debug, PartialEq, Eq)]
+pub enum WaitChange {
+    /// It waits for these transactions, at this place in the queue.
+    Blocked(TxnId, Vec<TxnId>, Tickets),
+    /// A transaction of this node has got the lock that it was queued for. It may have left that wait, and be in another one.
+    Granted(TxnId, EncodedKey),
+}
+
+impl From<Report> for WaitChange {
+    fn from((txn, behind, tickets): Report) -> Self {
+        Self::Blocked(txn, behind, tickets)
+    }
+}
 
 /// The waits that have not been reported yet, each with the time at which it is due. An entry ends by then.
 #[derive(Debug, Default)]
@@ -23,10 +39,10 @@ impl WaitReports {
         self.0.entry(txn).or_insert((now + DELAY, None));
     }
 
-    /// Ends a wait with a grant. Returns the report that removes the edges of a local waiter, because the former holder may queue behind it
+    /// Ends a wait with a grant. Returns the change that removes the edges of a local waiter, because the former holder may queue behind it
     /// before it has run. Between nodes, the delay of that holder's report leaves time for the grant to arrive.
-    pub(crate) fn granted(&mut self, txn: TxnId, here: NodeId) -> Option<Report> {
-        (self.0.remove(&txn).is_none() && txn.node == here).then(|| (txn, Vec::new(), Tickets::default()))
+    pub(crate) fn granted(&mut self, txn: TxnId, key: &EncodedKey, here: NodeId) -> Option<WaitChange> {
+        (self.0.remove(&txn).is_none() && txn.node == here).then(|| WaitChange::Granted(txn, key.clone()))
     }
 
     /// Returns the report unless it is delayed.
@@ -57,7 +73,7 @@ impl WaitReports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use trandb_cluster::Timestamp;
+    use trandb_cluster::{KeyspaceId, Timestamp};
 
     const HERE: NodeId = NodeId(1);
 
@@ -89,7 +105,8 @@ mod tests {
         assert_eq!(reports.update(report(local, txn(3, 1)), HERE), Some(report(local, txn(3, 1))));
         assert_eq!(reports.update(report(short, txn(4, 2)), HERE), None);
 
-        assert_eq!((reports.granted(short, HERE), reports.next_due()), (None, None));
-        assert_eq!(reports.granted(local, HERE), Some((local, Vec::new(), Tickets::default())));
+        let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, b"a");
+        assert_eq!((reports.granted(short, &key, HERE), reports.next_due()), (None, None));
+        assert_eq!(reports.granted(local, &key, HERE), Some(WaitChange::Granted(local, key)));
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use trandb_cluster::txn::{
     Claim, HeldLock, HeldLocks, KeyLockRequest, LOCK_LEASE_MS, Probed, Waits, by_precedence,
 };
-use trandb_cluster::{Error, NodeId, PartitionId, TxnId};
+use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, TxnId};
 
 /// The timeout of a probe. If one is lost, its deadlock lasts until a member of the cycle reaches its deadline.
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
@@ -57,6 +57,16 @@ impl Transactions {
         let mut locking = self.locking();
         locking.victims.remove(&txn);
         locking.waits.clear(txn);
+    }
+
+    /// Removes the edges of a transaction that has got a lock, unless its request is for other keys by now.
+    pub(crate) fn remove_edges(&self, txn: TxnId, granted: &EncodedKey) {
+        let mut locking = self.locking();
+        let request = locking.victims.get(&txn).map(|(request, _)| request);
+        if request.is_some_and(|request| request.keys.iter().any(|lock| lock.key == *granted)) {
+            locking.waits.clear(txn);
+            locking.waits.forget_blockers(txn);
+        }
     }
 
     /// Handles a deadlock detection message, and returns the next step.
