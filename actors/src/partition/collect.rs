@@ -36,7 +36,10 @@ impl Partition {
         let (has_freed, has_more) = self.state(|state| {
             // A step may only shorten the queue, if its keys were evicted meanwhile.
             let before = state.bytes();
-            (state.gc_step(work) > 0 || state.bytes() < before, state.has_garbage())
+            let mut step = |work| state.gc_step(work) > 0 || state.bytes() < before;
+            // The oldest few keys may be pinned.
+            let has_freed = step(work) || (work < WORK_MAX && step(WORK_MAX));
+            (has_freed, state.has_garbage())
         });
         if has_freed && has_more {
             self.collecting = Some(self.context.replicas.collecting.clone());
