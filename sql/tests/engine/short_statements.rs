@@ -26,6 +26,22 @@ fn a_block_of_sequence_values_ends_with_its_counter() {
 }
 
 #[test]
+fn a_cascade_beside_a_partial_index_does_not_scan_for_each_parent() {
+    for (predicate, parents, scans) in [("parent IS NOT NULL", 5, "0\n"), ("id < 0", 100, "1\n")] {
+        let mut session = session_after(&[
+            "CREATE TABLE parents (id int PRIMARY KEY)",
+            "CREATE TABLE children (id int PRIMARY KEY, parent int REFERENCES parents ON DELETE CASCADE)",
+            &format!("CREATE INDEX ON children (parent) WHERE {predicate}"),
+            "INSERT INTO parents SELECT generate_series(1, 500)",
+            "INSERT INTO children SELECT id, id FROM parents",
+            &format!("DELETE FROM parents WHERE id <= {parents}"),
+        ]);
+        let counted = "SELECT seq_scan FROM pg_stat_user_tables WHERE relname = 'children'";
+        assert_eq!(shown(&mut session, counted), scans, "{predicate}");
+    }
+}
+
+#[test]
 fn a_lookup_by_key_returns_what_a_full_scan_does() {
     let mut session = session_after(&[
         "CREATE TABLE t (a text, b int, c char(200), d numeric, PRIMARY KEY (a, b))",

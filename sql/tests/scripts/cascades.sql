@@ -197,3 +197,16 @@ DELETE FROM owner;
 ALTER TABLE pet ALTER v TYPE int USING v + 1;
 COMMIT;
 SELECT * FROM owner JOIN pet USING (k);
+-- A partial index on the foreign key hides no child.
+CREATE TABLE album (k int PRIMARY KEY);
+CREATE TABLE track (k int PRIMARY KEY, album int REFERENCES album ON DELETE CASCADE, note text);
+CREATE INDEX ON track (album) WHERE note IS NULL;
+CREATE TABLE cover (k int PRIMARY KEY, album int REFERENCES album ON DELETE SET NULL);
+CREATE INDEX ON cover (album) WHERE album IS NOT NULL;
+INSERT INTO album SELECT generate_series(1, 100);
+INSERT INTO track SELECT k, k % 100 + 1, CASE WHEN k > 100 THEN 'live' END FROM generate_series(1, 200) k;
+INSERT INTO cover SELECT k, k FROM album;
+DELETE FROM album WHERE k <= 3;
+SELECT (SELECT count(*) FROM track), (SELECT count(album) FROM cover);
+DELETE FROM album WHERE k <= 90;
+SELECT (SELECT count(*) FROM track), (SELECT count(album) FROM cover);

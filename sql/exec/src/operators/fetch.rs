@@ -15,6 +15,7 @@ use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, read_row};
 use trandb_sql_expr::eval::is_rejected;
 use trandb_sql_expr::plan::{Access, Direction, Expr, Kind, Scan};
+use trandb_sql_planner::bind::computed;
 use trandb_sql_planner::optimize::{Optimizer, Options};
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
@@ -311,11 +312,17 @@ pub(crate) async fn rows_with(
         Some(equals(Expr::column(place, column.ty(), column.modifier()), value))
     };
     let conditions: Vec<Expr> = columns.iter().zip(values).filter_map(condition).flatten().collect();
+    // The conditions may imply the predicate of a partial index, such as `IS NOT NULL`.
+    let may_help = |index: &Index| {
+        index.only_if.is_some() && index.columns.first().is_some_and(|part| columns.contains(&part.column))
+    };
+    let predicates =
+        if table.indexes.iter().any(may_help) { computed(table, exec.environment)? } else { Vec::new() };
     let mut scan = Scan {
         filter: Expr::all(conditions),
         order: Some(Direction::Forward),
         unused: columns_beside_keys(table, columns),
-        ..Scan::new(table.clone(), Arc::from([]))
+        ..Scan::new(table.clone(), predicates.into())
     };
     Optimizer::new(exec.environment, Options::default()).scan(&mut scan);
     let mut state = ScanState::new(&scan, Arc::from([]));

@@ -205,7 +205,11 @@ impl Search {
         let rows = table.statistics.as_ref().map(|statistics| statistics.rows);
         let is_small =
             keys >= SCANNED_KEYS_MIN && rows.is_none_or(|rows| rows <= (ROWS_PER_SEARCH * keys) as u64);
-        let may_help = |index: &Index| index.columns.first().is_some_and(|part| ids.contains(&part.column));
+        // If the keys do not imply the predicate of a partial index, each query scans the table.
+        let may_help = |index: &Index| {
+            index.columns.first().is_some_and(|part| ids.contains(&part.column))
+                && (index.only_if.is_none() || keys < SCANNED_KEYS_MIN)
+        };
         let parent = exec.environment.catalog.table(key.to);
         let collators = Vec::from_iter(key.to_columns.iter().map(|id| parent?.equality_collator(*id)));
         let method = if collators.iter().any(Option::is_some)
