@@ -44,3 +44,21 @@ CREATE TYPE mood AS ENUM ('ok');
 CREATE TABLE d (a jsonb DEFAULT '{}', b varchar(9) DEFAULT 'it''s', c char(3) DEFAULT 'abc', e mood DEFAULT 'ok', f text[] DEFAULT '{a}', g date DEFAULT '2020-01-01');
 SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'd'::regclass ORDER BY adnum;
 SELECT column_default FROM information_schema.columns WHERE table_name = 'd' ORDER BY ordinal_position;
+
+-- An application's setting stays known once it has been set.
+SELECT current_setting('shop.local', true);
+BEGIN;
+SET LOCAL shop.local = '1';
+COMMIT;
+BEGIN;
+SET shop.undone = '1';
+SAVEPOINT s;
+SET shop.nested = '1';
+ROLLBACK TO s;
+SELECT '[' || current_setting('shop.nested') || ']';
+ROLLBACK;
+SET shop.reset = '1';
+RESET ALL;
+SET shop.discarded = '1';
+DISCARD ALL;
+SELECT name, current_setting('shop.' || name) FROM unnest('{local,undone,nested,reset,discarded}'::text[]) name;

@@ -208,7 +208,26 @@ impl Settings {
     /// Restores all defaults, except those of the session's roles.
     fn reset_all(&mut self) {
         let old = std::mem::replace(&mut self.all, self.defaults.clone());
+        self.keep_placeholders(&old);
         self.take_identity(&old);
+    }
+
+    /// Returns to earlier values.
+    pub(crate) fn restore(&mut self, earlier: Self) {
+        let old = std::mem::replace(self, earlier);
+        self.keep_placeholders(&old.all);
+    }
+
+    /// As in PostgreSQL, an application's setting is empty rather than unknown once the session has used it.
+    fn keep_placeholders(&mut self, old: &Arc<SettingValues>) {
+        if Arc::ptr_eq(old, &self.all) {
+            return;
+        }
+        for (name, _) in old.iter().filter(|(name, _)| name.contains('.')) {
+            if self.all.get(name).is_none() {
+                Arc::make_mut(&mut self.all).insert(name.to_owned(), "");
+            }
+        }
     }
 
     /// Undoes `SET ROLE` and `SET SESSION AUTHORIZATION`.
@@ -437,7 +456,7 @@ impl Session {
 
     /// Restores the settings from before a transaction that was rolled back.
     pub fn restore_settings(&mut self, settings: Settings) {
-        self.settings = settings;
+        self.settings.restore(settings);
         self.has_new_settings = true;
         self.apply_zone_settings();
     }

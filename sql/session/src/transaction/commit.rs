@@ -126,7 +126,7 @@ impl Session {
         if let Err(error) = done {
             self.publish_counts(database, Event::Rollback);
             let error = Box::pin(explain_conflict(&self.shared, error, new)).await;
-            self.settings = settings;
+            self.settings.restore(settings);
             self.cursors.end_transaction(false);
             if changes_schema {
                 self.shared.database.wait_for_nodes().await;
@@ -142,7 +142,7 @@ impl Session {
             return Err(failed(error));
         }
         self.has_new_settings |= self.settings.all() != session_settings.all();
-        self.settings = session_settings;
+        self.settings.restore(session_settings);
         self.cursors.end_transaction(true);
         let catalog = if has_new_catalog { self.temporary.keep(catalog) } else { catalog };
         self.temporary.committed();
@@ -233,7 +233,7 @@ impl Session {
             self.publish_counts(open.catalog.placement_id(), Event::Rollback);
             self.cursors.end_transaction(false);
             self.has_new_settings |= self.settings.all() != open.settings.all();
-            self.settings = open.settings;
+            self.settings.restore(open.settings);
             self.drop_keyspaces(open.ddl.keyspaces.made).await;
         })
     }

@@ -136,7 +136,7 @@ impl Session {
         open.savepoints.truncate(at + 1);
         open.descriptors.back_to(cursors_opened);
         self.has_new_settings |= self.settings.all() != settings.all();
-        self.settings = settings;
+        self.settings.restore(settings);
         self.apply_zone_settings();
         // A failed expression may have left pending settings and notifications there.
         self.routines.environments.clear();
