@@ -52,6 +52,27 @@ fn json_syntax_agrees_with_serde() {
 }
 
 #[test]
+fn a_stored_member_equals_that_of_the_parsed_document() {
+    let members =
+        r#""a":1,§"b":{"a":[2,"}"]},§"\\":"\"a\":",§"\n":null,§"é":-1.50,§"":[],§"a\"":{},§"a":§{§"§\§}§,"#;
+    let mut compared = 0;
+    for members in texts(members, 5) {
+        let text = format!(r#"{{{members}"z":true}}"#);
+        for name in ["a", "b", "\\", "\n", "é", "", "a\"", "z", "absent"] {
+            // Damaged text causes no panic.
+            drop(Json::stored_member(&text, name));
+            let Ok(document @ Json::Object(fields)) = &Json::parse(&text) else { continue };
+            let stored = document.to_string();
+            let found = Json::stored_member(&stored, name).unwrap().map(|text| Json::parse(text).unwrap());
+            let expected = fields.iter().find(|(key, _)| key == name).map(|(_, value)| value);
+            assert_eq!(found.as_ref(), expected, "{name} of {stored}");
+            compared += usize::from(found.is_some());
+        }
+    }
+    assert!(compared > 1000, "{compared}");
+}
+
+#[test]
 fn any_text_is_tokenized_and_matches_its_own_phrase() {
     let english = Configuration::of(configuration_oid("english").unwrap(), true).unwrap();
     let headlines = ["MinWords=1,MaxWords=3", "MaxFragments=2,MinWords=1,MaxWords=2"]
