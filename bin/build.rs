@@ -15,8 +15,11 @@ fn place_hot_functions() {
     // Some linkers do not accept the script, and a profile-guided build has an order of its own.
     let flags = variable("CARGO_ENCODED_RUSTFLAGS");
     let is_custom = ["fuse-ld", "linker", "profile-"].iter().any(|flag| flags.contains(flag));
+    let is_wanted = variable("TRANDB_HOT_FUNCTIONS") != "off";
+    println!("cargo::rerun-if-env-changed=TRANDB_HOT_FUNCTIONS");
     let is_tested = variable("TARGET") == "x86_64-unknown-linux-gnu";
-    if variable("PROFILE") == "release" && is_tested && !is_custom && variable("RUSTC_LINKER").is_empty() {
+    let is_default_linker = !is_custom && variable("RUSTC_LINKER").is_empty();
+    if variable("PROFILE") == "release" && is_wanted && is_tested && is_default_linker {
         println!(
             "cargo::rustc-link-arg-bin=trandb-node=-T{}/hot-functions.ld",
             variable("CARGO_MANIFEST_DIR")

@@ -83,7 +83,8 @@ def measure(options: argparse.Namespace) -> None:
     provenance.require_tools(options.postgres)
     require_free_ports(options.port)
     programs = options.programs or provenance.build()
-    profile_guided = options.profile_guided or (programs if options.trial else provenance.build_profile_guided())
+    needs_profile = not options.trial and "sql_profile_guided" in (options.only or SECTIONS)
+    profile_guided = options.profile_guided or (provenance.build_profile_guided() if needs_profile else programs)
 
     with tempfile.TemporaryDirectory(dir=options.data) as scratch:
         # All servers keep their data here, and PostgreSQL may run as another user.
