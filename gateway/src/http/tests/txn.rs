@@ -132,7 +132,6 @@ async fn lock_wait_times_out_after_one_second() {
     assert_eq!((answer.status, answer.problem()), (503, "unavailable".to_owned()));
     assert_eq!(answer.headers["retry-after"], "1");
     let waited_ms = started.elapsed().as_millis();
-    // The node stops waiting 50 ms before the deadline, so that its response arrives in time.
     assert!((900..3000).contains(&waited_ms), "{waited_ms} ms");
 
     let path = format!("{waiter}/keys/k/lock");

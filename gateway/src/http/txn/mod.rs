@@ -36,7 +36,8 @@ use trandb_cluster::{Error, Timestamp};
 pub(super) const PREFIX: &str = "/txn/";
 
 /// A longer wait for a lock fails with a retryable error, because HTTP clients and proxies soon treat a silent connection as dead.
-const LOCK_WAIT: Duration = Duration::from_secs(1);
+/// The wait takes one second of this, and the rest is left for the leader's response.
+const LOCK_WAIT: Duration = Duration::from_millis(1200);
 
 /// The body of a begin.
 #[derive(Deserialize, Default)]
