@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from ..context import Run
 from ..results import Row
-from . import key_value, metrics, operations, queries, resources, transactions, ycsb
+from . import beyond_memory, key_value, metrics, operations, queries, resources, transactions, ycsb
 
 SECTIONS: dict[str, Callable[[Run], list[Row]]] = {
     "metrics": metrics.measure,
@@ -12,6 +12,7 @@ SECTIONS: dict[str, Callable[[Run], list[Row]]] = {
     "sql_one_node": lambda run: transactions.measure(run, 1),
     "sql_six_partitions": lambda run: transactions.measure(run, 3, "--partitions=6", has_tpcc=False),
     "sql_profile_guided": transactions.measure_profile_guided,
+    "beyond_memory": beyond_memory.measure,
     "ycsb": ycsb.measure,
     "resources": resources.measure,
     "queries": queries.measure,

@@ -20,7 +20,7 @@ from ..results import Row
 CLIENTS = 12
 PGBENCH_SCALE = 5
 PGBENCH_ROWS_PER_SCALE = 100_000
-PGBENCH_SCRIPTS = {"`pgbench -S`": "select-only", "TPC-B": "tpcb-like"}
+PGBENCH_SCRIPTS = {"`pgbench -S`": "select-only", "`pgbench -N`": "simple-update", "TPC-B": "tpcb-like"}
 SYSBENCH_ROWS = 50_000
 WAREHOUSES = 2
 TPCC_TABLES = "warehouse, district, customer, history, orders, new_orders, order_line, item, stock"
