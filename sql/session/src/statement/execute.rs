@@ -179,6 +179,13 @@ impl Session {
                 let is_count = is_row_count(statement, &result);
                 result = Box::pin(self.confirm(result, is_count)).await;
             }
+            // Without its locks, the statement may have combined an old row with the writes of a later holder.
+            if result.as_ref().is_err_and(|error| matches!(error.state().get(..2), Some("22" | "23" | "P0")))
+                && !self.is_nested()
+                && let Some(open) = &mut self.open
+            {
+                result = open.store.check_locks().await.and(result);
+            }
             match result {
                 Err(error)
                     if may_repeat

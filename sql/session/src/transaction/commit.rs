@@ -111,8 +111,8 @@ impl Session {
         } = open;
         let settled = store.prepare_commit(&keyspaces.dropped).await;
         let mut tables = std::mem::take(&mut store.locks.tables);
-        // An implicit transaction is retried after a conflict.
-        let new = if is_implicit { Vec::new() } else { store.take_new() };
+        // An implicit transaction is retried after a conflict. If a predecessor is lost, others may have taken the keys derived from it.
+        let new = if is_implicit || store.has_predecessors() { Vec::new() } else { store.take_new() };
         let done = match settled {
             Ok(()) => SqlTransaction::commit(store).await,
             Err(error) => {

@@ -97,6 +97,12 @@ impl KvTransaction {
         self.database.write_one(mutation.clone(), before).await
     }
 
+    /// Fails with `40001` if this node knows that the transaction's locks were revoked.
+    pub(crate) async fn check_locks(&self) -> Result<()> {
+        let holds = if self.has_locked { self.holds_locks(false).await? } else { None };
+        if holds == Some(false) { Err(lost_locks()) } else { Ok(()) }
+    }
+
     /// Makes all writes durable and visible, together.
     pub(crate) async fn commit(&mut self) -> Result<()> {
         let Some(coordinator) = &self.coordinator else { return Ok(()) };

@@ -64,6 +64,11 @@ impl SqlTransaction {
         Box::pin(self.destinations.kv.await_predecessors(self.lock_timeout))
     }
 
+    /// Fails with `40001` if its locks are known to be lost.
+    pub fn check_locks(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.destinations.kv.check_locks())
+    }
+
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
     pub(super) async fn lock_new(&mut self, mutations: &mut [Mutation]) -> Result<usize> {
         let mut free = mutations.len();
