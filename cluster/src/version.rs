@@ -68,6 +68,8 @@ pub enum Feature {
     NodeScans,
     /// A lock may come with the value of a commit that is not applied yet.
     EarlyLockRelease,
+    /// The name of a user or role may be any SQL identifier.
+    AnyRoleName,
 }
 
 impl Feature {

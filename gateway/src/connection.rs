@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use trandb_cluster::Error;
 use trandb_runtime::descriptors::Descriptor;
+use trandb_runtime::keepalive::KeepaliveControl;
 
 pub(crate) use trandb_runtime::net::close_with_message;
 pub(crate) use trandb_sql_service::connection::Closed;
@@ -24,6 +25,7 @@ pub(crate) struct Connection {
     pub(crate) port: u16,
     /// The user that its certificate names; none without TLS.
     pub(crate) certified: Option<CertifiedUser>,
+    pub(crate) keepalive: KeepaliveControl,
     /// Receives the reason when the connection must close. Requests in flight are answered first.
     pub(crate) close: oneshot::Receiver<Error>,
     /// Held for as long as the connection counts against the limit.

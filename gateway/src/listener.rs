@@ -116,10 +116,17 @@ impl Actor for ListenerActor {
         state: &mut ListenerState,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            ListenerMessage::Accepted { client: (stream, peer, certified), slot } => {
+            ListenerMessage::Accepted { client: (stream, peer, certified, keepalive), slot } => {
                 let (close, closed) = oneshot::channel();
-                let connection =
-                    Connection { stream, from: peer.ip(), port: peer.port(), certified, close: closed, slot };
+                let connection = Connection {
+                    stream,
+                    from: peer.ip(),
+                    port: peer.port(),
+                    certified,
+                    keepalive,
+                    close: closed,
+                    slot,
+                };
                 let protocol = state.protocol.clone();
                 let pump = Box::new(move |actor| protocol.serve(connection, actor));
                 let arguments =
@@ -230,7 +237,7 @@ fn connections_max(config: &LiveConfig) -> usize {
 
 /// Refuses a connection over the limit, unless it gets a reserved slot.
 fn over_limit(
-    (stream, peer, certified): Accepted,
+    (stream, peer, certified, keepalive): Accepted,
     connections_max: usize,
     protocol: &Arc<dyn Protocol>,
     actor: &ActorRef<ListenerMessage>,
@@ -254,7 +261,8 @@ fn over_limit(
         let (stream, is_admitted) = protocol.screen(stream).await;
         if is_admitted && let Some(slot) = slots.take_reserved() {
             // If the listener has stopped, the connection closes with the message.
-            let _ = actor.cast(ListenerMessage::Accepted { client: (stream, peer, certified), slot });
+            let _ =
+                actor.cast(ListenerMessage::Accepted { client: (stream, peer, certified, keepalive), slot });
         } else {
             record_refusal();
             let error = Error::overloaded(format!("connection limit of {connections_max} reached"));

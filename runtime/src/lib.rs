@@ -27,6 +27,7 @@ mod fetch;
 pub mod foreign_clients;
 mod http_client;
 pub mod jwt;
+pub mod keepalive;
 mod mac;
 pub mod maintenance;
 pub mod memory;

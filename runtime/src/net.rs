@@ -1,9 +1,9 @@
 //! The network interface. Code that dials or listens takes a [`Net`], which is TCP in production and a simulated network in tests. It
 //! yields plain byte streams, which [`crate::tls`] can wrap.
 
+use crate::keepalive::{Keepalive, KeepaliveControl};
 use crate::monitoring::traffic;
 use futures_util::future::BoxFuture;
-use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -17,13 +17,6 @@ const LINGER: Duration = Duration::from_secs(2);
 
 /// The most input that a closing connection discards: two frames of the maximum size.
 const LINGER_BYTES_MAX: usize = 8 << 20;
-
-/// A peer that has vanished is detected a minute after its last packet, and its connection closed. That releases the
-/// locks of an idle transaction, which would otherwise be held for ever.
-const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
-    .with_time(Duration::from_secs(30))
-    .with_interval(Duration::from_secs(10))
-    .with_retries(3);
 
 /// The machine's host name, or an empty string if it is unavailable.
 pub fn machine_name() -> String {
@@ -50,8 +43,8 @@ pub trait Net: Send + Sync + 'static {
 /// The user that a client's certificate names. It is set once the client has presented the certificate.
 pub type CertifiedUser = Arc<OnceLock<String>>;
 
-/// A connection, its remote address, and its certified user, which is `None` without TLS.
-pub type Accepted = (BoxedStream, SocketAddr, Option<CertifiedUser>);
+/// A connection, its remote address, its certified user, which is `None` without TLS, and the control of its keepalives.
+pub type Accepted = (BoxedStream, SocketAddr, Option<CertifiedUser>, KeepaliveControl);
 
 /// Accepts connections.
 pub trait Listener: Send + Sync + 'static {
@@ -60,7 +53,9 @@ pub trait Listener: Send + Sync + 'static {
 
     /// The same, with the client's certified user.
     fn accept_client(&self) -> BoxFuture<'_, io::Result<Accepted>> {
-        Box::pin(async move { self.accept().await.map(|(stream, from)| (stream, from, None)) })
+        Box::pin(async move {
+            self.accept().await.map(|(stream, from)| (stream, from, None, KeepaliveControl::default()))
+        })
     }
 
     /// The bound address, with the actual port if 0 was requested.
@@ -69,7 +64,7 @@ pub trait Listener: Send + Sync + 'static {
 
 fn configure(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    SockRef::from(stream).set_tcp_keepalive(&KEEPALIVE)
+    Keepalive::DEFAULT.apply(stream)
 }
 
 /// TCP with keepalive and without Nagle's delay, since every writer above flushes whole batches.
@@ -92,10 +87,14 @@ impl Net for RealNet {
 
 impl Listener for TcpListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>> {
+        Box::pin(async move { self.accept_client().await.map(|(stream, from, ..)| (stream, from)) })
+    }
+
+    fn accept_client(&self) -> BoxFuture<'_, io::Result<Accepted>> {
         Box::pin(async move {
-            let (stream, from) = TcpListener::accept(self).await?;
+            let ((stream, from), keepalive) = (TcpListener::accept(self).await?, KeepaliveControl::default());
             configure(&stream)?;
-            Ok((traffic::accepted(stream), from))
+            Ok((traffic::accepted(stream, keepalive.clone()), from, None, keepalive))
         })
     }
 

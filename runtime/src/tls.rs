@@ -143,13 +143,13 @@ impl TlsListener {
 
 impl Listener for TlsListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>> {
-        Box::pin(async move { self.accept_client().await.map(|(stream, from, _)| (stream, from)) })
+        Box::pin(async move { self.accept_client().await.map(|(stream, from, ..)| (stream, from)) })
     }
 
     fn accept_client(&self) -> BoxFuture<'_, io::Result<Accepted>> {
         Box::pin(async move {
-            let mut accept = self.listener.accept();
-            let (stream, from) = loop {
+            let mut accept = self.listener.accept_client();
+            let (stream, from, _, keepalive) = loop {
                 let accepted = tokio::time::timeout(RENEW, &mut accept).await;
                 self.renew();
                 if let Ok(accepted) = accepted {
@@ -158,7 +158,7 @@ impl Listener for TlsListener {
             };
             let user = CertifiedUser::default();
             let opening = open(stream, self.tls.clone(), self.required, self.alpn, user.clone());
-            Ok((Box::new(TlsStream::new(opening)) as BoxedStream, from, Some(user)))
+            Ok((Box::new(TlsStream::new(opening)) as BoxedStream, from, Some(user), keepalive))
         })
     }
 

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Compares the system catalogs with those of PostgreSQL 15. UPDATE_SIGNATURES=1 rewrites the lists of built-in functions and operators."""
+"""Compares the system catalogs with those of PostgreSQL 15. UPDATE_SIGNATURES=1 rewrites the lists of built-in functions, operators and settings."""
 
 import os
 import re
 import sys
 from pathlib import Path
 
+import lists
+import settings
 import signatures
 from compare import Model, Snapshot, row_differences, shape_differences, shapes
 
@@ -44,6 +46,8 @@ def differences(postgres, trandb):
             for statement in [(HERE / "schema.sql").read_text(), *SESSION]:
                 connection.execute(statement)
         yield from row_differences(snapshot(postgres, expected), snapshot(trandb, actual), empty)
+        with postgres.as_user("admin").connect() as reference, trandb.as_user("admin").connect() as admin:
+            yield from lists.differences(reference, admin)
 
 
 def unexplained(found):
@@ -64,6 +68,15 @@ def signatures_are_current(lab):
     with lab.postgres.admin.connect() as postgres, lab.cluster.create_database("signatures").connect() as trandb:
         problems = list(signatures.check(postgres, trandb, "UPDATE_SIGNATURES" in os.environ))
     assert not problems, "\n".join(problems)
+
+
+def settings_are_current(lab):
+    with lab.postgres.admin.connect() as admin, owned_database(lab.postgres, "plain").connect() as plain:
+        text = settings.text(admin, plain)
+    if "UPDATE_SIGNATURES" in os.environ:
+        settings.FILE.write_text(text)
+    outdated = set(text.splitlines()) ^ set(settings.FILE.read_text().splitlines())
+    assert not outdated, "\n".join(sorted(outdated))
 
 
 def nodes_count_their_statements(lab):
@@ -92,4 +105,4 @@ def nodes_count_their_statements(lab):
 
 
 if __name__ == "__main__":
-    main([relations_match_postgres, signatures_are_current, nodes_count_their_statements])
+    main([relations_match_postgres, signatures_are_current, settings_are_current, nodes_count_their_statements])

@@ -1,5 +1,5 @@
 //! Runs the recorded scripts and the workloads with their literals as parameters. Wherever PostgreSQL accepts that, TranDB must infer the
-//! same types and return the same rows.
+//! same types, name the columns alike and return the same rows.
 //!
 //! Each statement is tried with all strings untyped, with all literals and the numbers typed, and with single untyped literals.
 //! `DIFFERENTIAL_LITERALS` is the number of the latter. Without it, there is one, and only a third of the scripts run.
@@ -85,7 +85,7 @@ fn with_parameters(statement: &str, literals: &[Range<usize>], has_types: bool) 
     request
 }
 
-/// Whether clients treat two lists of types alike. PostgreSQL describes a domain by its own OID, and TranDB by that of its base type.
+/// Whether clients treat two lists of types alike. The OIDs of a user's types differ.
 fn are_alike(expected: &[u32], found: &[u32]) -> bool {
     // `"char"` and `name`, and arrays of the former.
     let plain = |oid: u32| match oid {
@@ -185,8 +185,13 @@ impl Comparison {
             }
         }
 
-        // Other tests are responsible for the statement as it is written.
+        // Other tests are responsible for the rows of the statement as it is written.
         let (original, own) = (reference.run(statement), node.run(statement));
+        if original.error.is_none() && own.error.is_none() && original.column_names != own.column_names {
+            let (expected, found) = (&original.column_names, &own.column_names);
+            self.differences
+                .push(format!("{name}: {statement}\nPostgreSQL: {expected:?}\nTranDB:     {found:?}\n"));
+        }
         if original.error.is_some() || own.error.is_some() || !are_alike(&original.columns, &own.columns) {
             return;
         }
@@ -195,6 +200,7 @@ impl Comparison {
             let agree = found.error.is_none()
                 && are_alike(&expected.parameters, &found.parameters)
                 && are_alike(&expected.columns, &found.columns)
+                && expected.column_names == found.column_names
                 && (!is_repeatable || expected.rows == found.rows);
             self.count += 1;
             if !agree {

@@ -19,6 +19,7 @@ pub(super) struct Reply {
     pub(super) error: Option<String>,
     pub(super) parameters: Vec<u32>,
     pub(super) columns: Vec<u32>,
+    pub(super) column_names: Vec<String>,
     /// The rows and the command tag, sorted.
     pub(super) rows: Vec<String>,
 }
@@ -41,14 +42,15 @@ fn number(bytes: &[u8]) -> u32 {
     u32::from_be_bytes(bytes[..4].try_into().expect("four bytes"))
 }
 
-/// The types in a RowDescription.
-fn column_types(body: &[u8]) -> Vec<u32> {
-    let (mut rest, mut types) = (&body[2..], Vec::new());
+/// The names and types in a RowDescription.
+fn columns(body: &[u8]) -> (Vec<String>, Vec<u32>) {
+    let (mut rest, mut names, mut types) = (&body[2..], Vec::new(), Vec::new());
     while let Some(name_end) = rest.iter().position(|byte| *byte == 0) {
+        names.push(rest[..name_end].escape_ascii().to_string());
         types.push(number(&rest[name_end + 7..]));
         rest = &rest[name_end + 19..];
     }
-    types
+    (names, types)
 }
 
 impl Connection {
@@ -77,7 +79,7 @@ impl Connection {
                     reply.error = state.map(|state| state.escape_ascii().to_string());
                 }
                 b't' => reply.parameters = body[2..].chunks(4).map(number).collect(),
-                b'T' => reply.columns = column_types(&body),
+                b'T' => (reply.column_names, reply.columns) = columns(&body),
                 b'D' | b'C' => reply.rows.push(body.escape_ascii().to_string()),
                 b'G' => self.send(&message(b"f", b"there is no data\0")),
                 b'Z' => {

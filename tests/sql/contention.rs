@@ -49,10 +49,10 @@ fn write(addr: &str, stop: &AtomicBool, commits: &AtomicUsize) {
         run(&mut client, "BEGIN");
         for _ in 0..2 {
             let statement = with_digits(STATEMENTS[below(STATEMENTS.len())]);
-            match &*ask(&mut client, &format!("SAVEPOINT last; {statement}")) {
-                "" => {}
-                "23503" | "23505" | "40P01" => run(&mut client, "ROLLBACK TO last"),
-                other => panic!("{other}: {statement}"),
+            if let Err(error) = client.batch_execute(&format!("SAVEPOINT last; {statement}")) {
+                let state = error.code().map(|state| state.code());
+                assert!(matches!(state, Some("23503" | "23505" | "40P01")), "{statement}: {error:?}");
+                run(&mut client, "ROLLBACK TO last");
             }
         }
         run(&mut client, &with_digits("UPDATE counter SET n = n + 1 WHERE id = #"));

@@ -133,7 +133,8 @@ impl SystemState {
         let mut previous = self.active_job(id)?.standby.primary_access.take();
         let mut own = self.access.clone();
         // Users are matched by name. A renamed one keeps its ID and password, unless an administrator of the standby has the new name.
-        if let MetadataChange::Access(_, AccessCommand::Rename { name, to }) = &change
+        if let MetadataChange::Access(_, command) = &change
+            && let AccessCommand::Rename { name, to } = command.unwrapped()
             && let Ok(renamed) = own.renamed(name, to)
         {
             own = Arc::new(renamed);

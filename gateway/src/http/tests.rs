@@ -467,6 +467,7 @@ fn served(database: Arc<TestBackend>) -> (tokio::io::DuplexStream, tokio::task::
                 stream: Box::new(theirs),
                 from: std::net::Ipv4Addr::LOCALHOST.into(),
                 certified: None,
+                keepalive: Default::default(),
                 close,
                 slot,
             },

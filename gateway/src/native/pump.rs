@@ -39,6 +39,7 @@ use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::ServerFrame;
 use trandb_runtime::foreign_clients::{ListenerKind, Opening, Protocol, recognise, reject_protocol};
+use trandb_runtime::keepalive::KeepaliveControl;
 use trandb_sql_service::connection::SessionMessage;
 
 /// The time limit from a frame's first byte to its last, not counting pauses in reading. It allows the largest frame at 140 kB/s.
@@ -60,6 +61,7 @@ enum Phase {
 /// See the module.
 pub(super) struct Pump {
     stream: BoxedStream,
+    keepalive: KeepaliveControl,
     close: oneshot::Receiver<Error>,
     native: Arc<Native>,
     phase: Phase,
@@ -101,9 +103,10 @@ impl Drop for Pump {
 
 impl Pump {
     pub(super) fn new(connection: Connection, native: Arc<Native>) -> Self {
-        let Connection { stream, from, certified, close, slot, .. } = connection;
+        let Connection { stream, from, certified, keepalive, close, slot, .. } = connection;
         Self {
             stream,
+            keepalive,
             close,
             phase: Phase::Handshake { until: Instant::now() + HELLO_TIMEOUT },
             input: Input::new(HELLO_BYTES_MAX),
@@ -145,7 +148,7 @@ impl Pump {
         Some(serve_switched(
             engine,
             self.native.options.places.clone(),
-            stream,
+            (stream, std::mem::take(&mut self.keepalive)),
             self.identity.from,
             user,
             close,

@@ -309,6 +309,7 @@ fn pumped() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
             stream: Box::new(theirs),
             from: std::net::Ipv4Addr::LOCALHOST.into(),
             certified: None,
+            keepalive: Default::default(),
             close,
             slot,
         },

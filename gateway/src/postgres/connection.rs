@@ -35,17 +35,17 @@ async fn run(
     actor: ActorRef<SessionMessage>,
     engine: &SqlEngine,
 ) -> Result<(), End> {
-    let is_native = matches!(origin, Origin::Native(_));
+    wire.is_native = matches!(origin, Origin::Native(_));
     let begun = tokio::time::timeout(STARTUP_TIMEOUT, begin(wire, from, origin, actor, engine)).await;
     let Some(mut session) = begun.map_err(|_| startup_timed_out())?? else { return Ok(()) };
 
     wire.large.accept(engine.backend().clone());
-    let result = handle_messages(wire, &mut session, is_native).await;
+    let result = handle_messages(wire, &mut session).await;
     session.close().await;
     result
 }
 
-async fn handle_messages(wire: &mut Wire, session: &mut ClientSession, is_native: bool) -> Result<(), End> {
+async fn handle_messages(wire: &mut Wire, session: &mut ClientSession) -> Result<(), End> {
     while let Some(message) = next(wire, session).await? {
         match message {
             Message::Query(_) if session.is_skipping() => {}
@@ -55,15 +55,15 @@ async fn handle_messages(wire: &mut Wire, session: &mut ClientSession, is_native
                     Err(error) => session.fail(wire, error).await?,
                 }
                 session.sync(wire).await?;
-                ready(wire, session, is_native);
+                ready(wire, session);
             }
             Message::Query(query) => {
                 simple_query(wire, session, &query.query).await?;
-                ready(wire, session, is_native);
+                ready(wire, session);
             }
             Message::Sync(_) => {
                 session.sync(wire).await?;
-                ready(wire, session, is_native);
+                ready(wire, session);
                 wire.send().await?;
             }
             Message::Terminate(_) => break,
@@ -86,13 +86,14 @@ async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Mes
     if !session.is_listening() {
         return session.wait(wire.next()).await;
     }
+    let since = tokio::time::Instant::now();
     loop {
         if let Some(message) = wire.received()? {
             return Ok(Some(message));
         }
         session.deliver_notifications(wire);
         wire.send().await?;
-        if session.wait_listening(wire.read()).await.transpose()? == Some(0) {
+        if session.wait_listening(wire.read(), since).await.transpose()? == Some(0) {
             return Ok(None);
         }
     }
@@ -107,8 +108,9 @@ async fn simple_query(wire: &mut Wire, session: &mut ClientSession, text: &str) 
 }
 
 /// Sends ReadyForQuery. A native client also learns whether its pool can reuse the session.
-fn ready(wire: &mut Wire, session: &ClientSession, is_native: bool) {
-    if is_native {
+fn ready(wire: &mut Wire, session: &ClientSession) {
+    wire.follow_keepalives(session.settings());
+    if wire.is_native {
         let status = match session.status() {
             Status::Idle => "idle",
             Status::Open => "open",

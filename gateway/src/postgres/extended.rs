@@ -87,7 +87,12 @@ fn describe(describe: Describe, wire: &mut Wire, session: &ClientSession) -> Res
     let prepared;
     let columns = if describe.target_type == TARGET_TYPE_BYTE_STATEMENT {
         prepared = session.statement(&name)?;
-        wire.output.parameter_types(&prepared.params);
+        let base_types = || prepared.params.iter().map(|ty| ty.oid()).collect();
+        wire.output.parameter_types(if wire.is_native {
+            base_types()
+        } else {
+            prepared.parameter_oids().collect()
+        });
         prepared.fields.as_deref().map(|fields| (fields, &[][..]))
     } else {
         session.describe_portal(&name)?.map(|format| (format.fields, format.codes))

@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
 use trandb_runtime::foreign_clients::Places;
+use trandb_runtime::keepalive::KeepaliveControl;
 use trandb_sql::session::Endpoints;
 use trandb_sql::{SqlError, state};
 use trandb_sql_service::SqlEngine;
@@ -37,13 +38,20 @@ use wire::Wire;
 pub(crate) fn serve_switched(
     engine: SqlEngine,
     places: Places,
-    stream: BoxedStream,
+    (stream, keepalive): (BoxedStream, KeepaliveControl),
     from: IpAddr,
     user: Option<SignedIn>,
     close: oneshot::Receiver<Error>,
     actor: ActorRef<SessionMessage>,
 ) -> BoxFuture<'static, Closed> {
-    Box::pin(connection::serve(Wire::new(stream, close), from, Origin::Native(user), actor, engine, places))
+    Box::pin(connection::serve(
+        Wire::new(stream, keepalive, close),
+        from,
+        Origin::Native(user),
+        actor,
+        engine,
+        places,
+    ))
 }
 
 struct Postgres {
@@ -58,9 +66,9 @@ impl Protocol for Postgres {
     }
 
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
-        let Connection { stream, from, port, certified, close, slot } = connection;
+        let Connection { stream, from, port, certified, keepalive, close, slot } = connection;
         let endpoints = Endpoints { client: Some((from, port).into()), server: self.address };
-        let (wire, origin) = (Wire::new(stream, close), Origin::Postgres(certified, endpoints));
+        let (wire, origin) = (Wire::new(stream, keepalive, close), Origin::Postgres(certified, endpoints));
         Box::pin(
             connection::serve(wire, from, origin, actor, self.engine.clone(), self.places.clone())
                 .inspect(|_| drop(slot)),

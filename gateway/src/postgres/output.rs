@@ -6,7 +6,6 @@ use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::response::{ReadyForQuery, TransactionStatus};
 use trandb_sql::bind::Field;
 use trandb_sql::session::{Settings, Status};
-use trandb_sql::types::Type;
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, SqlReason};
 use trandb_sql_service::session::encoding::{Encoding, encode, encode_binary, encode_lossy};
@@ -174,8 +173,8 @@ impl Output {
         self.end(start);
     }
 
-    pub(super) fn parameter_types(&mut self, types: &[Type]) {
-        self.push(&ParameterDescription::new(types.iter().map(|ty| ty.oid()).collect()));
+    pub(super) fn parameter_types(&mut self, oids: Vec<u32>) {
+        self.push(&ParameterDescription::new(oids));
     }
 
     pub(super) fn columns(&mut self, fields: &[Field], formats: &[i16]) {

@@ -18,8 +18,8 @@ use trandb_sql_service::session::{Abort, Client, CopyInput, End, RowFormat};
 const OUTPUT_BYTES: usize = 64 << 10;
 
 impl Client for Wire {
-    fn columns(&mut self, fields: &[Field]) {
-        self.output.columns(fields, &[]);
+    fn columns_in(&mut self, fields: &[Field], format_codes: &[i16]) {
+        self.output.columns(fields, format_codes);
     }
 
     fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<(), Abort> {

@@ -62,6 +62,7 @@ pub(super) async fn begin(
     wire.output.push(&Authentication::Ok);
     wire.output.report_settings(session.settings());
     wire.output.push(&BackendKeyData::new(pid, SecretKey::I32(secret)));
+    wire.follow_keepalives(session.settings());
     wire.output.ready(session.status());
     Ok(Some(session))
 }

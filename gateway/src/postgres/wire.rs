@@ -17,6 +17,8 @@ use tokio::sync::oneshot;
 use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_runtime::foreign_clients::{ListenerKind, Opening, Places, Protocol, recognise, reject_protocol};
+use trandb_runtime::keepalive::{Keepalive, KeepaliveControl};
+use trandb_sql::session::Settings;
 use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::encoding::decode;
 use trandb_sql_service::session::{End, Interrupts, Timer};
@@ -37,6 +39,10 @@ pub(super) fn violation(message: impl ToString) -> End {
 /// Messages in both directions.
 pub(super) struct Wire {
     stream: BoxedStream,
+    /// The control of the socket's keepalives, and their current values.
+    keepalive: (KeepaliveControl, Keepalive),
+    /// The client is TranDB's own, which knows no domains.
+    pub(super) is_native: bool,
     input: BytesMut,
     pub(super) context: DecodeContext,
     pub(super) large: LargeMessages,
@@ -52,9 +58,15 @@ pub(super) struct Wire {
 }
 
 impl Wire {
-    pub(super) fn new(stream: BoxedStream, close: oneshot::Receiver<Error>) -> Self {
+    pub(super) fn new(
+        stream: BoxedStream,
+        keepalive: KeepaliveControl,
+        close: oneshot::Receiver<Error>,
+    ) -> Self {
         Self {
             stream,
+            keepalive: (keepalive, Keepalive::DEFAULT),
+            is_native: false,
             input: BytesMut::new(),
             context: DecodeContext::default(),
             large: LargeMessages::default(),
@@ -64,6 +76,15 @@ impl Wire {
             interrupts: Interrupts::new(close),
             write_timer: Timer::default(),
             is_foreign: false,
+        }
+    }
+
+    /// Applies the session's keepalives.
+    pub(super) fn follow_keepalives(&mut self, settings: &Settings) {
+        let [idle, interval, count, user_timeout] = settings.known().keepalives;
+        let wanted = Keepalive { idle, interval, count, user_timeout };
+        if std::mem::replace(&mut self.keepalive.1, wanted) != wanted {
+            self.keepalive.0.set(wanted);
         }
     }
 

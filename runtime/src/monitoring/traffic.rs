@@ -3,6 +3,7 @@
 //! TLS lies between the socket and the code that knows a connection's purpose. The peer links therefore mark their calls of
 //! [`Net::dial`](crate::net::Net::dial) and [`Listener::accept`](crate::net::Listener::accept) with [`for_peers`].
 
+use crate::keepalive::KeepaliveControl;
 use crate::net::BoxedStream;
 use metrics::{Counter, counter};
 use std::io::{self, IoSlice};
@@ -21,12 +22,12 @@ pub(crate) fn for_peers<F: Future>(opening: F) -> impl Future<Output = F::Output
 }
 
 /// A socket that a listener has accepted.
-pub(crate) fn accepted(stream: TcpStream) -> BoxedStream {
+pub(crate) fn accepted(stream: TcpStream, keepalive: KeepaliveControl) -> BoxedStream {
     if FOR_PEERS.try_with(|()| ()).is_ok() {
         return of_peer(stream);
     }
     let received = counter!("trandb_client_received_bytes_total");
-    Box::new(Counted { stream, received, sent: counter!("trandb_client_sent_bytes_total") })
+    Box::new(Counted { stream, received, sent: counter!("trandb_client_sent_bytes_total"), keepalive })
 }
 
 /// A socket that this node has connected. Those to other services, such as object storage, are not counted.
@@ -36,13 +37,15 @@ pub(crate) fn dialed(stream: TcpStream) -> BoxedStream {
 
 fn of_peer(stream: TcpStream) -> BoxedStream {
     let received = counter!("trandb_peer_received_bytes_total");
-    Box::new(Counted { stream, received, sent: counter!("trandb_peer_sent_bytes_total") })
+    let sent = counter!("trandb_peer_sent_bytes_total");
+    Box::new(Counted { stream, received, sent, keepalive: KeepaliveControl::default() })
 }
 
 struct Counted {
     stream: TcpStream,
     received: Counter,
     sent: Counter,
+    keepalive: KeepaliveControl,
 }
 
 impl Counted {
@@ -75,6 +78,7 @@ impl AsyncWrite for Counted {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.keepalive.apply_pending(&self.stream)?;
         let result = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.count_sent(result)
     }
@@ -84,6 +88,7 @@ impl AsyncWrite for Counted {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.keepalive.apply_pending(&self.stream)?;
         let result = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
         self.count_sent(result)
     }

@@ -39,6 +39,7 @@ pub(super) fn refuse_set_functions(expr: &Expr, place: &str) -> Result<()> {
 
 /// Refuses a type that no column can have.
 pub(super) fn check_column_type(name: &str, ty: Type) -> Result<()> {
+    ty.check_supported()?;
     if ty.element().unwrap_or(ty).is_pseudo() {
         return invalid_table(format!("column \"{name}\" has pseudo-type {ty}"));
     }

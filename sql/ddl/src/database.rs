@@ -2,9 +2,12 @@
 
 use super::Schema;
 use super::collation::{refresh_version, set_database_locale};
+use super::errors::needs_finalize;
 use super::placement::is_policy_option;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Correction, DatabaseAccess, Object, Schema as Named};
+use trandb_sql_catalog::definitions::{
+    Catalog, Correction, DatabaseAccess, Locale, Object, Schema as Named, is_bytewise,
+};
 use trandb_sql_catalog::store::PolicyOptions;
 use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::data_types::Type;
@@ -14,6 +17,19 @@ use trandb_sql_types::value::from_text;
 
 fn is_built_in(name: &str) -> bool {
     name == trandb_sql_types::DATABASE || name == "postgres"
+}
+
+fn option_value<'a>(options: &'a [NamedOption], name: &str) -> Option<&'a str> {
+    options.iter().rfind(|option| option.name == name).and_then(|option| option.value.as_deref())
+}
+
+/// The database that `CREATE DATABASE` copies. `template0` and `template1` are empty, unless someone has created them.
+pub fn template_of<'a>(options: &'a [NamedOption], catalog: &Catalog) -> Option<&'a str> {
+    let is_empty = |name: &str| {
+        name.eq_ignore_ascii_case("default")
+            || matches!(name, "template0" | "template1") && catalog.find_database(name).is_err()
+    };
+    option_value(options, "template").filter(|name| !is_empty(name))
 }
 
 /// Stores an option other than the owner and the locale, or accepts one that describes every database.
@@ -43,16 +59,15 @@ fn set_option(
     let Some(value) = value else { return Ok(()) };
     let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
     match (name.as_str(), value.to_lowercase().as_str()) {
-        ("owner", _)
+        ("owner" | "template", _)
         | ("encoding", "utf8" | "utf-8" | "unicode")
-        | ("template", "template0" | "template1")
         | (
             "locale" | "lc_collate" | "lc_ctype" | "locale_provider" | "icu_locale" | "collation_version",
             _,
         )
         | ("tablespace", "pg_default")
         | ("strategy", "wal_log" | "file_copy") => {}
-        ("is_template", _) if !is_true()? => {}
+        ("is_template", _) => database.is_template = is_true()?,
         ("allow_connections", _) => database.refuses_connections = !is_true()?,
         ("connection_limit", "-1") => database.connection_limit = None,
         ("connection_limit", limit) => {
@@ -67,7 +82,7 @@ fn set_option(
 }
 
 impl Schema<'_> {
-    /// Creates a database with the schema `public`.
+    /// Creates a database with the schema `public`. The session copies the contents of its template.
     ///
     /// # Errors
     /// `42P04` if the name is taken.
@@ -79,12 +94,14 @@ impl Schema<'_> {
     ) -> Result<()> {
         self.require_createdb("create database")?;
         let mut database = DatabaseAccess::default();
-        options.iter().try_for_each(|option| set_option(&mut database, option))?;
-        self.check_sequence_order(&database)?;
         set_database_locale(&mut database, options)?;
-        if self.database.has_feature(Feature::CorrectedFunctions) {
+        if let Some(template) = template_of(options, &self.catalog) {
+            self.inherit_template(&mut database, template, options)?;
+        } else if self.database.has_feature(Feature::CorrectedFunctions) {
             database.corrections = Correction::ALL.into();
         }
+        options.iter().try_for_each(|option| set_option(&mut database, option))?;
+        self.check_cluster_version(&database)?;
         if !database.placement.is_empty() {
             self.database.check_policy(&PolicyOptions::of(&database.placement))?;
         }
@@ -106,11 +123,9 @@ impl Schema<'_> {
             ..Named::default()
         })));
 
-        let owner =
-            options.iter().rfind(|option| option.name == "owner").and_then(|option| option.value.as_deref());
         let mut editor = self.editor();
         database.access.owner = editor.stored_id("current_user").await?;
-        if let Some(owner) = owner
+        if let Some(owner) = option_value(options, "owner")
             && let Some(owner) = editor.new_owner(owner).await?
         {
             database.access.owner = owner;
@@ -119,9 +134,48 @@ impl Schema<'_> {
         Ok(())
     }
 
-    fn check_sequence_order(&self, database: &DatabaseAccess) -> Result<()> {
+    /// Gives a new database the properties that the contents of its template depend on.
+    fn inherit_template(
+        &mut self,
+        new: &mut DatabaseAccess,
+        name: &str,
+        options: &[NamedOption],
+    ) -> Result<()> {
+        let key = self.catalog.find_database(name).map_err(|_| {
+            SqlError::new(state::INVALID_CATALOG_NAME, format!("template database \"{name}\" does not exist"))
+        })?;
+        let (template, editor) = (self.catalog.database_access(key), self.editor());
+        let may_copy = template.is_template || editor.rights().inherits(template.access.owner);
+        editor.require(may_copy, &format!("permission denied to copy database \"{name}\""))?;
+        if !self.database.has_feature(Feature::DatabaseTemplates) {
+            return Err(needs_finalize("a template database"));
+        }
+
+        let unversioned = |database: &DatabaseAccess| {
+            database.collation.as_deref().map(|locale| Locale { version: None, ..locale.clone() })
+        };
+        let names_collation =
+            ["locale", "lc_collate", "icu_locale"].iter().any(|name| option_value(options, name).is_some());
+        let names_ctype = new.locale.1.as_ref().is_some_and(|name| !is_bytewise(name));
+        if names_collation && unversioned(new) != unversioned(&template)
+            || names_ctype && new.locale.1 != template.locale.1
+        {
+            let message = "new locale is incompatible with the locale of the template database";
+            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message)
+                .hint("Use the same locale as in the template database, or use template0 as template."));
+        }
+        let DatabaseAccess { locale, collation, placement, has_strict_sequences, corrections, .. } = template;
+        *new =
+            DatabaseAccess { locale, collation, placement, has_strict_sequences, corrections, ..new.clone() };
+        Ok(())
+    }
+
+    fn check_cluster_version(&self, database: &DatabaseAccess) -> Result<()> {
+        if database.is_template && !self.database.has_feature(Feature::DatabaseTemplates) {
+            return Err(needs_finalize("a template database"));
+        }
         if database.has_strict_sequences && !self.database.has_feature(Feature::OrderedSequences) {
-            return Err(crate::errors::needs_finalize("sequence_order"));
+            return Err(needs_finalize("sequence_order"));
         }
         Ok(())
     }
@@ -179,7 +233,7 @@ impl Schema<'_> {
             PolicyOptions::of(&editor.database_access(key).placement),
             PolicyOptions::of(&database.placement),
         );
-        self.check_sequence_order(&database)?;
+        self.check_cluster_version(&database)?;
         self.editor().put_database(key, database);
         let Some(before) = before else { return Ok(()) };
         // Removing an option must work even where the policy cannot be met.
@@ -258,6 +312,9 @@ impl Schema<'_> {
             return Err(SqlError::new(state::INVALID_CATALOG_NAME, message));
         }
         let key = self.editor().owned_database(&name)?;
+        if self.catalog.database_access(key).is_template {
+            return Err(SqlError::new(state::WRONG_OBJECT_TYPE, "cannot drop a template database"));
+        }
         self.require_no_subscriptions(&name)?;
         self.drop_large_objects(key);
         self.refuse_active_slots(key, &name).await?;

@@ -63,6 +63,7 @@ mod view;
 mod writers;
 
 pub use analyze::sample_table;
+pub use database::template_of;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
 pub use index::{

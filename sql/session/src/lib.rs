@@ -62,6 +62,7 @@ pub use session::{Parsed, Session, Status};
 pub use settings::Settings;
 pub use shared::{NodeState, Shared};
 pub use statement::copy::{CopyIn, Format};
+pub use statement::cursors::{Portal, Rest};
 pub use statement_result::{Receiver, StatementResult, shown};
 
 use open_transaction::Open;

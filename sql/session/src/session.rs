@@ -110,7 +110,7 @@ pub struct Session {
 impl Session {
     /// A new connection of a user.
     pub fn new(shared: Arc<Shared>, user: &str, connection: i32) -> Self {
-        let mut settings = Settings::new(user);
+        let mut settings = Settings::on(&*shared.database, user);
         settings.set_superuser(shared.database.authority().is_superuser());
         settings.set_in_recovery(shared.database.is_in_recovery());
         let account = shared.database.memory_account().for_session(connection);
@@ -278,7 +278,11 @@ impl Session {
             notifications: Mutex::default(),
             rows_made,
             frame: self.nesting.frame.clone(),
-            calls: trandb_sql_expr::functions::environment::Calls::new(detached_session, declarations()),
+            calls: trandb_sql_expr::functions::environment::Calls::new(
+                detached_session,
+                declarations(),
+                &crate::settings::Rules,
+            ),
             deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
             builds: self.shared.node.builds.clone(),
             statements: self.shared.node.statements.clone(),

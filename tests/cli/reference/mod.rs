@@ -12,8 +12,8 @@ const UPDATE: &str = "UPDATE_REFERENCE=1 cargo test --workspace --test processes
 
 const FUNCTIONS: &str = "# SQL functions
 
-These are the signatures in `pg_proc`, without the input and output functions of types. Constructs with their own syntax, such as `COALESCE`, are
-not listed. The [SQL manual](../sql.md) describes the behavior and the differences from PostgreSQL.
+These are the signatures in `pg_proc`, without unsupported functions and those behind types and operators. Constructs with their own syntax, such as
+`COALESCE`, are not listed. The [SQL manual](../sql.md) describes the behavior and the differences from PostgreSQL.
 ";
 
 const SETTINGS: &str = "# Settings

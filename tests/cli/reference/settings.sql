@@ -13,4 +13,5 @@ SELECT category,
     END || CASE WHEN context = 'superuser' THEN '; superusers only' ELSE '' END,
     short_desc
 FROM pg_settings
+WHERE short_desc !~ '^Tunes PostgreSQL'
 ORDER BY category COLLATE "C", lower(name) COLLATE "C"

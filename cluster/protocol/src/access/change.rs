@@ -102,6 +102,8 @@ pub enum AccessCommand {
         /// The new name, which no user or role may have.
         to: String,
     },
+    /// A command whose new name may be any SQL identifier. Needs cluster version 12.
+    AnyName(Box<Self>),
 }
 
 impl AccessCommand {
@@ -112,16 +114,46 @@ impl AccessCommand {
     }
 }
 
+impl AccessCommand {
+    /// The command itself, without [`Self::AnyName`].
+    pub fn unwrapped(&self) -> &Self {
+        if let Self::AnyName(inner) = self { inner.unwrapped() } else { self }
+    }
+}
+
 impl Access {
+    /// Checks the name that a command gives a user or a role.
+    ///
+    /// # Errors
+    /// The rule that the name breaks.
+    pub fn check_new_name(&self, command: &AccessCommand) -> Result<(), String> {
+        use AccessCommand::{AnyName, PutRole, PutUser, Rename};
+        match (command, command.unwrapped()) {
+            (AnyName(_), PutUser { name, .. } | PutRole { name, .. } | Rename { to: name, .. }) => {
+                check_identifier(name)
+            }
+            (PutUser { name, any_name, .. }, _) => check_user_name(name, *any_name),
+            (PutRole { name, .. }, _) => check_role_name(name),
+            (Rename { name, to }, _) if self.roles.contains_key(name) => check_role_name(to),
+            (Rename { to, .. }, _) => check_user_name(to, true),
+            _ => Ok(()),
+        }
+    }
+
     /// Applies the change in the log entry at `index`.
     ///
     /// # Errors
     /// The reason why the change was refused. The state is then unchanged.
     pub fn apply(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
+        self.check_new_name(&command)?;
+        self.apply_checked(index, command)
+    }
+
+    fn apply_checked(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
         let mut next = self.clone();
         match command {
-            AccessCommand::PutUser { name, password, roles, external, limits, any_name } => {
-                check_user_name(&name, any_name)?;
+            AccessCommand::AnyName(inner) => return self.apply_checked(index, *inner),
+            AccessCommand::PutUser { name, password, roles, external, limits, .. } => {
                 let UserLimits { requests_per_second, bytes_per_second, connections, memory_bytes } =
                     limits.unwrap_or_default();
                 let connections = connections.map(u64::from);
@@ -223,7 +255,6 @@ impl Access {
         grants: Vec<Grant>,
         was: Option<Vec<Grant>>,
     ) -> Result<(), String> {
-        check_name(&name).map_err(|_| format!("{name:?} is not a valid role name: {NAME_RULE}"))?;
         if READY.iter().any(|(ready, _)| *ready == name) {
             return Err(format!("the role {name} is built in and cannot be changed"));
         }
@@ -250,7 +281,20 @@ impl Access {
     }
 }
 
-pub(super) fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
+fn check_identifier(name: &str) -> Result<(), String> {
+    match (1..=USER_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) {
+        true => Ok(()),
+        false => Err(format!(
+            "{name:?} is not a valid name: it must have 1 to {USER_NAME_BYTES_MAX} bytes and no control characters"
+        )),
+    }
+}
+
+fn check_role_name(name: &str) -> Result<(), String> {
+    check_name(name).map_err(|_| format!("{name:?} is not a valid role name: {NAME_RULE}"))
+}
+
+fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
     if !any_name {
         return check_name(name).map_err(|_| format!("{name:?} is not a valid user name: {NAME_RULE}"));
     }
@@ -305,6 +349,25 @@ mod tests {
         for name in ["", "two words", "line\nbreak", "=1", &"a".repeat(256)] {
             assert!(!put_any(name, true), "{name}");
         }
+    }
+
+    #[test]
+    fn other_identifiers_need_the_command_of_version_12() {
+        let role =
+            |name: &str| AccessCommand::PutRole { name: name.to_owned(), grants: Vec::new(), was: None };
+        let any = |command| AccessCommand::AnyName(Box::new(command));
+        let mut access = Access::default();
+        for name in ["_shop", "Read only", "ada@example.com"] {
+            assert!(
+                access.apply(1, role(name)).is_err() && access.apply(1, any(role(name))).is_ok(),
+                "{name}"
+            );
+        }
+        for name in ["", "line\nbreak", &"a".repeat(256)] {
+            assert!(access.apply(2, any(role(name))).is_err(), "{name}");
+        }
+        let rename = || AccessCommand::Rename { name: "_shop".to_owned(), to: "a shop".to_owned() };
+        assert!(access.apply(3, rename()).is_err() && access.apply(3, any(rename())).is_ok());
     }
 
     #[test]

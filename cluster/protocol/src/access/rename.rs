@@ -1,7 +1,6 @@
 //! Renames users and roles.
 
 use super::Access;
-use super::change::check_user_name;
 
 impl Access {
     /// The state after the user and the role `name` are renamed. SQL treats the two as one role. A built-in role keeps its name.
@@ -19,7 +18,6 @@ impl Access {
         }
 
         if let Some(user) = user {
-            check_user_name(to, true)?;
             next.users.insert(to.to_owned(), user);
         }
         if let Some(grants) = grants {

@@ -116,6 +116,9 @@ pub struct DatabaseAccess {
     #[serde(skip_serializing_if = "super::is_default")]
     pub large_object_comments: Arc<BTreeMap<u32, String>>,
     pub refuses_connections: bool,
+    /// Any role that creates databases may copy it. It needs cluster version 12.
+    #[serde(skip_serializing_if = "super::is_default")]
+    pub is_template: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<super::subscriptions::Subscription>,
     pub connection_limit: Option<u32>,

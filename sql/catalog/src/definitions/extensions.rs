@@ -77,6 +77,10 @@ const UNSUPPORTED_FUNCTIONS: &str = "add_columnstore_policy add_job add_reorder_
     hypopg_unhide_index merge_chunks move_chunk recompress_chunk remove_columnstore_policy remove_reorder_policy reorder_chunk \
     set_number_partitions show_tablespaces split_chunk timescaledb_post_restore timescaledb_pre_restore";
 
+const UNSUPPORTED_OF_PGCRYPTO: &str = "armor dearmor decrypt decrypt_iv encrypt encrypt_iv pgp_armor_headers pgp_key_id \
+    pgp_pub_decrypt pgp_pub_decrypt_bytea pgp_pub_encrypt pgp_pub_encrypt_bytea pgp_sym_decrypt pgp_sym_decrypt_bytea \
+    pgp_sym_encrypt pgp_sym_encrypt_bytea";
+
 pub const AVAILABLE: &[Extension] = &[
     PLPGSQL,
     extension(1, "btree_gin", "1.3", "scalar columns in GIN indexes"),
@@ -85,7 +89,7 @@ pub const AVAILABLE: &[Extension] = &[
     extension(3, "pg_jsonschema", "0.3.3", "JSON Schema validation"),
     extension(4, "pg_stat_statements", "1.10", "statistics of executed statements"),
     extension(5, "pg_trgm", "1.6", "trigram similarity and indexes"),
-    extension(6, "pgcrypto", "1.3", "digest, hmac and gen_random_uuid"),
+    extension(6, "pgcrypto", "1.3", "digests, password hashes and random bytes"),
     extension(7, "unaccent", "1.1", "removes accents from text"),
     extension(8, "uuid-ossp", "1.1", "generates UUIDs"),
     POSTGIS,
@@ -132,7 +136,8 @@ pub fn extension_of(name: &str) -> Option<&'static str> {
         _ if name.starts_with("hstore_to_") => "hstore",
         "ltree" | "lquery" | "ltxtquery" | "subltree" | "subpath" | "nlevel" | "index" | "lca"
         | "text2ltree" | "ltree2text" => "ltree",
-        "digest" | "hmac" => "pgcrypto",
+        "digest" | "hmac" | "crypt" | "gen_salt" | "gen_random_bytes" => "pgcrypto",
+        _ if UNSUPPORTED_OF_PGCRYPTO.split(' ').any(|known| known == name) => "pgcrypto",
         "unaccent" => "unaccent",
         _ if ["uuid_generate_v", "uuid_ns_", "uuid_nil"].iter().any(|prefix| name.starts_with(prefix)) => {
             "uuid-ossp"
@@ -148,7 +153,7 @@ pub fn extension_of(name: &str) -> Option<&'static str> {
 impl Catalog {
     /// Whether a function belongs to an installed extension and is not implemented.
     pub fn is_unsupported_function(&self, name: &str) -> bool {
-        UNSUPPORTED_FUNCTIONS.split(' ').any(|known| known == name)
+        UNSUPPORTED_FUNCTIONS.split(' ').chain(UNSUPPORTED_OF_PGCRYPTO.split(' ')).any(|known| known == name)
             && self.has_extension(extension_of(name).unwrap_or("timescaledb"))
     }
 

@@ -23,14 +23,15 @@ pub(super) const READ_ALL_DATA: RoleId = 6181;
 pub(super) const WRITE_ALL_DATA: RoleId = 6182;
 pub const READ_ALL_STATS: RoleId = 3375;
 pub const SIGNAL_BACKEND: RoleId = 4200;
-const READ_ALL_SETTINGS: RoleId = 3374;
+pub const READ_ALL_SETTINGS: RoleId = 3374;
 
 /// PostgreSQL's predefined roles that have a meaning here, with their memberships.
-const PREDEFINED: [(RoleId, &str, &[RoleId]); 7] = [
+const PREDEFINED: [(RoleId, &str, &[RoleId]); 8] = [
     (DATABASE_OWNER_ROLE, "pg_database_owner", &[]),
     (READ_ALL_DATA, "pg_read_all_data", &[]),
     (WRITE_ALL_DATA, "pg_write_all_data", &[]),
-    (3373, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS]),
+    (3373, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS, 3377]),
+    (3377, "pg_stat_scan_tables", &[]),
     (READ_ALL_SETTINGS, "pg_read_all_settings", &[]),
     (READ_ALL_STATS, "pg_read_all_stats", &[]),
     (SIGNAL_BACKEND, "pg_signal_backend", &[]),

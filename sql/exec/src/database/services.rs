@@ -284,6 +284,8 @@ pub enum Feature {
     StrictSubscribers,
     /// Statements are forwarded by their token, fragments work on whole tokens, and there are local indexes and reference tables.
     TokenPlans,
+    /// Any database can be a template.
+    DatabaseTemplates,
 }
 
 impl Feature {
@@ -345,6 +347,10 @@ pub trait Resources: Send + Sync {
     /// The node's `memory.limit` in bytes, if it has one.
     fn memory_limit(&self) -> Option<u64> {
         None
+    }
+    /// The values of PostgreSQL's settings that describe this node's configuration, such as `port`.
+    fn server_settings(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
     }
     /// The memory account of the user whose statements these are.
     fn memory_account(&self) -> Account {

@@ -185,6 +185,7 @@ fn cast_function(from: Type, to: Type) -> Option<u32> {
 fn cast_method(from: Type, to: Type) -> char {
     let is_oid = |ty: Type| ty == Int4 || ty.is_object_number();
     match (from, to) {
+        _ if from == to => 'f',
         (Text | Type::Varchar, Text | Type::Varchar | Type::Char)
         | (Type::Cidr, Type::Inet)
         | (NodeTree, Text) => 'b',
@@ -197,9 +198,10 @@ fn cast_method(from: Type, to: Type) -> char {
 
 /// Returns the casts other than those through the text format.
 fn casts(catalog: &Catalog) -> impl Iterator<Item = (Type, Type, char)> {
-    let types = || catalog.built_in_types().filter(|ty| !ty.is_pseudo() && *ty != Type::Unknown);
+    let types = || catalog.built_in_types().filter(|ty| !ty.is_pseudo() && !ty.is_unsupported());
     let pairs = types().flat_map(move |from| types().map(move |to| (from, to)));
-    pairs.filter(|(from, to)| from != to).filter_map(|(from, to)| {
+    // A cast to the same type applies a modifier.
+    pairs.filter(|(from, to)| from != to || cast_function(*from, *to).is_some()).filter_map(|(from, to)| {
         let context = match can_cast(from, to)? {
             CastKind::Implicit => 'i',
             CastKind::Assignment => 'a',

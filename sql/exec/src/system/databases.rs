@@ -36,7 +36,7 @@ fn databases(environment: &Environment) -> Vec<Row> {
             id(database.access.owner),
             int(UTF8),
             text(if icu_name.is_some() { "i" } else { "c" }),
-            flag(false),
+            flag(database.is_template),
             flag(!database.refuses_connections),
             int(database.connection_limit.map_or(-1, i64::from)),
             id(0),

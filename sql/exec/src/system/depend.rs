@@ -10,6 +10,7 @@ use trandb_sql_catalog::definitions::extensions::PLPGSQL;
 use trandb_sql_catalog::definitions::{
     Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, TIMESCALEDB_INFORMATION, Table, UserType,
 };
+use trandb_sql_catalog::row_version::checksum;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::definitions::classes::{
     CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, PUBLICATION, PUBLICATION_SCHEMA, PUBLICATION_TABLE, RULE,
@@ -17,6 +18,7 @@ use trandb_sql_expr::functions::definitions::classes::{
 };
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};
+use trandb_sql_planner::bind::{ColumnId, column_origins};
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Name, NodeTree, Oid, OneChar};
 
 /// The OIDs of constraints that belong to indexes begin here.
@@ -331,6 +333,19 @@ fn dependencies(listing: Listing<'_>) -> BTreeSet<(Place, Place, Kind)> {
     found.all
 }
 
+/// The part of PostgreSQL's parse tree that tools read: the origins of the columns. The ID makes the row change with the query.
+fn query_tree(query: &str, environment: &Environment) -> String {
+    let entry = |(number, origin): (usize, Option<ColumnId>)| {
+        let (table, column) = origin.unwrap_or_default();
+        format!(
+            "{{TARGETENTRY :resno {number} :ressortgroupref 0 :resorigtbl {table} :resorigcol {column} :resjunk false}}"
+        )
+    };
+    let entries: Vec<String> = (1..).zip(column_origins(query, environment)).map(entry).collect();
+    let id = checksum(&[query.as_bytes()]);
+    format!("({{QUERY :commandType 1 :queryId {id} :targetList ({}) :onConflict <>}})", entries.join(" "))
+}
+
 pub(super) const TABLES: &[Definition] = &[
     computed! {
         2608 PG_CATALOG.pg_depend(_, _, listing)
@@ -345,7 +360,7 @@ pub(super) const TABLES: &[Definition] = &[
         deptype: OneChar = char::from(kind as u8),
     },
     computed! {
-        2618 PG_CATALOG.pg_rewrite(_, _, listing)
+        2618 PG_CATALOG.pg_rewrite(environment, _, listing)
         by [oid: Object, ev_class: Object] density 0.1
         for view in listing.objects().filter(|object| object.query().is_some() && !object.is_graph());
         oid: Oid = rule_of(view.id()),
@@ -355,6 +370,6 @@ pub(super) const TABLES: &[Definition] = &[
         ev_enabled: OneChar = 'O',
         is_instead: Bool = true,
         ev_qual: NodeTree = "<>",
-        ev_action: NodeTree = view.query(),
+        ev_action: NodeTree = view.query().map(|query| query_tree(query, environment)),
     },
 ];

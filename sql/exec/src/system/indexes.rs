@@ -8,6 +8,7 @@ use trandb_sql_catalog::definitions::{
     Catalog, Column, Deferral, Index, IndexMethod, IndexOptions, OperatorClass, PG_CATALOG, ReplicaIdentity,
     Table, btree_gist_class,
 };
+use trandb_sql_expr::functions::built_in::support_function;
 use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
 use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_types::data_types::Type;
@@ -194,7 +195,7 @@ pub(super) const TABLES: &[Definition] = &[
         for (id, name) in methods();
         oid: Oid = id,
         amname: Name = name,
-        amhandler: Regproc = 0,
+        amhandler: Regproc = support_function(match name { "btree" => "bt", "heap" => "heap_tableam", name => name }, "handler"),
         amtype: OneChar = if id == HEAP { 't' } else { 'i' },
     },
     computed! {

@@ -20,16 +20,17 @@ const SQL: u32 = 14;
 pub(super) const PLPGSQL: u32 = 13_540;
 
 pub(super) fn languages(_: &Environment) -> Vec<Row> {
-    let row = |(oid, name)| {
+    let handler = |language: &str, role: &str| id(built_in::support_function(language, role));
+    let row = |(oid, name): (u32, &str)| {
         vec![
             id(oid),
             text(name),
             id(OWNER),
             flag(oid == PLPGSQL),
             flag(oid != INTERNAL),
-            id(0),
-            id(0),
-            id(0),
+            handler(name, "call_handler"),
+            handler(name, "inline_handler"),
+            handler(name, "validator"),
             Value::Null,
         ]
     };
@@ -58,6 +59,7 @@ pub(super) fn kind_of(routine: &Routine) -> Kind {
 /// The value of `prosrc`.
 pub(super) fn source(routine: &Routine) -> &str {
     match kind_of(routine) {
+        _ if built_in::all().get(&routine.id).is_some_and(|found| !found.is_supported) => "unsupported",
         Kind::Aggregate(_) => "aggregate_dummy",
         _ if routine.has_standard_body() => "",
         _ => &routine.body,

@@ -105,6 +105,18 @@ impl std::fmt::Debug for dyn Clock {
     }
 }
 
+/// The definitions of settings, which belong to a later layer.
+pub trait SettingRules: std::fmt::Debug + Sync {
+    /// Checks that the current role may read a setting.
+    ///
+    /// # Errors
+    /// `42501`.
+    fn check_read(&self, name: &str, environment: &Environment) -> Result<()>;
+
+    /// The text that is stored for a value. None if it is invalid.
+    fn stored_form(&self, name: &str, value: &str, environment: &Environment) -> Option<String>;
+}
+
 type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
 
 /// The state of a statement's calls of user-defined functions.
@@ -112,6 +124,7 @@ type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
 pub struct Calls {
     /// The built-in routines that the session runs.
     pub natives: &'static [Arc<Routine>],
+    pub(super) setting_rules: Option<&'static dyn SettingRules>,
     open_detached: Option<OpenDetached>,
     detached: Mutex<Option<Box<dyn DetachedSession>>>,
     /// The session's settings after the last call.
@@ -121,8 +134,17 @@ pub struct Calls {
 }
 
 impl Calls {
-    pub fn new(open_detached: OpenDetached, natives: &'static [Arc<Routine>]) -> Self {
-        Self { natives, open_detached: Some(open_detached), ..Self::default() }
+    pub fn new(
+        open_detached: OpenDetached,
+        natives: &'static [Arc<Routine>],
+        setting_rules: &'static dyn SettingRules,
+    ) -> Self {
+        Self {
+            natives,
+            open_detached: Some(open_detached),
+            setting_rules: Some(setting_rules),
+            ..Self::default()
+        }
     }
 }
 

@@ -44,7 +44,19 @@ fn xmin(args: &[Value], _: &Environment) -> Result<Value> {
     Ok(Value::Int(version.xmin().into()))
 }
 
+/// The rows of system catalogs have an `xmin` below this.
+pub(super) const CATALOG_XMIN_END: i64 = 1 << 20;
+
+/// The `xmin` of a catalog row, from its table's OID and its columns. It is a checksum, which changes with the row.
+fn catalog_xmin(args: &[Value], _: &Environment) -> Result<Value> {
+    let mut bytes = Vec::new();
+    pack(args, &mut bytes);
+    let version = RowVersion::inserted_by(i64::from(checksum(&[&bytes])) % CATALOG_XMIN_END);
+    Ok(if args[0].is_null() { Value::Null } else { Value::Int(version.xmin().into()) })
+}
+
 pub(super) const FUNCTIONS: &[Function] = &[
+    local(variadic("::catalog_xmin", &[ANY], Xid, catalog_xmin)),
     local(variadic("::xmin", &[Int8, ANY], Xid, xmin)),
     volatile(variadic("::tablesample", &[Float8, ANY], Bool, is_sampled)),
     volatile(f("::unpopulated", &[Text], Int8, unpopulated)),

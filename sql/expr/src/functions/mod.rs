@@ -4,12 +4,12 @@
 //! |---|---|
 //! | `resolve`, `overload`, `legacy` | overload resolution; polymorphic types; the functions of cluster version 5 |
 //! | `registry` | the list of all tables, and the registration of extensions |
-//! | `built_in` | the OIDs and signatures that the catalogs show |
+//! | `built_in` | the OIDs and signatures that the catalogs show, and the functions that SQL defines |
 //! | `cast` | casts, type modifiers and domains |
 //! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
 //! | `text`, `format`, `like`, `pattern`, `citext`, `collation` | strings and patterns |
 //! | `regex`, `regex_functions`, `similar` | regular expressions |
-//! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time`, `money`, `lsn`, `transactions` | other scalar types |
+//! | `bytes`, `hashes`, `passwords`, `bits`, `network`, `point`, `enums`, `time`, `money`, `lsn`, `transactions` | other scalar types |
 //! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
 //! | `json`, `trigram`, `tsvector_trigger` | documents and search |
 //! | `hstore`, `ltree` | the extensions of these names |
@@ -51,6 +51,7 @@ pub mod names;
 mod network;
 pub mod overload;
 pub mod partition;
+mod passwords;
 mod pattern;
 mod point;
 pub(crate) mod range;

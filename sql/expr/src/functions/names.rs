@@ -138,14 +138,12 @@ fn type_number(text: &str, environment: &Environment, authorize: Authorize<'_>) 
         (Some("dec"), _) => "numeric",
         _ => written.name.name(),
     };
-    let of_system_table = || {
-        let ty = catalog.row_type(catalog.relation(&qualified, path).ok()?.id())?;
+    let transient = || {
+        let ty = catalog.transient_type(&qualified, path)?;
         Some(if written.is_array { ty.array()? } else { ty }.oid())
     };
     let name = if written.is_array { format!("{name}[]") } else { name.to_owned() };
-    Ok(catalog
-        .type_oid_named(&Name { name, schema: qualified.schema.clone() }, path)
-        .or_else(of_system_table))
+    Ok(catalog.type_oid_named(&Name { name, schema: qualified.schema.clone() }, path).or_else(transient))
 }
 
 /// Finds an index or a composite type, which `pg_class` lists beside the relations.

@@ -3,8 +3,8 @@
 use super::{
     Function, RowsFunction, access, arithmetic, array, array_shape, array_strings, bits, bytes, citext,
     definitions, digits, enums, format, from_clause, geometry, hashes, hstore, json, lsn, ltree, math, money,
-    network, partition, pattern, point, range, records, regex_functions, routines, rows, system, text, time,
-    transactions, trigram,
+    network, partition, passwords, pattern, point, range, records, regex_functions, routines, rows, system,
+    text, time, transactions, trigram,
 };
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, OnceLock};
@@ -23,7 +23,7 @@ static BASIC: Tables = &[
     time::TABLES,
     &[digits::FUNCTIONS, json::FUNCTIONS, array::FUNCTIONS, array_shape::FUNCTIONS, array_strings::FUNCTIONS],
     &[system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS],
-    &[routines::FUNCTIONS, partition::FUNCTIONS],
+    &[routines::FUNCTIONS, partition::FUNCTIONS, passwords::FUNCTIONS, super::built_in::HELPERS],
     json::TABLES,
     super::information::TABLES,
     &[super::collation::FUNCTIONS, super::collation::INTERNAL],

@@ -11,6 +11,11 @@ impl Function {
     pub fn undefined(name: &str, args: &[Type]) -> SqlError {
         let types: Vec<String> = args.iter().map(ToString::to_string).collect();
         let is_operator = !name.starts_with(|first: char| first.is_alphabetic() || first == '_');
+        if let Some(Err(unsupported)) = args.iter().map(|ty| ty.check_supported()).find(Result::is_err)
+            && is_operator
+        {
+            return unsupported;
+        }
         let (what, hint) = match (is_operator, &types[..]) {
             (true, [left, right]) => (format!("operator does not exist: {left} {name} {right}"), "operator"),
             (true, _) => (format!("operator does not exist: {name} {}", types.join(", ")), "operator"),

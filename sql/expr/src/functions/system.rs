@@ -26,7 +26,9 @@ pub(super) fn optional(text: Option<String>) -> Result<Value> {
 
 /// A setting as `SHOW` displays it. Times are stored in milliseconds, and shown in the largest unit that divides them.
 pub fn shown_setting(name: &str, value: &str) -> String {
-    const TIMES: [&str; 6] = [
+    const TIMES: [&str; 8] = [
+        "deadlock_timeout",
+        "idle_session_timeout",
         "trandb.auto_index_unused_after",
         "trandb.staleness",
         "idle_in_transaction_session_timeout",
@@ -117,6 +119,7 @@ fn find(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
 
 fn setting(args: &[Value], environment: &Environment) -> Result<Value> {
     let name = text_at(args, 0).to_lowercase();
+    environment.calls.setting_rules.map_or(Ok(()), |rules| rules.check_read(&name, environment))?;
     match environment.setting(&name) {
         Some(value) => Ok(Value::text(shown_setting(&name, &value))),
         None if args.get(1).is_some_and(Value::is_true) => Ok(Value::Null),
@@ -125,6 +128,19 @@ fn setting(args: &[Value], environment: &Environment) -> Result<Value> {
             format!("unrecognized configuration parameter \"{name}\""),
         )),
     }
+}
+
+/// The session applies the change after the statement, and reports an invalid value then.
+fn set_config(args: &[Value], environment: &Environment) -> Result<Value> {
+    let name = text_at(args, 0);
+    let value = args[1].as_text().map(|value| {
+        let stored =
+            environment.calls.setting_rules.and_then(|rules| rules.stored_form(name, value, environment));
+        stored.unwrap_or_else(|| value.to_owned())
+    });
+    let shown = value.as_deref().map(|value| shown_setting(name, value));
+    environment.change_setting((name.to_owned(), value, args[2].is_true()));
+    optional(shown)
 }
 
 fn schemas(environment: &Environment, with_implicit: bool) -> Result<Value> {
@@ -182,12 +198,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_is_in_recovery", &[], Bool, |_, environment| Ok(Value::Bool(environment.is_in_recovery()))),
     f("current_setting", &[Text], Text, setting),
     f("current_setting", &[Text, Bool], Text, setting),
-    volatile(lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
-        let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
-        let setting = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
-        environment.change_setting(setting);
-        Ok(args[1].clone())
-    })),
+    volatile(lax("set_config", &[Text, Text, Bool], Text, set_config)),
     volatile(lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {
         let (channel, payload) = (text_at(args, 0), text_at(args, 1));
         let mut notifications = environment.notifications.lock().unwrap_or_else(PoisonError::into_inner);

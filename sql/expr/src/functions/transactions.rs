@@ -3,6 +3,7 @@
 //! A transaction has its ID from its start. Visibility follows commit timestamps, and no log maps IDs to outcomes, so the functions that
 //! ask about other transactions fail.
 
+use super::from_clause::CATALOG_XMIN_END;
 use super::routines::transaction_id;
 use super::rows::{self, Rows, one};
 use super::{Environment, Function, RowsFunction, f, int_at, local, scalar_of, stable, volatile};
@@ -44,12 +45,12 @@ fn current_snapshot(_: &[Value], _: &Environment) -> Result<Value> {
         .hint("Use pg_export_snapshot() to share a snapshot, or a change feed to follow commits."))
 }
 
-/// Monitoring tools ask for the age of `relfrozenxid` and its relatives. These are zero, because nothing wraps around.
-fn age(args: &[Value], _: &Environment) -> Result<Value> {
-    if int_at(args, 0) == 0 {
-        Ok(Value::Null)
-    } else {
-        Err(SqlError::unsupported("the age of a transaction ID"))
+/// IDs have no order. Those in the catalogs have the age zero: nothing wraps around, and a tool that refreshes what is younger than its
+/// last visit reads everything.
+fn age(args: &[Value], environment: &Environment) -> Result<Value> {
+    match int_at(args, 0) {
+        id if id < CATALOG_XMIN_END || id as u32 == transaction_id(environment) as u32 => Ok(Value::Int(0)),
+        _ => Err(SqlError::unsupported("the age of another transaction's ID")),
     }
 }
 

@@ -190,7 +190,7 @@ impl Call {
     pub fn is_plain(&self) -> bool {
         let has_order = !self.order_by.is_empty() || !self.within_group.is_empty();
         let has_clause = self.is_star || self.is_distinct || self.filter.is_some() || self.over.is_some();
-        self.syntax != CallSyntax::Position
+        !matches!(self.syntax, CallSyntax::Position | CallSyntax::Json(_) | CallSyntax::IsJson(_))
             && self.arg_names.is_empty()
             && !self.is_variadic
             && !has_order
@@ -230,6 +230,58 @@ pub enum CallSyntax {
     Substring,
     /// `TRIM(BOTH b FROM a)`. The string is the first argument.
     Trim,
+    /// `JSON_OBJECT`, `JSON_ARRAY` and their aggregates. The keys and values of an object alternate.
+    Json(JsonClauses),
+    /// `a IS JSON`.
+    IsJson(JsonTest),
+}
+
+/// The clauses of a SQL/JSON constructor. `FORMAT JSON` is a cast of its argument, and `RETURNING text` one of the call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct JsonClauses {
+    pub omits_nulls: bool,
+    pub has_unique_keys: bool,
+    /// Without `RETURNING`, the types of the arguments decide.
+    pub returns_jsonb: Option<bool>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct JsonTest {
+    /// `VALUE`, `SCALAR`, `ARRAY` or `OBJECT`.
+    pub item: &'static str,
+    pub has_unique_keys: bool,
+}
+
+impl JsonClauses {
+    /// Writes a call with the name of a constructor. `order` is the `ORDER BY` clause of an aggregate.
+    pub fn written(self, name: &str, args: &[String], order: &str) -> String {
+        let items: Vec<String> = match name.starts_with("json_object") {
+            true => args.chunks(2).map(|pair| pair.join(" : ")).collect(),
+            false => args.to_vec(),
+        };
+        let nulls = match (self.omits_nulls, name.starts_with("json_object")) {
+            (true, true) => " ABSENT ON NULL",
+            (false, false) => " NULL ON NULL",
+            _ => "",
+        };
+        let unique = if self.has_unique_keys { " WITH UNIQUE KEYS" } else { "" };
+        let returns = self.returns_jsonb.map_or("", |is_binary| match is_binary {
+            true => " RETURNING jsonb",
+            false => " RETURNING json",
+        });
+        let list = format!("{}{order}{nulls}{unique}{returns}", items.join(", "));
+        format!("{}({})", name.to_uppercase(), list.trim_start())
+    }
+}
+
+impl std::fmt::Display for JsonTest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("IS JSON")?;
+        if self.item != "VALUE" {
+            write!(f, " {}", self.item)?;
+        }
+        f.write_str(if self.has_unique_keys { " WITH UNIQUE KEYS" } else { "" })
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]

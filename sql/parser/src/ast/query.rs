@@ -21,7 +21,7 @@ impl Query {
     }
 
     pub(crate) fn of_relation(name: QualifiedName, columns: &[Ident], only: bool) -> Self {
-        let column = |name: &Ident| SelectItem::Expr { expr: Expr::Column(name.clone().into()), alias: None };
+        let column = |name: &Ident| SelectItem::of(Expr::Column(name.clone().into()), None);
         let mut items: Vec<SelectItem> = columns.iter().map(column).collect();
         if items.is_empty() {
             items.push(SelectItem::Star { table: None, span: Span::default() });
@@ -138,12 +138,18 @@ pub enum SelectItem {
     Expr {
         expr: Expr,
         alias: Option<Ident>,
-    },
-    /// `*` or `t.*`.
-    Star {
-        table: Option<QualifiedName>,
+        /// The span of the expression.
         span: Span,
     },
+    /// `*` or `t.*`.
+    Star { table: Option<QualifiedName>, span: Span },
+}
+
+impl SelectItem {
+    /// An item that has no place in the text.
+    pub fn of(expr: Expr, alias: Option<Ident>) -> Self {
+        Self::Expr { expr, alias, span: Span::default() }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -176,6 +176,7 @@ pub struct Declare {
     pub name: Ident,
     pub scroll: Scroll,
     pub with_hold: bool,
+    pub is_binary: bool,
     pub query: Box<Query>,
 }
 

@@ -1,5 +1,6 @@
 //! Calls, sort keys and windows.
 
+use super::json::constructor_name;
 use super::name::implied;
 use super::operator::operator_name;
 use super::{Lowering, set_once};
@@ -15,6 +16,7 @@ impl Lowering<'_> {
     pub(super) fn call_expr(&mut self, node: Node<'_>) -> Result<Expr> {
         match node.child(EXISTS_FN) {
             Some(exists) => Ok(Expr::Exists(self.query(exists.single()?)?)),
+            None if let Some(name) = constructor_name(node.first()?) => self.json_constructor(name, node),
             None => Ok(Expr::Call(self.call(node)?)),
         }
     }
@@ -28,19 +30,7 @@ impl Lowering<'_> {
         let name = self.function_name(first)?;
         let mut call = Box::new(Call::new(name, CallSyntax::Plain, Vec::new()));
         for part in parts {
-            match part.kind() {
-                ARG_LIST => self.arguments(part, &mut call)?,
-                WITHIN_CLAUSE => call.within_group = self.order_by(part.single()?)?,
-                FILTER_CLAUSE => call.filter = Some(self.inner_expr(part)?),
-                OVER_CLAUSE => {
-                    let window = part.single()?;
-                    call.over = Some(match window.kind() {
-                        WINDOW_REF => Over::Named(self.ident(window)?),
-                        _ => Over::Spec(Box::new(self.window(window.child(WINDOW_SPEC))?)),
-                    });
-                }
-                _ => return Err(part.unsupported()),
-            }
+            self.call_clause(part, &mut call)?;
         }
         if first.starts_with(NORMALIZE_KW)
             && let [_, form] = &mut call.args[..]
@@ -49,6 +39,23 @@ impl Lowering<'_> {
             *form = Expr::Literal(Literal::String(name.to_uppercase()), Span::default());
         }
         Ok(call)
+    }
+
+    pub(super) fn call_clause(&mut self, part: Node<'_>, call: &mut Call) -> Result<()> {
+        match part.kind() {
+            ARG_LIST => self.arguments(part, call)?,
+            WITHIN_CLAUSE => call.within_group = self.order_by(part.single()?)?,
+            FILTER_CLAUSE => call.filter = Some(self.inner_expr(part)?),
+            OVER_CLAUSE => {
+                let window = part.single()?;
+                call.over = Some(match window.kind() {
+                    WINDOW_REF => Over::Named(self.ident(window)?),
+                    _ => Over::Spec(Box::new(self.window(window.child(WINDOW_SPEC))?)),
+                });
+            }
+            _ => return Err(part.unsupported()),
+        }
+        Ok(())
     }
 
     pub(super) fn function_name(&mut self, node: Node<'_>) -> Result<QualifiedName> {

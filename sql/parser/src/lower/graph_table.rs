@@ -39,7 +39,8 @@ impl Lowering<'_> {
         if matches!(expr, Expr::WholeRow(_)) {
             return Err(ParseError::unsupported("\"*\" in the columns of GRAPH_TABLE", item.offset()));
         }
-        Ok(SelectItem::Expr { expr, alias: item.nodes().nth(1).map(|name| self.ident(name)).transpose()? })
+        let alias = item.nodes().nth(1).map(|name| self.ident(name)).transpose()?;
+        Ok(SelectItem::Expr { expr, alias, span: item.first()?.span() })
     }
 
     fn path_pattern(&mut self, node: Node<'_>) -> Result<PathPattern> {

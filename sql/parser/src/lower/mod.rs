@@ -14,6 +14,7 @@ mod from;
 mod function;
 mod graph;
 mod graph_table;
+mod json;
 mod name;
 mod operator;
 mod partition;

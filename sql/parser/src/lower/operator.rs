@@ -3,6 +3,7 @@
 //! The grammar's precedence is not PostgreSQL's. So its tree of operators is only read as a sequence, from which precedence climbing
 //! builds the syntax tree.
 
+use super::json::{is_json_test, json_test};
 use super::name::implied;
 use super::{Lowering, Measured, above};
 use crate::ast::{Call, CallSyntax, Expr, IsTest, LikeKind, Literal, Span};
@@ -134,6 +135,7 @@ impl<'a> Item<'a> {
                     precedence::LIKE
                 }
                 IS_NORMALIZED | IS_NOT_NORMALIZED => precedence::IS,
+                kind if is_json_test(kind) => precedence::IS,
                 OVERLAPS_KW => precedence::CAST,
                 AT_TIME_ZONE => precedence::AT_TIME_ZONE,
                 OPERATOR_CALL => precedence::qualified(dialect),
@@ -289,6 +291,7 @@ impl Lowering<'_> {
                 return Ok(Expr::AtTimeZone { operand, zone: self.right(sequence, level, depth)? });
             }
             IS_NORMALIZED | IS_NOT_NORMALIZED => return Ok(is_normalized(*operand, node, negated)),
+            kind if is_json_test(kind) => return Ok(json_test(*operand, node)),
             OVERLAPS_KW => return overlaps(*operand, *self.right(sequence, level, depth)?, node),
             IN_KW | NOT_IN => return self.membership(operand, sequence.operand()?, negated),
             LIKE_KW | NOT_LIKE => Some((LikeKind::Like, "~~")),

@@ -323,9 +323,9 @@ impl Lowering<'_> {
             // PostgreSQL ignores an alias here.
             (Expr::WholeRow(table), _) => SelectItem::Star { table: Some(table), span: value.span() },
             (expr, None) if self.dialect == Dialect::Stored => {
-                SelectItem::Expr { expr, alias: stored_column_name(value) }
+                SelectItem::Expr { expr, alias: stored_column_name(value), span: value.span() }
             }
-            (expr, alias) => SelectItem::Expr { expr, alias },
+            (expr, alias) => SelectItem::Expr { expr, alias, span: value.span() },
         })
     }
 

@@ -155,9 +155,6 @@ impl Lowering<'_> {
 
     /// Every cursor is insensitive.
     fn declare(&mut self, node: Node<'_>) -> Result<Declare> {
-        if let Some(binary) = node.child(BINARY_KW) {
-            return Err(unsupported_in("DECLARE", binary));
-        }
         Ok(Declare {
             name: self.ident(node.required(node.child(CURSOR))?)?,
             scroll: match (node.has(NO_SCROLL), node.has(SCROLL) || node.has(SCROLL_KW)) {
@@ -166,6 +163,7 @@ impl Lowering<'_> {
                 (false, false) => Scroll::Default,
             },
             with_hold: node.has(WITH_HOLD),
+            is_binary: node.has(BINARY_KW),
             query: self.query(node.required(node.nodes().last())?)?,
         })
     }

@@ -15,6 +15,7 @@ fn levels(expr: &Expr) -> (Level, Level) {
         Expr::And(_) => precedence::AND,
         Expr::Not(_) => precedence::NOT,
         Expr::Is { .. } | Expr::IsDistinctFrom { .. } => precedence::IS,
+        Expr::Call(call) if matches!(call.syntax, CallSyntax::IsJson(_)) => precedence::IS,
         Expr::Between { .. } | Expr::InList { .. } | Expr::InSubquery { .. } | Expr::Like { .. } => {
             precedence::LIKE
         }
@@ -245,6 +246,15 @@ impl Display for Call {
                 };
                 return write!(f, "trim({side} {characters} FROM {whole})");
             }
+            (CallSyntax::IsJson(test), [expr]) => {
+                return write!(f, "{} {test}", Operand { expr, is_bare: levels(expr).0 > precedence::IS });
+            }
+            (CallSyntax::Json(clauses), args) => {
+                let args: Vec<String> = args.iter().map(ToString::to_string).collect();
+                let order = clause(" ORDER BY ", &self.order_by, "").to_string();
+                f.write_str(&clauses.written(name.name(), &args, &order))?;
+                return self.write_clauses(f);
+            }
             _ => write!(f, "{name}({}{}", when(self.is_distinct, "DISTINCT "), when(self.is_star, "*"))?,
         }
         let positional = self.args.len() - self.arg_names.len();
@@ -254,6 +264,13 @@ impl Display for Call {
             write!(f, "{}{variadic}{}{arg}", when(number > 0, ", "), clause("", name, " => "))?;
         }
         write!(f, "{})", clause(" ORDER BY ", &self.order_by, ""))?;
+        self.write_clauses(f)
+    }
+}
+
+impl Call {
+    /// The clauses after the arguments.
+    fn write_clauses(&self, f: &mut Formatter<'_>) -> Result {
         clause(" WITHIN GROUP (ORDER BY ", &self.within_group, ")").fmt(f)?;
         clause(" FILTER (WHERE ", self.filter.as_slice(), ")").fmt(f)?;
         match &self.over {

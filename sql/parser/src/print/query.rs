@@ -113,7 +113,7 @@ impl Display for Select {
 impl Display for SelectItem {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
-            Self::Expr { expr, alias } => write!(f, "{expr}{}", clause(" AS ", alias.as_slice(), "")),
+            Self::Expr { expr, alias, .. } => write!(f, "{expr}{}", clause(" AS ", alias.as_slice(), "")),
             Self::Star { table, .. } => write!(f, "{}*", clause("", table.as_slice(), ".")),
         }
     }

@@ -1,5 +1,6 @@
 //! Calls of aggregates.
 
+use super::expr::not;
 use super::select::refuse_aggregates;
 use super::{Binder, Scope};
 use trandb_sql_expr::plan::{
@@ -34,6 +35,15 @@ impl Binder<'_> {
                 let (value, time) = (self.settled(value.clone())?, self.settled(time.clone())?);
                 time.ty.check_ordering()?;
                 let kind = AggregateKind::ByTime { latest: name == "last" };
+                return self.with_clauses(call, (kind, value.ty), vec![value, time], scope).map(Some);
+            }
+            // This is `first`, with a time that is NULL for a NULL value and the same for all others.
+            ("any_value", [value]) if call.arg_names.is_empty() && !call.is_variadic => {
+                let value = self.settled(value.clone())?;
+                let is_known = not(Expr::new(Kind::IsNull(Box::new(self.copy(&value)?)), Type::Bool));
+                let branches = vec![(is_known, Expr::value(Value::Int(0), Type::Int4))];
+                let time = Expr::new(Kind::Case { branches, otherwise: None }, Type::Int4);
+                let kind = AggregateKind::ByTime { latest: false };
                 return self.with_clauses(call, (kind, value.ty), vec![value, time], scope).map(Some);
             }
             (_, [arg]) if let Some(finished) = self.array_aggregate(call, arg, scope)? => {
@@ -112,7 +122,7 @@ impl Binder<'_> {
     }
 
     /// Applies `DISTINCT`, `ORDER BY`, `FILTER` and `OVER`.
-    fn with_clauses(
+    pub(super) fn with_clauses(
         &self,
         call: &ast::Call,
         (kind, ty): (AggregateKind, Type),

@@ -14,6 +14,10 @@ use trandb_sql_types::value::Value;
 /// The schemas of the built-in functions.
 pub(super) const SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "public"];
 
+fn varies(expr: &Expr) -> bool {
+    matches!(expr.kind, Kind::Column { .. } | Kind::Subplan(_))
+}
+
 impl Binder<'_> {
     pub(super) fn call(&self, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
         let args = function.args.iter().map(|expr| self.expr(expr, scope)).collect::<Result<_>>()?;
@@ -22,6 +26,35 @@ impl Binder<'_> {
 
     /// A call whose arguments are bound. `columns` is its column definition list.
     pub(super) fn call_with(
+        &self,
+        function: &ast::Call,
+        args: Vec<Expr>,
+        columns: Option<&[Field]>,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        // JDBC passes an output parameter as a parameter of type `void`.
+        let is_output = |arg: &Expr| arg.ty == Type::Void && matches!(arg.kind, Kind::Param(_));
+        if args.iter().any(is_output) && function.arg_names.is_empty() && function.within_group.is_empty() {
+            let (written, args) =
+                function.args.iter().cloned().zip(args).filter(|(_, arg)| !is_output(arg)).unzip();
+            return self.call_with(&ast::Call { args: written, ..function.clone() }, args, columns, scope);
+        }
+        match function.syntax {
+            CallSyntax::Json(clauses) => return self.json_constructor(function, clauses, args, scope),
+            CallSyntax::IsJson(test) => return self.json_test(test, args),
+            _ => {}
+        }
+        let substitutes = self.substitutes(function);
+        let spare = (!substitutes.is_empty()).then(|| args.clone());
+        match (self.implemented_call(function, args, columns, scope), spare) {
+            (Err(error), Some(args)) if error.state() == state::UNDEFINED_FUNCTION => {
+                self.substitute_call(substitutes, function, &args, columns)?.ok_or(error)
+            }
+            (result, _) => result,
+        }
+    }
+
+    fn implemented_call(
         &self,
         function: &ast::Call,
         mut args: Vec<Expr>,
@@ -63,6 +96,9 @@ impl Binder<'_> {
         if function.syntax == CallSyntax::Position {
             args.reverse();
             return self.call_bound("strpos", args);
+        }
+        if name == "xmlagg" {
+            return Err(SqlError::unsupported("type xml"));
         }
         if name == "grouping" {
             return self.grouping(args);
@@ -230,6 +266,12 @@ impl Binder<'_> {
                 Ok(Expr::value(Value::Null, Type::Text))
             }
             ("pg_collation_for", 1) => self.call_bound(name, vec![self.settled(args.remove(0))?]),
+            // A tool passes the ID of its last visit, to find the catalog rows that are no older. See `age` in the registry.
+            ("age", 1) if args[0].ty == Type::Xid && args[0].is_movable() && !args[0].any(&mut varies) => {
+                let zero = self.call_bound(name, vec![Expr::value(Value::Int(0), Type::Xid)])?;
+                let is_known = super::expr::not(super::records::is_null(args.remove(0)));
+                Ok(Expr::new(Kind::Case { branches: vec![(is_known, zero)], otherwise: None }, Type::Int4))
+            }
             ("pg_typeof", 1) => {
                 Ok(Expr::value(Value::Int(args[0].modifier.type_oid(args[0].ty).into()), Type::Regtype))
             }

@@ -30,6 +30,25 @@ impl Binder<'_> {
         })
     }
 
+    /// The same for the target of a cast. Outside of definitions, it may be a type that cannot be stored.
+    pub(super) fn cast_type(&self, written: &TypeName) -> Result<(Type, Modifier)> {
+        let Environment { catalog, path, .. } = self.environment;
+        self.data_type(written).or_else(|error| {
+            let look_up = |name: &_| {
+                Some((catalog.transient_type(&catalog.object_name(name).ok()?, path)?, Modifier::NONE))
+            };
+            match type_name::resolve(written, catalog, &look_up) {
+                Ok(transient) if error.state() != state::INSUFFICIENT_PRIVILEGE => {
+                    match self.record.borrow().is_some() {
+                        true => Err(SqlError::unsupported(format!("type {}", transient.0))),
+                        false => Ok(transient),
+                    }
+                }
+                _ => Err(error),
+            }
+        })
+    }
+
     /// Casts an expression.
     ///
     /// # Errors
@@ -56,10 +75,21 @@ impl Binder<'_> {
             return Ok(expr);
         }
 
+        if is_explicit
+            && expr.ty != Type::Unknown
+            && (ty == Type::AnyElement || ty == Type::AnyArray && expr.ty.element().is_some())
+        {
+            return Ok(expr);
+        }
+
         // A domain is checked during execution, as the value may never be needed.
         let base = self.environment.catalog.base_modifier(modifier);
         let collation = expr.collation.for_literal(ty);
         let converted = match (&expr.kind, expr.ty, ty) {
+            // It fails only if it is evaluated.
+            (Kind::Const(literal), Type::Unknown, _) if ty.is_unsupported() && !literal.is_null() => {
+                return Ok(cast_of(Expr { ty: Type::Text, ..expr }));
+            }
             (Kind::Const(literal), Type::Unknown, _) => {
                 let value = self.literal_value(literal, ty, base, is_explicit)?;
                 self.mention_constant(literal, &value, ty);
@@ -69,6 +99,9 @@ impl Binder<'_> {
                 Kind::Const(value)
             }
             (Kind::Param(number), Type::Unknown, _) => {
+                if modifier.domain().is_some() && self.params.borrow()[*number] == Type::Unknown {
+                    self.param_domains.borrow_mut().insert(*number, modifier);
+                }
                 return self.coerce(
                     Expr { collation, ..self.infer_parameter(*number, ty)? },
                     ty,
@@ -94,7 +127,13 @@ impl Binder<'_> {
             _ if can_cast(expr.ty, ty).is_some_and(|needed| needed <= kind) => {
                 return Ok(cast_of(self.in_output_style(expr, ty)?));
             }
-            _ if is_explicit => return Err(cannot_cast(expr.ty, ty)),
+            _ if is_explicit => {
+                return expr
+                    .ty
+                    .check_supported()
+                    .and(ty.check_supported())
+                    .and(Err(cannot_cast(expr.ty, ty)));
+            }
             _ => {
                 let message = format!("expression is of type {}, and {ty} is needed", expr.ty);
                 return Err(SqlError::new(state::DATATYPE_MISMATCH, message)

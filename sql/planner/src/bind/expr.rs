@@ -97,7 +97,7 @@ impl Binder<'_> {
             }
             E::Collate { operand, collation } => self.with_collation(bind(operand)?, collation)?,
             E::Cast { operand, ty: written, .. } => {
-                let (ty, modifier) = self.data_type(written)?;
+                let (ty, modifier) = self.cast_type(written)?;
                 self.mention_type(written);
                 let cast = self.coerce(
                     self.cast_in_output_style(self.cast_operand(operand, ty, scope)?, ty)?,
@@ -131,11 +131,12 @@ impl Binder<'_> {
                 }
                 self.subplan(SubplanKind::Exists(plan), Type::Bool, Modifier::NONE)
             }
-            E::Subquery(query) => {
-                let query = self.subquery(query, scope)?;
+            E::Subquery(written) => {
+                let query = self.subquery(written, scope)?;
                 let [field] = &query.fields[..] else {
                     return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
                 };
+                self.note_subquery_name(written, &field.name);
                 let Expr { ty, modifier, collation, .. } = field.column(0);
                 Expr { collation, ..self.subplan(SubplanKind::Scalar(query.plan), ty, modifier) }
             }

@@ -252,7 +252,7 @@ impl Binder<'_> {
     pub(super) fn legacy_outputs<'s>(&self, items: &'s [SelectItem]) -> Cow<'s, [SelectItem]> {
         let mut all = Cow::Borrowed(items);
         for (at, item) in items.iter().enumerate() {
-            let SelectItem::Expr { expr, alias: None } = item else { continue };
+            let SelectItem::Expr { expr, alias: None, span } = item else { continue };
             let (column, alias) = match last_operand(expr) {
                 ast::Expr::TypedLiteral(literal)
                     if literal.ty.modifiers.is_empty()
@@ -266,7 +266,7 @@ impl Binder<'_> {
             };
             let mut expr = expr.clone();
             replace_last_operand(&mut expr, ast::Expr::Column(column));
-            all.to_mut()[at] = SelectItem::Expr { expr, alias };
+            all.to_mut()[at] = SelectItem::Expr { expr, alias, span: *span };
         }
         all
     }

@@ -37,7 +37,7 @@ pub(super) fn reads_clock(literal: &Value, ty: Type) -> bool {
 impl Binder<'_> {
     pub(super) fn typed_literal(&self, written: &TypedLiteral) -> Result<Expr> {
         let interval_fields = written.unit.clone();
-        let (ty, modifier) = match self.data_type(&TypeName { interval_fields, ..written.ty.clone() })? {
+        let (ty, modifier) = match self.cast_type(&TypeName { interval_fields, ..written.ty.clone() })? {
             // Only columns and casts have a length of one by default.
             (ty @ (Type::Char | Type::Bit), modifier)
                 if written.ty.modifiers.is_empty() && modifier.domain().is_none() =>

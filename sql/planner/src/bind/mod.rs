@@ -65,6 +65,7 @@ mod scope;
 mod search_cycle;
 mod select;
 mod sets;
+mod sql_json;
 mod statistics;
 mod stored;
 mod subscripts;
@@ -78,7 +79,7 @@ mod window;
 mod window_plan;
 
 pub use change::*;
-pub use deparse::{shown_body, shown_expression, shown_policy, shown_query};
+pub use deparse::{column_origins, shown_body, shown_expression, shown_policy, shown_query};
 pub use dependencies::{
     columns_in, dependencies, derive_dependencies, map_definitions, migrate_dependencies,
 };
@@ -98,10 +99,11 @@ pub use stored::{
 pub use window::Windows;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan};
-use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{QualifiedName, Span};
 use trandb_sql_types::value::Value;
@@ -123,6 +125,10 @@ pub struct Binder<'a> {
     copies: Cell<usize>,
     /// The CTEs of the statement's leading `WITH`.
     named: RefCell<Rc<Vec<NamedQuery>>>,
+    /// The column of each scalar subquery, by the address of its syntax tree.
+    subquery_names: RefCell<BTreeMap<usize, String>>,
+    /// The domains of the parameters that have got one by inference.
+    pub param_domains: RefCell<BTreeMap<usize, Modifier>>,
 
     /// Records where the text names objects, if the caller needs that.
     record: RefCell<Option<stored::Record>>,
@@ -174,6 +180,8 @@ impl<'a> Binder<'a> {
             tables: Cell::new(0),
             copies: Cell::new(0),
             named: RefCell::default(),
+            subquery_names: RefCell::default(),
+            param_domains: RefCell::default(),
 
             record: RefCell::default(),
             security: privileges::Security::default(),

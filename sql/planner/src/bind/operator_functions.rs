@@ -22,7 +22,7 @@ const PREFIXES: [(&str, Type); 10] = [
 ];
 
 /// The operator of a function, and the type of both its operands.
-fn operator_of(name: &str) -> Option<(&'static str, Type)> {
+pub(super) fn operator_of(name: &str) -> Option<(&'static str, Type)> {
     let (suffix, ty) = PREFIXES.iter().find_map(|(prefix, ty)| Some((name.strip_prefix(prefix)?, *ty)))?;
     let operator = match suffix {
         "pl" | "add" => "+",

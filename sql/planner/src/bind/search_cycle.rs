@@ -140,7 +140,7 @@ pub(super) fn with_carried_columns<'a>(
         })?;
     for field in added {
         let name = QualifiedName { qualifiers: vec![Ident::quoted(table)], last: Ident::quoted(&field.name) };
-        select.items.push(SelectItem::Expr { expr: ast::Expr::Column(name), alias: None });
+        select.items.push(SelectItem::of(ast::Expr::Column(name), None));
     }
     Ok(Cow::Owned(QueryBody::Select(select)))
 }

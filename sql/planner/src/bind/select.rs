@@ -1,8 +1,6 @@
 //! `SELECT`.
 
 use super::collation::Purpose;
-use super::column_name::name_of;
-
 use super::lock::{lock, refuse_combined_rows};
 use super::{Binder, Field, Query, scope};
 use scope::Scope as Names;
@@ -144,9 +142,11 @@ impl Binder<'_> {
                 SelectItem::Expr { expr, .. } if let Some(columns) = self.expansion(expr, names)? => {
                     all.extend(columns)
                 }
-                SelectItem::Expr { expr, alias } => {
+                SelectItem::Expr { expr, alias, span } => {
                     let bound = self.expr(expr, names)?;
-                    let name = alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone());
+                    let name = alias
+                        .as_ref()
+                        .map_or_else(|| self.output_name(expr, *span), |alias| alias.name.clone());
                     self.refer_to_output(expr, alias.is_some(), &name);
                     let field = Field { source: source_of(&bound, names), ..Field::of(name, &bound) };
                     all.extend([(bound, field)]);

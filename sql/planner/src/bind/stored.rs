@@ -9,6 +9,7 @@
 //! | user-defined function | its OID (`function_ids.rs`); below cluster version 8, with its schema |
 //! | built-in function | without a schema, or with `pg_catalog` |
 //! | `*` | the list of columns |
+//! | output column | with an alias, if its name differs between releases (`column_name.rs`) |
 //! | `timestamptz` literal | with its offset |
 
 pub mod function_ids;
@@ -130,6 +131,13 @@ impl<'s> Stored<'s> {
         };
         let mut text = text.to_owned();
         let mut record = read(&text)?;
+        // One alias can change the stored name of an enclosing item.
+        while !record.aliases.is_empty() {
+            for (end, alias) in record.aliases.iter().rev() {
+                text.insert_str(*end as usize, &format!(" AS {}", quote_name(alias)));
+            }
+            record = read(&text)?;
+        }
         if !record.expansions.is_empty() {
             let expanded = record
                 .expansions

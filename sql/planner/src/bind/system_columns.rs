@@ -81,12 +81,17 @@ impl<'a> Binder<'a> {
         for (level, fields) in scopes().enumerate() {
             let places = (0..fields.len()).filter(|place| is_meant(&fields[*place]));
             let mut tables = places.filter_map(|place| Some((place, self.table_at(fields, place)?)));
-            let Some((place, (table, kind))) = tables.next() else { continue };
+            let Some((place, (table, kind))) = tables.next() else {
+                match self.catalog_column(fields, &is_meant, name)? {
+                    Some(mut column) => {
+                        column.shift_levels(0, level.cast_signed());
+                        return Ok(Some(column));
+                    }
+                    None => continue,
+                }
+            };
             if tables.next().is_some() {
-                return Err(SqlError::new(
-                    state::AMBIGUOUS_COLUMN,
-                    format!("column reference \"{name}\" is ambiguous"),
-                ));
+                return Err(ambiguous(name));
             }
             let mut column =
                 self.system_value(name, table, kind, &fields[place..])?.moved(&|column| place + column);
@@ -94,6 +99,36 @@ impl<'a> Binder<'a> {
             return Ok(Some(column));
         }
         Ok(None)
+    }
+
+    /// `xmin` or `xmax` of a system catalog among these fields.
+    fn catalog_column(
+        &self,
+        fields: &[Field],
+        is_meant: &dyn Fn(&Field) -> bool,
+        name: &str,
+    ) -> Result<Option<Expr>> {
+        // The columns of a catalog are followed by its hidden `tableoid`.
+        let columns_at = |place: usize| {
+            let (id, _) =
+                fields[place].source.filter(|(_, column)| *column == 1 && is_meant(&fields[place]))?;
+            let end =
+                place + self.environment.catalog.system_table(id).filter(|own| !own.is_view())?.columns.len();
+            fields.get(end).filter(|last| last.is_hidden && last.name == TABLE_NUMBER).map(|_| place..end)
+        };
+        let mut catalogs =
+            (0..fields.len()).filter(|_| name == XMIN || name == "xmax").filter_map(columns_at);
+        let Some(places) = catalogs.next() else { return Ok(None) };
+        if catalogs.next().is_some() {
+            return Err(ambiguous(name));
+        }
+        let column = |place: usize| Expr::column(place, fields[place].ty, fields[place].modifier);
+        if name != XMIN {
+            let branches = vec![(is_not_null(column(places.end)), Expr::value(Value::Int(0), Type::Xid))];
+            return Ok(Some(Expr::new(Kind::Case { branches, otherwise: None }, Type::Xid)));
+        }
+        self.call_bound("::catalog_xmin", [places.end].into_iter().chain(places).map(column).collect())
+            .map(Some)
     }
 
     /// Whether a variable or a table has this name. Earlier releases had no `xmin`, so these keep their meaning.
@@ -145,6 +180,10 @@ impl<'a> Binder<'a> {
         let ty = value.ty;
         Ok(Expr::new(Kind::Case { branches: vec![(is_valid, value)], otherwise: None }, ty))
     }
+}
+
+fn ambiguous(name: &str) -> SqlError {
+    SqlError::new(state::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous"))
 }
 
 /// See [`RowVersion::superseding`](trandb_sql_catalog::row_version::RowVersion::superseding).

@@ -13,10 +13,6 @@ use trandb_sql_types::value::spatial::check_geodetic;
 /// The most characters that a type can declare, as in PostgreSQL.
 const LENGTH_MAX: i64 = 10_485_760;
 
-/// PostgreSQL's types that are not implemented.
-const UNSUPPORTED: &[&str] =
-    &["box", "circle", "line", "lseg", "macaddr8", "path", "polygon", "raster", "xml"];
-
 /// Searches the catalog for a type or domain.
 type LookUp<'a> = &'a dyn Fn(&QualifiedName) -> Option<(Type, Modifier)>;
 
@@ -82,7 +78,7 @@ fn named(written: &TypeName, look_up: LookUp<'_>) -> Result<(Type, Modifier)> {
             keyword.and_then(Type::named).filter(|ty| !ty.is_extended()).map_or_else(|| look_up(name), plain)
         }
     };
-    found.ok_or_else(|| match UNSUPPORTED.contains(&name.name()) {
+    found.ok_or_else(|| match Type::unsupported_named(name.name()).is_some() || name.name() == "raster" {
         true => SqlError::unsupported(format!("type {}", name.name())),
         false => {
             SqlError::new(state::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", super::dotted(name)))

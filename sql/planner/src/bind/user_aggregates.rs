@@ -68,13 +68,14 @@ impl Binder<'_> {
         let routine =
             Routine { parameters, parallel, volatility: Volatility::Immutable, ..Routine::default() };
 
-        let (catalog, (state, _)) = (&self.environment.catalog, self.data_type(named("stype")?)?);
+        let (catalog, (state, modifier)) = (&self.environment.catalog, self.data_type(named("stype")?)?);
+        let declared_state = modifier.domain().unwrap_or(state.oid());
         let types =
             routine.parameter_types(catalog).into_iter().map(example_of).collect::<Result<Vec<_>>>()?;
         let args = step_arguments(example_of(state)?, &types);
         let finish = find("finalfunc").map(|_| self.support(named("finalfunc")?, &args[..1])).transpose()?;
         let returns = match &finish {
-            None => state.oid(),
+            None => declared_state,
             Some(Support::Routine(id)) if let Some(finish) = catalog.routine(*id) => finish.returns,
             Some(_) if state.is_polymorphic() => {
                 return Err(SqlError::unsupported("a built-in final function of a polymorphic state"));
@@ -82,7 +83,7 @@ impl Binder<'_> {
             Some(finish) => self.call_support(finish, args[..1].to_vec())?.0.ty.oid(),
         };
         let mut definition = AggregateDefinition {
-            state: state.oid(),
+            state: declared_state,
             initial: text("initcond"),
             transition: self.support(named("sfunc")?, &args)?,
             finish,

@@ -111,6 +111,22 @@ impl Resources for Source {
         self.backend.memory_limit()
     }
 
+    fn server_settings(&self) -> Vec<(&'static str, String)> {
+        let config = self.options.config.get();
+        let address = config.postgres_addr().map(|(address, _)| address);
+        let (host, port) =
+            address.as_deref().and_then(|address| address.rsplit_once(':')).unwrap_or(("", "0"));
+        let switch = |is_on| if is_on { "on" } else { "off" }.to_owned();
+        vec![
+            ("data_directory", config.node.data_dir.display().to_string()),
+            ("fsync", switch(!config.node.ephemeral)),
+            ("listen_addresses", host.trim_matches(['[', ']']).to_owned()),
+            ("max_connections", config.limits.connections.to_string()),
+            ("port", port.to_owned()),
+            ("ssl", switch(config.tls.is_on())),
+        ]
+    }
+
     fn memory_account(&self) -> Account {
         self.backend.memory_account(self.user.signed)
     }

@@ -126,6 +126,11 @@ pub trait Client: Send {
     /// The columns of a result in a script. Those of a prepared statement are known beforehand.
     fn columns(&mut self, _fields: &[Field]) {}
 
+    /// The same for a protocol that has a binary format, in which a `BINARY` cursor returns its rows.
+    fn columns_in(&mut self, fields: &[Field], _format_codes: &[i16]) {
+        self.columns(fields);
+    }
+
     /// A row of a result.
     fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<(), Abort>;
 

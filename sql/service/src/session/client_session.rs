@@ -14,6 +14,7 @@ use crate::kv::watch::Limits;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use std::sync::Arc;
+use tokio::time::{Instant, sleep_until};
 use trandb_api::boxed;
 use trandb_backend::Place;
 use trandb_runtime::workers::CpuUsage;
@@ -23,6 +24,8 @@ use trandb_sql::session::decoding::Consumer;
 use trandb_sql::session::{Endpoints, Prepared, Settings, Status};
 use trandb_sql::value::zone::OwnZone;
 use trandb_sql::{Result, SqlError, state};
+
+const IDLE_SESSION_TIMEOUT: &str = "57P05";
 
 /// The SQL session of one client.
 ///
@@ -63,6 +66,14 @@ impl Scope {
             None => boxed(work),
         }
     }
+}
+
+fn idle_too_long(is_idle: bool) -> End {
+    let (state, kind) = match is_idle {
+        true => (IDLE_SESSION_TIMEOUT, "idle-session"),
+        false => (state::IDLE_IN_TRANSACTION, "idle-in-transaction"),
+    };
+    End::Fatal(SqlError::new(state, format!("terminating connection due to {kind} timeout")))
 }
 
 impl ClientSession {
@@ -313,16 +324,17 @@ impl ClientSession {
         self.portals.close(&mut self.runner.session, name);
     }
 
-    /// Waits for the client's input, and enforces `idle_in_transaction_session_timeout`.
+    /// Waits for the client's input, and enforces `idle_in_transaction_session_timeout` and `idle_session_timeout`.
     pub async fn wait<T>(&mut self, input: impl Future<Output = Result<T, End>>) -> Result<T, End> {
-        let Some(limit) = self.settings().known().idle_timeout.filter(|_| self.status() != Status::Idle)
-        else {
+        let (known, is_idle) = (self.settings().known(), self.status() == Status::Idle);
+        let Some(limit) = (if is_idle { known.idle_session_timeout } else { known.idle_timeout }) else {
             return input.await;
         };
-        self.runner.timer.limit(|| limit, std::pin::pin!(input)).await.unwrap_or_else(|| {
-            let why = "terminating connection due to idle-in-transaction timeout";
-            Err(End::Fatal(SqlError::new(state::IDLE_IN_TRANSACTION, why)))
-        })
+        self.runner
+            .timer
+            .limit(|| limit, std::pin::pin!(input))
+            .await
+            .unwrap_or_else(|| Err(idle_too_long(is_idle)))
     }
 
     /// Whether it listens to a channel and has no open transaction, so that it can receive notifications.
@@ -331,11 +343,17 @@ impl ClientSession {
     }
 
     /// Replaces [`Self::wait`] while the session is listening. Cancels `input` and returns none if there may
-    /// be notifications to deliver.
-    pub async fn wait_listening<T>(&mut self, input: impl Future<Output = T>) -> Option<T> {
+    /// be notifications to deliver. `idle_session_timeout` counts from `since`.
+    pub async fn wait_listening<T>(
+        &mut self,
+        input: impl Future<Output = Result<T, End>>,
+        since: Instant,
+    ) -> Option<Result<T, End>> {
+        let limit = self.settings().known().idle_session_timeout;
         tokio::select! {
             biased;
             input = input => Some(input),
+            () = sleep_until(since + limit.unwrap_or_default()), if limit.is_some() => Some(Err(idle_too_long(true))),
             () = self.runner.notifications.wait() => None,
         }
     }

@@ -6,18 +6,12 @@ use super::results::{Streaming, send, send_rows};
 use super::runner::Runner;
 use crate::kv::watch::Limits;
 use bytes::Bytes;
-use std::collections::BTreeMap;
-use std::mem::replace;
 use std::sync::Arc;
-use trandb_memory::{Charge, Kind};
 use trandb_sql::bind::hints::Hint;
-use trandb_sql::session::{Prepared, Session, StatementKey, StatementResult};
+use trandb_sql::session::{Portal, Prepared, Rest, Session, StatementKey, StatementResult};
 use trandb_sql::types::Type;
 use trandb_sql::value::{Value, from_text};
 use trandb_sql::{Result, SqlError, state};
-
-/// Binding a further portal fails.
-const PORTALS_MAX: usize = 10_000;
 
 /// The size of the parameters that are bound without accounting for the work.
 const TRIVIAL_BYTES_MAX: usize = 4 << 10;
@@ -96,98 +90,99 @@ impl FunctionCall {
     }
 }
 
-/// A statement with its parameters.
-struct Portal {
-    prepared: Arc<Prepared>,
-    params: Vec<Value>,
-    format_codes: Vec<i16>,
-    number: u64,
-    /// Its statement has started. It never runs twice.
-    has_run: bool,
-    /// Set once its statement has returned rows.
-    result: Option<Rest>,
-    /// The memory of a named portal's parameters and statement.
-    _charge: Option<Charge>,
-}
-
-/// What remains of a portal's result.
-struct Rest {
-    /// The session's cursor for the rows that the client has not fetched, unless there are none.
-    cursor: Option<String>,
-    tag: String,
-}
-
-impl Portal {
-    fn close(self, session: &mut Session) {
-        if let Some(cursor) = self.result.and_then(|rest| rest.cursor) {
-            session.close_cursor(&cursor);
-        }
+/// Runs a portal's statement. Returns the number of rows that it has sent, and what remains. None if it is no statement with rows.
+async fn start(
+    portal: &mut Portal,
+    runner: &mut Runner,
+    client: &mut dyn Client,
+    rows_max: Option<usize>,
+    is_last: bool,
+) -> Result<Option<(usize, Rest)>, Abort> {
+    let streaming = Streaming { format_codes: &portal.format_codes, with_columns: false };
+    if let Some(count) = rows_max {
+        runner.session.limit_rows(&portal.prepared, count, is_last);
     }
+    let streaming = rows_max.is_none().then_some(streaming);
+    let mut answer = runner.execute(client, &portal.prepared, &portal.params, is_last, streaming).await;
+    let cursor = match rows_max {
+        Some(count) => runner.session.split_result(answer.as_mut().ok(), count, portal.number).await?,
+        None => None,
+    };
 
-    /// Runs its statement. Returns the number of rows that it has sent, and what remains. None if it is no statement with rows.
-    async fn start(
-        &mut self,
-        runner: &mut Runner,
-        client: &mut dyn Client,
-        rows_max: Option<usize>,
-        is_last: bool,
-    ) -> Result<Option<(usize, Rest)>, Abort> {
-        let streaming = Streaming { format_codes: &self.format_codes, with_columns: false };
-        if let Some(count) = rows_max {
-            runner.session.limit_rows(&self.prepared, count, is_last);
-        }
-        let streaming = rows_max.is_none().then_some(streaming);
-        let mut answer = runner.execute(client, &self.prepared, &self.params, is_last, streaming).await;
-        let cursor = match rows_max {
-            Some(count) => runner.session.split_result(answer.as_mut().ok(), count, self.number).await?,
-            None => None,
-        };
-
-        match answer? {
-            StatementResult::Rows { fields, rows, tag, names, .. } => {
-                let format =
-                    RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
-                if let Err(abort) = send_rows(client, rows.iter(), format).await {
-                    cursor.iter().for_each(|cursor| runner.session.close_cursor(cursor));
-                    return Err(abort);
-                }
-                Ok(Some((rows.len(), Rest { cursor, tag })))
+    match answer? {
+        StatementResult::Rows { fields, rows, tag, names, .. } => {
+            let format = RowFormat { fields: &fields, codes: &portal.format_codes, names: names.as_deref() };
+            if let Err(abort) = send_rows(client, rows.iter(), format).await {
+                cursor.iter().for_each(|cursor| runner.session.close_cursor(cursor));
+                return Err(abort);
             }
-            answer => {
-                self.has_run = !matches!(answer, StatementResult::Empty);
-                send(client, answer).await.map(|()| None)
-            }
+            Ok(Some((rows.len(), Rest { cursor, tag })))
         }
-    }
-
-    /// Sends further rows, and returns their number.
-    async fn resume(
-        &self,
-        runner: &mut Runner,
-        client: &mut dyn Client,
-        cursor: &str,
-        rows_max: Option<usize>,
-    ) -> Result<usize, Abort> {
-        let streaming = Streaming { format_codes: &self.format_codes, with_columns: false };
-        let fetch = self.prepared.continued(cursor, rows_max);
-        let StatementResult::Rows { fields, rows, names, taken, .. } =
-            runner.resume(client, &fetch, streaming).await?
-        else {
-            return Err(SqlError::internal("a fetch has returned no rows").into());
-        };
-        let format = RowFormat { fields: &fields, codes: &self.format_codes, names: names.as_deref() };
-        send_rows(client, rows.iter(), format).await?;
-        Ok(taken as usize + rows.len())
+        answer => {
+            portal.has_run = !matches!(answer, StatementResult::Empty);
+            send(client, answer, &[]).await.map(|()| None)
+        }
     }
 }
 
+/// Sends further rows of a portal's result, and returns their number.
+async fn resume(
+    portal: &Portal,
+    runner: &mut Runner,
+    client: &mut dyn Client,
+    cursor: &str,
+    rows_max: Option<usize>,
+) -> Result<usize, Abort> {
+    let streaming = Streaming { format_codes: &portal.format_codes, with_columns: false };
+    let fetch = portal.prepared.continued(cursor, rows_max);
+    let StatementResult::Rows { fields, rows, names, taken, .. } =
+        runner.resume(client, &fetch, streaming).await?
+    else {
+        return Err(SqlError::internal("a fetch has returned no rows").into());
+    };
+    let format = RowFormat { fields: &fields, codes: &portal.format_codes, names: names.as_deref() };
+    send_rows(client, rows.iter(), format).await?;
+    Ok(taken as usize + rows.len())
+}
+
+async fn execute(
+    (name, portal): (&str, &mut Portal),
+    runner: &mut Runner,
+    client: &mut dyn Client,
+    rows_max: Option<usize>,
+    is_last: bool,
+) -> Result<(), Abort> {
+    runner.session.check_not_failed(&portal.prepared)?;
+    let (mut count, mut is_resumed) = (0, portal.result.is_some());
+    if !is_resumed {
+        portal.begin_run(name)?;
+        let Some((sent, rest)) = start(portal, runner, client, rows_max, is_last).await? else {
+            return Ok(());
+        };
+        (count, portal.result) = (sent, Some(rest));
+    }
+
+    let Some(Rest { cursor, tag }) = &portal.result else { return Ok(()) };
+    if let Some(cursor) = cursor.as_deref().filter(|_| rows_max != Some(count)) {
+        runner.session.cursor_format(cursor).ok_or_else(|| no_portal(name))?;
+        count += Box::pin(resume(portal, runner, client, cursor, rows_max.map(|max| max - count))).await?;
+        is_resumed = true;
+    }
+    // The tag counts the rows of this execution.
+    match is_resumed.then(|| tag.rsplit_once(' ')).flatten() {
+        _ if rows_max == Some(count) => client.suspended(),
+        Some((command, _)) => client.complete(&format!("{command} {count}")),
+        None => client.complete(tag),
+    }
+    Ok(())
+}
+
+/// Named statements and portals belong to the [`Session`], where SQL statements find them too.
 #[derive(Default)]
 pub(super) struct Portals {
-    /// Named statements belong to the [`Session`], where `DEALLOCATE` and `EXECUTE` find them too.
     unnamed: Option<Arc<Prepared>>,
     /// The unnamed portal, which most statements use.
     portal: Option<Portal>,
-    named: BTreeMap<String, Portal>,
 }
 
 fn no_portal(name: &str) -> SqlError {
@@ -200,16 +195,16 @@ impl Portals {
     }
 
     pub(super) fn close(&mut self, session: &mut Session, name: &str) {
-        if let Some(portal) = if name.is_empty() { self.portal.take() } else { self.named.remove(name) } {
+        if !name.is_empty() {
+            session.close_cursor(name);
+        } else if let Some(portal) = self.portal.take() {
             portal.close(session);
         }
     }
 
     pub(super) fn close_all(&mut self, session: &mut Session) {
         self.close(session, "");
-        while let Some((_, portal)) = self.named.pop_first() {
-            portal.close(session);
-        }
+        session.close_portals();
     }
 
     pub(super) fn statement(&self, session: &Session, name: &str) -> Result<Arc<Prepared>> {
@@ -220,11 +215,9 @@ impl Portals {
     }
 
     pub(super) fn describe<'a>(&'a self, session: &'a Session, name: &str) -> Result<Option<RowFormat<'a>>> {
-        let (fields, codes) = match if name.is_empty() { self.portal.as_ref() } else { self.named.get(name) }
-        {
-            Some(portal) => (portal.prepared.fields.as_deref(), &portal.format_codes[..]),
-            // Drivers describe cursors as if they were portals.
-            None => (Some(session.cursor_fields(name).ok_or_else(|| no_portal(name))?), &[][..]),
+        let (fields, codes) = match &self.portal {
+            Some(portal) if name.is_empty() => portal.format(),
+            _ => session.cursor_format(name).ok_or_else(|| no_portal(name))?,
         };
         Ok(fields.map(|fields| RowFormat { fields, codes, names: None }))
     }
@@ -320,20 +313,11 @@ impl Portals {
             })?);
         }
 
-        if !name.is_empty() && self.named.contains_key(&name) {
-            return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
-        }
-        if self.named.len() + usize::from(self.portal.is_some()) >= PORTALS_MAX {
-            let message = format!("a connection has at most {PORTALS_MAX} portals");
-            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        let bytes = || name.len() + prepared.bytes() + params.iter().map(Value::weight).sum::<usize>();
-        let _charge = if name.is_empty() { None } else { Some(session.charge(Kind::Cursor, bytes())?) };
-        let number = session.number_portal();
-        let portal = Portal { prepared, params, format_codes, number, has_run: false, result: None, _charge };
+        let portal = session.new_portal(prepared, params, format_codes);
         if !name.is_empty() {
-            self.named.insert(name, portal);
-        } else if let Some(replaced) = self.portal.replace(portal) {
+            return session.add_portal(name, portal);
+        }
+        if let Some(replaced) = self.portal.replace(portal) {
             replaced.close(session);
         }
         Ok(())
@@ -347,33 +331,16 @@ impl Portals {
         rows_max: Option<usize>,
         is_last: bool,
     ) -> Result<(), Abort> {
-        let portal = if name.is_empty() { self.portal.as_mut() } else { self.named.get_mut(name) };
-        let portal = portal.ok_or_else(|| no_portal(name))?;
-        runner.session.check_not_failed(&portal.prepared)?;
-        let (mut count, mut is_resumed) = (0, portal.result.is_some());
-        if !is_resumed {
-            if replace(&mut portal.has_run, true) {
-                let message = format!("portal \"{name}\" cannot be run");
-                return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
-            }
-            let Some((sent, rest)) = portal.start(runner, client, rows_max, is_last).await? else {
-                return Ok(());
-            };
-            (count, portal.result) = (sent, Some(rest));
+        let mut named = None;
+        let portal = match name {
+            "" => self.portal.as_mut(),
+            _ => runner.session.take_portal(name).map(|portal| named.insert(portal)),
+        };
+        let result =
+            execute((name, portal.ok_or_else(|| no_portal(name))?), runner, client, rows_max, is_last).await;
+        if let Some(portal) = named {
+            runner.session.return_portal(name, portal);
         }
-
-        let Some(Rest { cursor, tag }) = &portal.result else { return Ok(()) };
-        if let Some(cursor) = cursor.as_deref().filter(|_| rows_max != Some(count)) {
-            runner.session.cursor_fields(cursor).ok_or_else(|| no_portal(name))?;
-            count += Box::pin(portal.resume(runner, client, cursor, rows_max.map(|max| max - count))).await?;
-            is_resumed = true;
-        }
-        // The tag counts the rows of this execution.
-        match is_resumed.then(|| tag.rsplit_once(' ')).flatten() {
-            _ if rows_max == Some(count) => client.suspended(),
-            Some((command, _)) => client.complete(&format!("{command} {count}")),
-            None => client.complete(tag),
-        }
-        Ok(())
+        result
     }
 }

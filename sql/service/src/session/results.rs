@@ -53,7 +53,7 @@ impl Receiver for RowStream<'_, '_> {
         Box::pin(async move {
             let mut client = self.client.lock().await;
             if !replace(&mut self.has_begun, true) && self.streaming.with_columns {
-                client.columns(fields);
+                client.columns_in(fields, self.streaming.format_codes);
             }
             let format = RowFormat { fields, codes: self.streaming.format_codes, names };
             send_rows(*client, rows.iter(), format).await.map_err(|abort| self.failed(abort))
@@ -101,13 +101,17 @@ async fn send_copy_rows(client: &mut dyn Client, rows: Vec<Vec<u8>>) -> Result<(
 }
 
 /// Sends the part of a result that has not been streamed.
-pub(super) async fn send(client: &mut dyn Client, answer: StatementResult) -> Result<(), Abort> {
+pub(super) async fn send(
+    client: &mut dyn Client,
+    answer: StatementResult,
+    codes: &[i16],
+) -> Result<(), Abort> {
     match answer {
         StatementResult::Rows { fields, rows, tag, names, taken } => {
             if taken == 0 {
-                client.columns(&fields);
+                client.columns_in(&fields, codes);
             }
-            let format = RowFormat { fields: &fields, codes: &[], names: names.as_deref() };
+            let format = RowFormat { fields: &fields, codes, names: names.as_deref() };
             send_rows(client, rows.iter(), format).await?;
             client.complete(&tag);
         }

@@ -131,7 +131,7 @@ impl Runner {
         drop(running);
         self.send_notices(client);
         match reply {
-            Reply::Done(answer) => send(client, *answer).await,
+            Reply::Done(answer) => send(client, *answer, &[]).await,
             Reply::Stream(slot, decoder) => {
                 walsender::stream(client, &self.session, &*slot, decoder, consumer).await
             }
@@ -144,9 +144,10 @@ impl Runner {
         prepared: &Prepared,
         is_only_statement: bool,
     ) -> Result<(), Abort> {
-        let streaming = Streaming { format_codes: &[], with_columns: true };
+        let format_codes = self.session.format_codes_of_fetch(prepared);
+        let streaming = Streaming { format_codes: &format_codes, with_columns: true };
         let answer = self.execute(client, prepared, &[], is_only_statement, Some(streaming)).await?;
-        send(client, answer).await
+        send(client, answer, &format_codes).await
     }
 
     /// Runs a statement of the batch. Returns the part of its result that has not been streamed.

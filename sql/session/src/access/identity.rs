@@ -2,6 +2,7 @@
 
 use crate::Session;
 use crate::jobs::advisor::refuse_database_setting;
+use crate::settings::is_for_superusers;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC_ROLE};
@@ -65,11 +66,12 @@ impl Session {
     pub(crate) fn authorize_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
         refuse_database_setting(name)?;
         let name = name.to_lowercase();
-        if !matches!(&*name, "role" | "session_authorization" | "session_replication_role") {
+        let is_identity = matches!(&*name, "role" | "session_authorization");
+        if !is_identity && !is_for_superusers(&name) {
             return Ok(());
         }
         let (authority, catalog) = (self.authority(), self.cached_catalog());
-        if self.acting.is_some() && name != "session_replication_role" {
+        if self.acting.is_some() && is_identity {
             return Err(authority
                 .refusal(format!("cannot set parameter \"{name}\" within security-definer function")));
         }

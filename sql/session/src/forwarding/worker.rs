@@ -70,7 +70,7 @@ impl Session {
         let mut session = Self::new(shared, &caller.user, 0);
         session.database = caller.database;
         // The changes are relative to the built-in defaults, which `new` has adapted to this node.
-        session.settings = Settings::new(&caller.user);
+        session.settings = Settings::on(&*session.shared.database, &caller.user);
         session.settings.apply(caller.defaults);
         session.keep_settings_as_defaults();
         session.settings.apply(caller.settings);

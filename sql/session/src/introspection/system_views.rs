@@ -5,22 +5,19 @@ use trandb_memory::Owner;
 use trandb_sql_catalog::counters::{Counts, Event};
 use trandb_sql_catalog::definitions::{ObjectId, TEMPORARY, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::value::{Array, Row, Value};
 
 fn prepared_row(name: &str, prepared: &Prepared) -> Row {
-    let domains = prepared.domains.iter().chain(std::iter::repeat(&Modifier::NONE));
-    let types =
-        prepared.params.iter().zip(domains).map(|(ty, domain)| Value::Int(domain.type_oid(*ty).into()));
+    let types = prepared.parameter_oids().map(|oid| Value::Int(oid.into()));
     vec![
         name.into(),
         prepared.prepare_command.as_deref().unwrap_or_else(|| prepared.full_text()).into(),
         Value::Timestamp(prepared.named_at),
         Array::of(types.collect()).into(),
         prepared.prepare_command.is_some().into(),
-        // Executions that were forwarded are planned on another node.
-        Value::Null,
-        Value::Null,
+        // Plans are not counted, because forwarded executions are planned on another node.
+        Value::Int(0),
+        Value::Int(0),
     ]
 }
 
@@ -41,7 +38,10 @@ pub(crate) fn system_view_rows(session: &Session, view: &str, environment: &Envi
     Some(match view {
         "pg_settings" => session.settings.rows(environment),
         "pg_cursors" => {
-            session.cursors.by_name.iter().filter_map(|(name, cursor)| cursor.described(name)).collect()
+            let cursors = session.cursors.by_name.iter().filter_map(|(name, cursor)| cursor.described(name));
+            cursors
+                .chain(session.cursors.portals.iter().map(|(name, portal)| portal.described(name)))
+                .collect()
         }
         "trandb_memory" => memory_rows(session),
         "pg_prepared_statements" => {
@@ -56,10 +56,10 @@ fn transaction_statistics(counts: &Counts, environment: &Environment) -> Vec<Row
     let catalog = &environment.catalog;
     let row = |id: ObjectId, schema, name: &str, table: Option<&Table>| {
         let counted = table.filter(|_| schema != TEMPORARY);
-        let count = |event| counted.map(|_| counts.get(id, event));
-        let scans =
-            [count(Event::SequentialScan), None, counted.and_then(|table| counts.index_scans(table)), None];
-        let changes = [count(Event::Insert), count(Event::Update), count(Event::Delete), None];
+        let count = |event| Some(counted.map_or(0, |_| counts.get(id, event)));
+        let index_scans = counted.map_or(Some(0), |table| counts.index_scans(table));
+        let scans = [count(Event::SequentialScan), Some(0), index_scans, index_scans.map(|_| 0)];
+        let changes = [count(Event::Insert), count(Event::Update), count(Event::Delete), Some(0)];
         let mut row = vec![Value::Int(id.into()), catalog.schema_name(schema).into(), name.into()];
         row.extend(scans.into_iter().chain(changes).map(|count| count.map_or(Value::Null, Value::Int)));
         row

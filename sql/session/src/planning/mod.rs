@@ -16,6 +16,7 @@ pub(crate) mod tokens;
 pub(super) use summary::Summary;
 
 use crate::Session;
+use crate::schema::constraint_validity::invalidated_constraints;
 use automatic_indexes::Watch;
 use demand::Demand;
 use std::sync::{Arc, OnceLock};
@@ -29,7 +30,7 @@ use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
 use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
 use trandb_sql_planner::optimize::{Latency, Optimizer, Options, bind_parameters};
-use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::value::Value;
@@ -54,6 +55,8 @@ pub(crate) struct Plans {
     pub(crate) calls_stable: bool,
     /// It calls a built-in routine that runs in the session.
     pub(crate) calls_native: bool,
+    /// The domain of each parameter that has one.
+    pub(crate) param_domains: Vec<Modifier>,
     /// It holds the value of a literal such as `'now'`, so it must not be cached.
     pub(crate) reads_clock: bool,
     /// If set, each execution must call [`begin_watched`](automatic_indexes::begin_watched).
@@ -156,6 +159,7 @@ impl Plans {
             logical: None,
             calls_stable: false,
             calls_native: false,
+            param_domains: Vec::new(),
             reads_clock: false,
             watch: None,
             summary: Summary::default(),
@@ -241,6 +245,9 @@ fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
                 return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
             }
             Planned::Query(Box::new(query))
+        }
+        Statement::Dml(dml) if let Some(query) = invalidated_constraints(dml) => {
+            binder.whole_query(&query).map(|_| Planned::Other)?
         }
         Statement::Dml(dml) => {
             binder.body.cursor.set(dml.current_of.as_ref().map(|cursor| cursor.span));
@@ -328,6 +335,9 @@ impl Session {
         let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
         let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
         let reads_clock = binder.body.reads_clock.get();
+        let domains = binder.param_domains.take();
+        let param_domains =
+            (0..params.len()).map(|at| domains.get(&at).copied().unwrap_or(Modifier::NONE)).collect();
         let summary = Summary::of(&generic);
         let estimated_rows = generic.estimated_rows(&summary, &optimizer);
         Ok((
@@ -338,6 +348,7 @@ impl Session {
                 logical,
                 calls_stable,
                 calls_native,
+                param_domains,
                 reads_clock,
                 watch,
                 read_scope: OnceLock::new(),

@@ -5,7 +5,7 @@ use super::memory::statement_bytes;
 use super::tokens::describe_tokens;
 use super::{Planned, Plans, explain_options};
 use crate::errors::failed;
-use crate::statement_result::text_field;
+use crate::settings::show_fields;
 use crate::{Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -45,7 +45,7 @@ pub struct Prepared {
     pub(crate) statement: Option<Statement>,
     /// Types of its parameters.
     pub params: Vec<Type>,
-    /// The modifiers of the first parameters, which hold the domains that `PREPARE` has declared.
+    /// The modifiers of the first parameters, which hold their declared or inferred domains.
     pub(crate) domains: Vec<Modifier>,
     /// Its result columns, or `None` if it returns no rows.
     pub fields: Option<Vec<Field>>,
@@ -94,6 +94,12 @@ impl Prepared {
             named_at: 0,
             charge: None,
         }
+    }
+
+    /// The OIDs of its parameters' types, or of their domains.
+    pub fn parameter_oids(&self) -> impl Iterator<Item = u32> {
+        let domains = self.domains.iter().chain(std::iter::repeat(&Modifier::NONE));
+        self.params.iter().zip(domains).map(|(ty, domain)| domain.type_oid(*ty))
     }
 
     /// Whether the client can decode the results of a new plan.
@@ -316,7 +322,10 @@ impl Session {
             if !has_plan {
                 let fields = match parsed {
                     Statement::Fetch { cursor, returns_rows: true, .. } => {
-                        self.cursors.by_name.get(&cursor.name).map(|cursor| cursor.fields.clone())
+                        self.cursor_format(&cursor.name).and_then(|(fields, _)| fields).map(<[_]>::to_vec)
+                    }
+                    Statement::Execute { name, .. } => {
+                        self.prepared.get(&name.name).and_then(|own| own.fields.clone())
                     }
                     other => fields_of(other),
                 };
@@ -356,12 +365,13 @@ impl Session {
                 Planned::Other => None,
             };
             let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
-            let estimated_rows = planned.estimated_rows;
+            let (estimated_rows, domains) = (planned.estimated_rows, planned.param_domains.clone());
             let plan = (!is_new && !planned.reads_clock)
                 .then(|| (self.plan_key(&catalog, &authority), Arc::new(planned)));
             let prepared = Prepared {
                 plan: Mutex::new(plan),
                 plans: AtomicU64::new(1),
+                domains,
                 ..Prepared::new(statement, params, fields)
             };
             prepared.set_estimated_rows(estimated_rows);
@@ -483,7 +493,7 @@ impl Session {
 /// The result columns of a statement without a plan.
 pub(crate) fn fields_of(statement: &Statement) -> Option<Vec<Field>> {
     match statement {
-        Statement::Show(name) => Some(text_field(name)),
+        Statement::Show(name) => Some(show_fields(name)),
         Statement::Explain { options, .. } => Some(explain_options::fields(options)),
         _ => None,
     }

@@ -43,7 +43,10 @@ impl Session {
                 self.nest(invocation, caller)?;
                 return boxed(|| run_native(self, native, call, args)).await;
             }
-            if !routine.is_anonymous() {
+            if routine.is_built_in() && routine.body.is_empty() {
+                return Err(SqlError::unsupported(format!("function {}", routine.name)));
+            }
+            if !routine.is_anonymous() && !routine.is_built_in() {
                 authority.require(routine.id, Privileges::EXECUTE, catalog)?;
             }
             if routine.is_trigger() {

@@ -1,6 +1,7 @@
 //! Runs schema changes.
 
 use super::conflicts::guard_discarded_tables;
+use super::database_clone::{clone_template, refuse_after_changes};
 use super::legacy_publications::{
     mark_late_publications, refuse_changing_published_writes, refuse_discarding_published_writes,
     refuse_rewriting_newly_published,
@@ -21,7 +22,7 @@ use trandb_sql_catalog::store::LockMode;
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{
     Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction, Writers,
-    check_field_references, follow_relations, follow_renames, truncated_tables,
+    check_field_references, follow_relations, follow_renames, template_of, truncated_tables,
 };
 use trandb_sql_exec::kv::Feature;
 use trandb_sql_expr::functions::Environment;
@@ -55,8 +56,13 @@ pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Resu
             Box::pin(session.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
             refuse_discarding_published_writes(session.require_open()?, &truncated)?;
         }
+        if matches!(ddl, Ddl::CreateDatabase { options, .. } if template_of(options, &environment.catalog).is_some())
+        {
+            refuse_after_changes(session)?;
+        }
     }
 
+    let before = session.open_catalog()?;
     match (change_catalog(session, &what).await?, &what) {
         (Some(fill), _) => {
             let Environment { catalog, path, .. } = session.environment(session.open_catalog()?);
@@ -78,6 +84,13 @@ pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Resu
         }
         (_, Definition::Statement(Ddl::CreateSchema { name, elements, .. })) => {
             create_elements(session, &name.name, elements).await?
+        }
+        (_, Definition::Statement(Ddl::CreateDatabase { name, options, .. }))
+            if let Some(template) = template_of(options, &before) =>
+        {
+            if let Some(objects) = Box::pin(clone_template(session, &before, template, &name.name)).await? {
+                change_catalog(session, &Definition::Copies(&objects)).await?;
+            }
         }
         _ => {}
     }
@@ -160,8 +173,8 @@ async fn settled_attempt(
     what: &Definition<'_>,
     is_online: bool,
 ) -> Result<Option<Attempt>> {
-    // No session can write to a database that is being dropped.
-    let needs_no_locks = matches!(what, Definition::Statistics(_))
+    // No session can write to a database that is being created or dropped.
+    let needs_no_locks = what.is_verbatim()
         || matches!(what, Definition::Statement(Ddl::Drop(drop)) if drop.kind == ObjectKind::Database);
     loop {
         lock_targets(session, what).await?;
@@ -271,9 +284,8 @@ async fn run_attempt(
     what: &Definition<'_>,
     is_online: bool,
 ) -> Result<Option<Attempt>> {
-    // An automatic `ANALYZE` changes no definition, and may run in another database.
-    let (original, is_analysis) = (session.open_catalog()?, matches!(what, Definition::Statistics(_)));
-    let visible = if is_analysis { original.clone() } else { original.without_hidden() };
+    let (original, is_verbatim) = (session.open_catalog()?, what.is_verbatim());
+    let visible = if is_verbatim { original.clone() } else { original.without_hidden() };
     let (overloads, catalog) = find_overloads(session, what, visible.clone());
     let mut before = session.environment(catalog);
     if let Definition::Element(_, schema) = *what {
@@ -294,6 +306,9 @@ async fn run_attempt(
         schema.writers = Writers::Running { has_deferred: false, needs_lock: false };
     }
     let result = what.apply(&mut schema).await.and_then(|fill| {
+        if is_verbatim {
+            return Ok(fill);
+        }
         schema
             .check_hypertables()
             .and(schema.check_published_tables())
@@ -311,13 +326,13 @@ async fn run_attempt(
     }
     let fill = result?;
 
-    if !is_analysis {
+    if !is_verbatim {
         update_dependents(session, &before.catalog, &mut catalog, &mut changed)?;
         refuse_rewriting_newly_published(session.require_open()?, &before.catalog, &catalog, &changed)?;
         changed.extend(mark_late_publications(session.require_open()?, &before, &mut catalog));
     }
     overloads.finish(&catalog, &mut changed, |catalog| session.unrestricted(catalog))?;
-    if !is_analysis {
+    if !is_verbatim {
         let abandoned = strip_abandoned(&original, &mut catalog, &mut changed);
         session.transaction().ddl.keyspaces.dropped.extend(abandoned);
     }
@@ -455,6 +470,8 @@ pub(crate) enum Definition<'a> {
     Subscription(&'a SubscriptionChange),
     /// The statistics that `ANALYZE` has collected.
     Statistics(Vec<(ObjectId, TableStatistics)>),
+    /// The objects of a database that is being cloned.
+    Copies(&'a [Object]),
     /// Turns a filled table into a materialized view.
     MaterializedView(&'a ast::QualifiedName, MaterializedView),
     /// Moves a table's rows to new keyspaces, unless its definition differs from this one.
@@ -466,6 +483,11 @@ pub(crate) enum Definition<'a> {
 type Edit<'a> = dyn for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync + 'a;
 
 impl Definition<'_> {
+    /// Whether it writes no new definition. Its objects may belong to another database, in which no name can be resolved.
+    fn is_verbatim(&self) -> bool {
+        matches!(self, Self::Statistics(_) | Self::Copies(_))
+    }
+
     fn tag(&self) -> String {
         match self {
             Self::Statement(ddl) => ddl.command(),
@@ -484,6 +506,10 @@ impl Definition<'_> {
             Self::Access(access) => schema.access_statement(access).await?,
             Self::Subscription(change) => schema.change_subscription(change).await?,
             Self::Statistics(found) => schema.remember(found.clone())?,
+            Self::Copies(objects) => {
+                schema.changed.extend(objects.iter().map(Object::id));
+                objects.iter().for_each(|object| schema.catalog.put(object.clone()));
+            }
             Self::Edit(_, edit) => edit(schema).await?,
             Self::MaterializedView(name, held) => schema.hold(name, held.clone())?,
             Self::Rewrite(table) => {

@@ -6,11 +6,14 @@
 //! | `table_locks/`, `conflicts.rs` | excludes other transactions, or detects conflicts with them |
 //! | `online/`, `catalog_steps.rs` | changes that let writers continue, in separately committed steps |
 //! | `index_build.rs`, `index_load.rs` | fills an index page by page, or from a snapshot |
+//! | `database_clone.rs` | copies a template into a new database |
 //! | `materialized_views.rs`, `placement.rs` | concurrent refreshes; placement policies |
 //! | `legacy_publications.rs` | restrictions for publications that predate the change log |
 
 pub(crate) mod catalog_steps;
 pub(crate) mod conflicts;
+pub(crate) mod constraint_validity;
+mod database_clone;
 pub(crate) mod ddl;
 mod host;
 pub(crate) mod index_build;

@@ -1,7 +1,10 @@
 //! The names, defaults and valid values of settings.
 
-use self::Values::{Duration, Fixed, Integer, Locale, Memory, OneOf, Real, Special, Switch, Text};
+use self::Values::{Duration, Fixed, Integer, Keepalive, Locale, Memory, OneOf, Real, Special, Switch, Text};
 use super::ONLINE_DDL;
+use super::listed::{self, Listed};
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use trandb_sql_catalog::advisor;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::from_text;
@@ -24,6 +27,10 @@ pub(super) enum Values {
     Memory,
     /// It has a parser of its own.
     Special,
+    /// As in PostgreSQL, where zero stands for the default.
+    Keepalive,
+    /// As in PostgreSQL.
+    Listed(&'static Listed),
 }
 
 /// The name, the default and the valid values.
@@ -66,13 +73,14 @@ const SETTINGS: &[Definition] = &[
     ("default_table_access_method", "heap", Fixed),
     ("default_tablespace", "", Fixed),
     ("default_text_search_config", "pg_catalog.english", Special),
+    ("default_transaction_deferrable", "off", Switch),
     ("default_transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("default_transaction_read_only", "off", Switch),
     ("default_with_oids", "off", Fixed),
     ("extra_float_digits", "1", Integer(-15, 3)),
     ("gin_fuzzy_search_limit", "0", Fixed),
     ("idle_in_transaction_session_timeout", "0", Duration),
-    ("idle_session_timeout", "0", Fixed),
+    ("idle_session_timeout", "0", Duration),
     ("in_hot_standby", "off", Fixed),
     ("integer_datetimes", "on", Fixed),
     ("IntervalStyle", "postgres", OneOf(&["postgres", "postgres_verbose", "sql_standard", "iso_8601"])),
@@ -85,7 +93,6 @@ const SETTINGS: &[Definition] = &[
     ("lc_time", "C", Locale),
     ("lock_timeout", "0", Duration),
     ("log_min_duration_statement", "1000", Duration),
-    ("max_connections", "10000", Fixed),
     ("max_identifier_length", "63", Fixed),
     ("max_index_keys", "32", Fixed),
     ("max_prepared_transactions", "0", Fixed),
@@ -106,6 +113,10 @@ const SETTINGS: &[Definition] = &[
     ("session_replication_role", "origin", OneOf(&["origin", "replica", "local"])),
     ("standard_conforming_strings", "on", Fixed),
     ("statement_timeout", "0", Duration),
+    ("tcp_keepalives_count", "3", Keepalive),
+    ("tcp_keepalives_idle", "30", Keepalive),
+    ("tcp_keepalives_interval", "10", Keepalive),
+    ("tcp_user_timeout", "0", Keepalive),
     ("temp_tablespaces", "", Fixed),
     ("TimeZone", "UTC", Special),
     ("track_counts", "on", Fixed),
@@ -118,6 +129,7 @@ const SETTINGS: &[Definition] = &[
     (ONLINE_DDL, "off", Switch),
     ("trandb.staleness", "0", Duration),
     ("trandb.strict_subscriber", "on", Switch),
+    ("transaction_deferrable", "off", Switch),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("transaction_read_only", "off", Switch),
     ("transform_null_equals", "off", Fixed),
@@ -125,62 +137,37 @@ const SETTINGS: &[Definition] = &[
     ("wal_sender_timeout", "1min", Fixed),
 ];
 
-/// These tune PostgreSQL's planner and storage. They change no result, and have no effect here.
-pub(super) const HINTS: &[Definition] = &[
-    ("constraint_exclusion", "partition", OneOf(&["on", "off", "partition"])),
-    ("cpu_tuple_cost", "0.01", Real(f64::MAX)),
-    ("cursor_tuple_fraction", "0.1", Real(1.0)),
+/// These have no effect, like most in `listed.rs`. Earlier releases let every role set them, to more values than PostgreSQL does.
+pub(super) const LENIENT: &[Definition] = &[
     ("deadlock_timeout", "1000", Duration),
-    ("default_statistics_target", "100", Integer(1, 10_000)),
-    ("default_toast_compression", "pglz", OneOf(&["pglz", "lz4"])),
-    ("default_transaction_deferrable", "off", Switch),
     ("effective_cache_size", "4GB", Memory),
-    ("effective_io_concurrency", "1", Integer(0, 1000)),
-    ("enable_async_append", "on", Switch),
-    ("enable_bitmapscan", "on", Switch),
-    ("enable_gathermerge", "on", Switch),
-    ("enable_hashagg", "on", Switch),
-    ("enable_hashjoin", "on", Switch),
-    ("enable_incremental_sort", "on", Switch),
-    ("enable_indexonlyscan", "on", Switch),
-    ("enable_indexscan", "on", Switch),
-    ("enable_material", "on", Switch),
-    ("enable_memoize", "on", Switch),
-    ("enable_mergejoin", "on", Switch),
-    ("enable_nestloop", "on", Switch),
-    ("enable_parallel_append", "on", Switch),
-    ("enable_parallel_hash", "on", Switch),
-    ("enable_partition_pruning", "on", Switch),
-    ("enable_partitionwise_aggregate", "off", Switch),
-    ("enable_partitionwise_join", "off", Switch),
-    ("enable_seqscan", "on", Switch),
-    ("enable_sort", "on", Switch),
-    ("enable_tidscan", "on", Switch),
-    ("escape_string_warning", "on", Switch),
-    ("from_collapse_limit", "8", Integer(1, i32::MAX)),
-    ("geqo", "on", Switch),
     ("gin_pending_list_limit", "4MB", Memory),
-    ("jit", "off", Switch),
-    ("join_collapse_limit", "8", Integer(1, i32::MAX)),
     ("maintenance_work_mem", "64MB", Memory),
-    ("max_parallel_maintenance_workers", "2", Integer(0, 1024)),
-    ("max_parallel_workers_per_gather", "2", Integer(0, 1024)),
-    ("plan_cache_mode", "auto", OneOf(&["auto", "force_generic_plan", "force_custom_plan"])),
-    ("random_page_cost", "4", Real(f64::MAX)),
-    ("seq_page_cost", "1", Real(f64::MAX)),
-    ("synchronize_seqscans", "on", Switch),
     ("synchronous_commit", "on", Text),
     ("temp_buffers", "8MB", Memory),
     ("work_mem", "4MB", Memory),
-    ("xmloption", "content", OneOf(&["content", "document"])),
 ];
 
-pub(super) fn all() -> impl Iterator<Item = &'static Definition> {
-    SETTINGS.iter().chain(HINTS)
+/// The settings that are defined here.
+pub(super) fn own() -> impl Iterator<Item = &'static Definition> {
+    SETTINGS.iter().chain(LENIENT)
+}
+
+/// These and the other settings of PostgreSQL, by their lower-case names.
+pub(super) fn all() -> &'static BTreeMap<String, Definition> {
+    static ALL: LazyLock<BTreeMap<String, Definition>> = LazyLock::new(|| {
+        let others = listed::all().iter().map(|own| (own.name, &*own.default, Values::Listed(own)));
+        others.chain(own().copied()).map(|definition| (definition.0.to_lowercase(), definition)).collect()
+    });
+    &ALL
+}
+
+pub(super) fn find(name: &str) -> Option<&'static Definition> {
+    all().get(name).or_else(|| all().get(&name.to_lowercase()))
 }
 
 /// A Boolean setting as it is shown.
-fn switch(value: &str) -> Option<&'static str> {
+pub(super) fn switch(value: &str) -> Option<&'static str> {
     from_text(value, Type::Bool).ok().map(|value| if value.is_true() { "on" } else { "off" })
 }
 
@@ -205,15 +192,19 @@ const SIZE: [(&str, f64); 4] = [("B", 1.0 / 1024.0), ("kB", 1.0), ("MB", 1024.0)
 
 /// A time or a size in its base unit. The default stands in for a missing or invalid value.
 pub(crate) fn quantity_of(name: &str, value: Option<&str>) -> u64 {
-    let (_, default, values) = all().find(|(known, ..)| *known == name).expect("the setting is defined");
+    let (_, default, values) = find(name).expect("the setting is defined");
     let parse = |text| quantity(text, if matches!(values, Memory) { &SIZE } else { &TIME });
     value.and_then(parse).or_else(|| parse(default)).expect("the default is a quantity")
 }
 
 impl Values {
     /// The text to store, or a hint about the valid values.
-    pub(super) fn parse(self, value: &str, default: &str) -> Result<String, String> {
+    pub(super) fn parse(self, name: &str, value: &str, default: &str) -> Result<String, String> {
         let parsed = match self {
+            Self::Listed(listed) => return listed.parse(value),
+            Keepalive => listed::named(name)
+                .and_then(|listed| listed.number(value))
+                .map(|number| if number == 0.0 { default.to_owned() } else { number.to_string() }),
             Text | Special => Some(value.to_owned()),
             Fixed => (same(value, default) || switch(value) == Some(default)).then(|| default.to_owned()),
             Locale => (value.is_empty() || trandb_sql_catalog::definitions::is_bytewise(value))
@@ -242,7 +233,8 @@ impl Values {
             }),
         };
         parsed.ok_or_else(|| match self {
-            Text | Special | Fixed | Locale => format!("Only \"{default}\" is supported."),
+            Keepalive => "Specify a number that is not negative.".to_owned(),
+            Text | Special | Fixed | Locale | Self::Listed(_) => format!("Only \"{default}\" is supported."),
             Switch => "Available values: on, off.".to_owned(),
             OneOf(names) => format!("Available values: {}.", names.join(", ")),
             Integer(min, max) => format!("Specify an integer from {min} to {max}."),

@@ -1,30 +1,42 @@
-//! The settings of a session. Only those that clients use and that TranDB interprets are accepted; others are rejected by name.
+//! The settings of a session. `definitions.rs` has those that TranDB interprets, and `listed.rs` the others of PostgreSQL.
 
 mod definitions;
+mod listed;
+mod rules;
 mod statements;
 mod view;
 
 pub(super) use definitions::quantity_of;
+pub(crate) use rules::AsOf;
+pub(crate) use rules::{Rules, is_for_superusers, zone_of};
+pub(crate) use statements::show_fields;
 
 use crate::Session;
-use definitions::{Definition, MESSAGE_LEVELS, REPORTED};
+use definitions::{MESSAGE_LEVELS, REPORTED, Values};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use trandb_sql_catalog::store::{Isolation, LockTimeout};
+use trandb_sql_exec::kv::Database;
 use trandb_sql_expr::functions::names::parse_name;
-use trandb_sql_planner::optimize::{RuleSet, rule_names};
-use trandb_sql_types::data_types::Type;
+use trandb_sql_planner::optimize::RuleSet;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::value::text_search::configuration_oid;
-use trandb_sql_types::value::zone::Zone;
-use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, SettingValues, Value, from_text, to_text};
+use trandb_sql_types::value::{DateOrder, OutputStyle, SettingValues};
 
 /// The setting with which the first schema change of a transaction block runs online too.
 pub(crate) const ONLINE_DDL: &str = "trandb.online_ddl";
 
+const CANT_CHANGE_RUNTIME_PARAM: &str = "55P02";
+
 /// The settings that are on while the cluster is read-only.
 const RECOVERY: [&str; 2] = ["in_hot_standby", "transaction_read_only"];
+
+/// The defaults of the settings that TranDB does not interpret.
+static LISTED: LazyLock<Arc<SettingValues>> = LazyLock::new(|| {
+    let mut all = SettingValues::default();
+    listed::all().iter().for_each(|own| all.insert(own.name.to_lowercase(), &*own.default));
+    Arc::new(all)
+});
 
 /// See the [module](self).
 #[derive(Debug, Clone)]
@@ -63,6 +75,10 @@ pub struct Known {
     pub statement_timeout: Option<Duration>,
     /// Transactions that are idle for longer are ended.
     pub idle_timeout: Option<Duration>,
+    /// Sessions that are idle for longer outside of a transaction are ended.
+    pub idle_session_timeout: Option<Duration>,
+    /// `tcp_keepalives_idle`, `tcp_keepalives_interval`, `tcp_keepalives_count` and `tcp_user_timeout`.
+    pub keepalives: [u32; 4],
     /// Statements that run longer are logged.
     pub slow_after: Option<Duration>,
     /// The search path.
@@ -93,35 +109,6 @@ pub struct Known {
     pub(crate) application_name: Option<String>,
 }
 
-/// An absolute time, or an interval before now.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum AsOf {
-    /// Microseconds since 2000.
-    Time(i64),
-    /// Microseconds.
-    Ago(i64),
-}
-
-impl AsOf {
-    fn parse(text: &str) -> Option<Self> {
-        if let Some(span) = text.trim().strip_prefix('-') {
-            return Interval::parse(span).map(|span| Self::Ago(span.length() as i64));
-        }
-        match from_text(text, Type::Timestamptz) {
-            Ok(Value::Timestamp(time)) => Some(Self::Time(time)),
-            _ => None,
-        }
-    }
-
-    /// Resolves it to an absolute time, relative to `now`.
-    pub fn at(self, now: i64) -> i64 {
-        match self {
-            Self::Time(time) => time,
-            Self::Ago(span) => now.saturating_sub(span),
-        }
-    }
-}
-
 /// Settings with their new values. One without a value is removed.
 pub(crate) type Changes = Vec<(String, Option<String>)>;
 
@@ -130,7 +117,7 @@ fn changes(old: &Arc<SettingValues>, new: &Arc<SettingValues>) -> Changes {
         return Vec::new();
     }
     let set = new.iter().filter(|(name, value)| old.get(name) != Some(value));
-    let removed = old.iter().filter(|(name, _)| new.get(name).is_none());
+    let removed = old.iter().filter(|(name, _)| !new.has_own(name));
     set.map(|(name, value)| (name.to_owned(), Some(value.to_owned())))
         .chain(removed.map(|(name, _)| (name.to_owned(), None)))
         .collect()
@@ -139,7 +126,7 @@ fn changes(old: &Arc<SettingValues>, new: &Arc<SettingValues>) -> Changes {
 /// Whether a name has TranDB's prefix, but is unknown. It is stored like an application's setting.
 fn is_misspelled(name: &str) -> bool {
     name.split_once('.').is_some_and(|(prefix, _)| prefix.eq_ignore_ascii_case("trandb"))
-        && !definitions::all().any(|(known, ..)| known.eq_ignore_ascii_case(name))
+        && definitions::find(name).is_none()
 }
 
 fn parse_path(text: &str, user: &str) -> Arc<[String]> {
@@ -167,6 +154,14 @@ impl Known {
             is_read_only: text("default_transaction_read_only") == "on",
             statement_timeout: time("statement_timeout").filter(|limit| !limit.is_zero()),
             idle_timeout: time("idle_in_transaction_session_timeout").filter(|limit| !limit.is_zero()),
+            idle_session_timeout: time("idle_session_timeout").filter(|limit| !limit.is_zero()),
+            keepalives: [
+                "tcp_keepalives_idle",
+                "tcp_keepalives_interval",
+                "tcp_keepalives_count",
+                "tcp_user_timeout",
+            ]
+            .map(|name| text(name).parse().unwrap_or_default()),
             slow_after: time("log_min_duration_statement"),
             path: parse_path(text("search_path"), current_user),
             zone: text("timezone").to_owned(),
@@ -193,9 +188,10 @@ impl Settings {
     pub fn new(user: &str) -> Self {
         static BUILT_IN: LazyLock<SettingValues> = LazyLock::new(|| {
             let mut all = SettingValues::default();
-            for &(name, value, _) in definitions::all() {
+            for &(name, value, _) in definitions::own() {
                 all.insert(&*name.to_lowercase().leak(), value);
             }
+            all.inherit(LISTED.clone());
             all
         });
         let mut all = BUILT_IN.clone();
@@ -203,6 +199,18 @@ impl Settings {
         let (known, all) = (Arc::new(Known::of(&all)), Arc::new(all));
         let roles = Arc::new(NamedRoles { login: user.to_owned(), chosen: Vec::new() });
         Self { known, defaults: all.clone(), all, roles }
+    }
+
+    /// The same, with the settings that describe a node.
+    pub(crate) fn on(database: &dyn Database, user: &str) -> Self {
+        let mut of_node = SettingValues::default();
+        database.server_settings().into_iter().for_each(|(name, value)| of_node.insert(name, value));
+        of_node.inherit(LISTED.clone());
+
+        let Self { defaults, mut all, known, roles } = Self::new(user);
+        drop(defaults);
+        Arc::make_mut(&mut all).inherit(Arc::new(of_node));
+        Self { defaults: all.clone(), all, known, roles }
     }
 
     /// Restores all defaults, except those of the session's roles.
@@ -363,9 +371,7 @@ impl Settings {
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
         let defaults = self.defaults.clone();
         let value = value.or_else(|| defaults.get(&name.to_lowercase()));
-        let Some(definition @ &(name, default, _)) =
-            definitions::all().find(|(known, ..)| known.eq_ignore_ascii_case(name))
-        else {
+        let Some(definition @ &(name, default, values)) = definitions::find(name) else {
             // Names with a dot belong to applications.
             if name.contains('.') {
                 self.change(|all| all.insert(name.to_lowercase(), value.unwrap_or_default().to_owned()));
@@ -376,6 +382,10 @@ impl Settings {
                 format!("unrecognized configuration parameter \"{name}\""),
             ));
         };
+        if matches!(values, Values::Listed(listed) if !listed.is_settable()) && value != self.get(name) {
+            let message = format!("parameter \"{name}\" cannot be changed");
+            return Err(SqlError::new(CANT_CHANGE_RUNTIME_PARAM, message));
+        }
         if name == "is_superuser" {
             return if value == self.get(name) {
                 Ok(false)
@@ -385,7 +395,7 @@ impl Settings {
         }
 
         let value = value.unwrap_or(default);
-        let stored = self.parse(definition, value).map_err(|hint| {
+        let stored = rules::parse(definition, value, &self.all).map_err(|hint| {
             SqlError::new(
                 state::INVALID_PARAMETER_VALUE,
                 format!("invalid value for parameter \"{name}\": \"{value}\""),
@@ -400,52 +410,6 @@ impl Settings {
         });
         Ok(REPORTED.contains(&name))
     }
-
-    /// The text to store, or a hint about the valid values.
-    fn parse(&self, &(name, default, values): &Definition, value: &str) -> Result<String, String> {
-        Ok(match name {
-            "DateStyle" => self
-                .known
-                .style
-                .date_style(self.known.date_order, value)
-                .ok_or("Specify ISO, SQL, Postgres or German, and MDY, DMY or YMD.")?,
-            // Drivers spell it in many ways.
-            "client_encoding" => {
-                match &*value.replace(|sign: char| !sign.is_alphanumeric(), "").to_lowercase() {
-                    "utf8" | "unicode" => "UTF8".to_owned(),
-                    "sqlascii" => "SQL_ASCII".to_owned(),
-                    "latin1" | "iso88591" => "LATIN1".to_owned(),
-                    _ => return Err("Available values: UTF8, SQL_ASCII, LATIN1.".to_owned()),
-                }
-            }
-            "TimeZone" => {
-                match zone_of(value).ok_or("SELECT name FROM pg_timezone_names shows all time zones.")? {
-                    Zone::Named(name, _) => name.to_string(),
-                    Zone::Fixed(_) => value.to_owned(),
-                }
-            }
-            "default_text_search_config" => {
-                configuration_oid(value)
-                    .map_err(|_| "SELECT cfgname FROM pg_ts_config shows all configurations.")?;
-                format!("pg_catalog.{}", value.to_lowercase().trim_start_matches("pg_catalog."))
-            }
-            "log_min_duration_statement" if value == "-1" => value.to_owned(),
-            "trandb.disabled_rules" if RuleSet::parse(value).is_none() => {
-                return Err(format!(
-                    "Available values: all, or a list of {}.",
-                    rule_names().collect::<Vec<_>>().join(", ")
-                ));
-            }
-            "trandb.as_of" if !value.is_empty() => match AsOf::parse(value)
-                .ok_or("Specify a timestamp, or a negative interval such as '-10 min'.")?
-            {
-                // Stored with its offset, so that a later change of the time zone does not affect it.
-                AsOf::Time(time) => to_text(&Value::Timestamp(time), Type::Timestamptz),
-                AsOf::Ago(_) => value.to_owned(),
-            },
-            _ => values.parse(value, default)?,
-        })
-    }
 }
 
 impl Session {
@@ -459,14 +423,6 @@ impl Session {
         self.settings.restore(settings);
         self.has_new_settings = true;
         self.apply_zone_settings();
-    }
-}
-
-/// Parses the value of a time zone setting. A plain number is in hours east of UTC.
-pub(crate) fn zone_of(value: &str) -> Option<Zone> {
-    match value.trim().parse::<f64>() {
-        Ok(hours) if hours.abs() <= 15.0 => Some(Zone::Fixed((hours * 3600.0) as i32)),
-        _ => Zone::named(value),
     }
 }
 

@@ -1,9 +1,11 @@
 //! `SET`, `RESET` and `SHOW`.
 
-use super::is_misspelled;
+use super::rules::check_read;
+use super::{definitions, is_misspelled};
 use crate::statement_result::{done, text_field};
 use crate::{Session, StatementResult};
 use trandb_sql_expr::functions::system::shown_setting;
+use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::SetValue;
 use trandb_sql_types::value::{Interval, Value};
@@ -19,6 +21,14 @@ fn zone_of_interval(offset: &str) -> Result<String> {
     let clock = format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
     let clock = clock.trim_end_matches(":00");
     Ok(if micros < 0 { format!("<-{clock}>+{clock}") } else { format!("<+{clock}>-{clock}") })
+}
+
+/// The columns of `SHOW`.
+pub(crate) fn show_fields(name: &str) -> Vec<Field> {
+    match name.eq_ignore_ascii_case("all") {
+        true => ["name", "setting", "description"].into_iter().flat_map(text_field).collect(),
+        false => text_field(definitions::find(name).map_or(name, |(known, ..)| known)),
+    }
 }
 
 impl Session {
@@ -74,16 +84,23 @@ impl Session {
 
     pub(crate) fn show(&mut self, name: &str) -> Result<StatementResult> {
         if name.eq_ignore_ascii_case("all") {
-            return Err(SqlError::unsupported("SHOW ALL")
-                .hint("SELECT name, setting FROM pg_settings shows all settings."));
+            let rows = self.settings.shown_rows(&self.environment(self.cached_catalog()));
+            return Ok(StatementResult::Rows {
+                fields: show_fields(name),
+                rows,
+                tag: "SHOW".to_owned(),
+                names: None,
+                taken: 0,
+            });
         }
+        check_read(&name.to_lowercase(), &self.authority(), &self.cached_catalog())?;
         let modes = self.modes().shown(self.settings.known().is_in_recovery);
         let Some(value) = modes.setting(&name.to_lowercase()).or_else(|| self.settings.get(name)) else {
             let message = format!("unrecognized configuration parameter \"{name}\"");
             return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
         };
         Ok(StatementResult::Rows {
-            fields: text_field(name),
+            fields: show_fields(name),
             rows: vec![vec![Value::text(shown_setting(name, value))]],
             tag: "SHOW".to_owned(),
             names: None,

@@ -1,91 +1,112 @@
 //! The rows of `pg_settings`.
 
 use super::Settings;
-use super::definitions::{self, Definition, HINTS, Values, quantity_of};
+use super::definitions::{self, Definition, Values, quantity_of};
+use super::listed;
+use super::rules::{is_for_superusers, may_read, parse};
 use trandb_sql_catalog::definitions::{PUBLIC_ROLE, SessionDefaults};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::system::shown_setting;
 use trandb_sql_types::value::{Array, Row, Value};
 
 /// As in PostgreSQL, only `SHOW` displays these.
 const UNLISTED: [&str; 4] = ["default_with_oids", "is_superuser", "role", "session_authorization"];
 
-/// The category and the description of a setting.
-fn description(name: &str) -> Option<(&'static str, &'static str)> {
-    if HINTS.iter().any(|(known, ..)| *known == name) {
-        return Some((
-            "Version and Platform Compatibility",
-            "Tunes PostgreSQL, and has no effect in TranDB.",
-        ));
-    }
-    include_str!("descriptions.txt").split("\n\n").find_map(|section| {
-        let (category, lines) = section.split_once('\n')?;
-        Some((category, lines.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))?))
+fn description(&(name, _, values): &Definition) -> &'static str {
+    let own =
+        include_str!("descriptions.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    own.unwrap_or(match values {
+        Values::Listed(listed) if listed.is_unchangeable() => "TranDB supports only the default.",
+        Values::Listed(listed) if !listed.is_settable() => {
+            "Configures PostgreSQL's server, and has no meaning in TranDB."
+        }
+        _ => "Tunes PostgreSQL, and has no effect in TranDB.",
     })
 }
 
 /// The type and the unit.
-fn type_of(&(name, default, values): &Definition) -> (&'static str, Option<&'static str>) {
-    match values {
-        Values::Switch => ("bool", None),
-        Values::OneOf(_) => ("enum", None),
-        Values::Integer(..) => ("integer", None),
-        Values::Real(_) => ("real", None),
-        Values::Duration => ("integer", Some("ms")),
-        Values::Memory => ("integer", Some("kB")),
-        Values::Fixed if matches!(default, "on" | "off") => ("bool", None),
-        Values::Fixed if name.ends_with("_timeout") => ("integer", Some("ms")),
-        Values::Fixed if default.parse::<i64>().is_ok() => ("integer", None),
-        _ => ("string", None),
+fn type_of(&(name, _, values): &Definition) -> (&'static str, &'static str) {
+    match (values, listed::named(&name.to_lowercase())) {
+        (Values::Duration, _) => ("integer", "ms"),
+        (_, Some(listed)) => (listed.vartype, listed.unit),
+        (Values::Switch, _) => ("bool", ""),
+        (Values::OneOf(_), _) => ("enum", ""),
+        (Values::Real(_), _) => ("real", ""),
+        (Values::Memory, _) => ("integer", "kB"),
+        _ => ("string", ""),
     }
 }
 
-fn limits(values: Values) -> [Value; 3] {
-    match values {
-        Values::Integer(min, max) => [min.to_string().into(), max.to_string().into(), Value::Null],
-        Values::Real(max) => ["0".into(), format!("{max:?}").trim_end_matches(".0").into(), Value::Null],
-        Values::OneOf(names) => {
-            [Value::Null, Value::Null, Array::of(names.iter().map(|&name| name.into()).collect()).into()]
-        }
+fn optional(text: &str) -> Value {
+    if text.is_empty() { Value::Null } else { text.into() }
+}
+
+fn limits(&(name, _, values): &Definition) -> [Value; 3] {
+    let labels = |names: &[&str]| match names {
+        [] => Value::Null,
+        _ => Array::of(names.iter().map(|&name| name.into()).collect()).into(),
+    };
+    match (values, listed::named(&name.to_lowercase())) {
+        (Values::OneOf(names), _) => [Value::Null, Value::Null, labels(names)],
+        (_, Some(own)) => [optional(own.limits[0]), optional(own.limits[1]), labels(&own.labels)],
+        (Values::Real(max), _) => ["0".into(), max.to_string().into(), Value::Null],
         _ => [Value::Null, Value::Null, Value::Null],
     }
 }
 
+/// The settings that the current role may read.
+fn visible(environment: &Environment) -> impl Iterator<Item = &'static Definition> {
+    let all = definitions::all().iter().filter(|(name, _)| {
+        !UNLISTED.contains(&name.as_str()) && may_read(name, &environment.authority, &environment.catalog)
+    });
+    all.map(|(_, definition)| definition)
+}
+
 impl Settings {
     pub(crate) fn rows(&self, environment: &Environment) -> Vec<Row> {
-        let listed = definitions::all().filter(|(name, ..)| !UNLISTED.contains(name));
-        let mut rows: Vec<Row> = listed.map(|definition| self.row(definition, environment)).collect();
-        rows.sort_by_cached_key(|row| row[0].as_text().map(str::to_lowercase));
-        rows
+        visible(environment).map(|definition| self.row(definition, environment)).collect()
+    }
+
+    /// The rows of `SHOW ALL`.
+    pub(super) fn shown_rows(&self, environment: &Environment) -> Vec<Row> {
+        let row = |definition @ &(name, ..): &Definition| {
+            let value = shown_setting(name, &environment.setting(name).unwrap_or_default());
+            vec![name.into(), value.into(), description(definition).into()]
+        };
+        visible(environment).map(row).collect()
     }
 
     fn row(&self, definition: &Definition, environment: &Environment) -> Row {
-        let &(name, default, values) = definition;
-        let current = environment.setting(name).unwrap_or_default();
-        let initial = self.defaults.get(&name.to_lowercase()).unwrap_or(default);
-        let is_fixed = matches!(values, Values::Fixed);
-        let source = match is_fixed {
-            false if current != initial => "session",
-            false if initial != default => self.initial_source(definition, initial, environment),
+        let (&(name, default, values), key) = (definition, definition.0.to_lowercase());
+        let (current, listed) = (environment.setting(name).unwrap_or_default(), listed::named(&key));
+        let initial = self.defaults.get(&key).unwrap_or(default);
+        let context = match values {
+            Values::Fixed => "internal",
+            Values::Listed(listed) => listed.context,
+            _ if is_for_superusers(&key) => "superuser",
+            _ => "user",
+        };
+        let source = match context {
+            "user" | "superuser" if current != initial => "session",
+            "user" | "superuser" if initial != default => {
+                self.initial_source(definition, initial, environment)
+            }
+            "internal" => "default",
+            _ if initial != default => "configuration file",
             _ => "default",
         };
 
-        let optional = |text: Option<&str>| text.map_or(Value::Null, Value::from);
-        let in_unit = |text: &str| match values {
-            Values::Memory => Value::from(quantity_of(name, Some(text)).to_string()),
-            Values::Fixed if name.ends_with("_timeout") => {
-                Value::from(quantity_of(name, Some(text)).to_string())
-            }
+        let in_unit = |text: &str| match (values, listed.filter(|own| !own.unit.is_empty())) {
+            (Values::Duration, _) => Value::from(text),
+            (_, Some(listed)) if let Some(number) = listed.number(text) => number.to_string().into(),
+            (Values::Memory, _) => quantity_of(name, Some(text)).to_string().into(),
             _ => Value::from(text),
         };
-        let ((ty, unit), (category, summary)) = (type_of(definition), description(name).unzip());
-        let context = match name {
-            _ if is_fixed => "internal",
-            "session_replication_role" => "superuser",
-            _ => "user",
-        };
+        let ((ty, unit), category) =
+            (type_of(definition), listed.map_or("Customized Options", |own| own.category));
         let mut row = vec![name.into(), in_unit(&current)];
-        row.extend([unit, category, summary, None, Some(context), Some(ty), Some(source)].map(optional));
-        row.extend(limits(values));
+        row.extend([unit, category, description(definition), "", context, ty, source].map(optional));
+        row.extend(limits(definition));
         row.extend([in_unit(default), in_unit(initial), Value::Null, Value::Null, false.into()]);
         row
     }
@@ -102,7 +123,7 @@ impl Settings {
         let user = directory.named(&environment.user).ok();
         let sets_it = |defaults: &SessionDefaults| {
             let mut own = defaults.iter().filter(|(name, _)| name.eq_ignore_ascii_case(definition.0));
-            own.any(|(_, text)| self.parse(definition, text).is_ok_and(|parsed| parsed == value))
+            own.any(|(_, text)| parse(definition, text, &self.all).is_ok_and(|parsed| parsed == value))
         };
         let sources = [
             ("database user", user.and_then(|user| stored.get(&user.id))),

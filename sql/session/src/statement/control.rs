@@ -29,6 +29,10 @@ fn modes(modes: TransactionModes) -> Modes {
     (isolation, modes.read_only)
 }
 
+fn is_on(value: &str) -> Option<bool> {
+    ast::NamedOption { name: String::new(), value: Some(value.to_owned()) }.is_on()
+}
+
 /// `SET transaction_isolation` and `SET transaction_read_only` are other forms of `SET TRANSACTION`.
 fn modes_of_setting(name: &str, value: &str) -> Option<Modes> {
     const LEVELS: [Isolation; 4] = [
@@ -41,10 +45,7 @@ fn modes_of_setting(name: &str, value: &str) -> Option<Modes> {
         "transaction_isolation" => {
             Some((Some(LEVELS.into_iter().find(|level| level.name().eq_ignore_ascii_case(value))?), None))
         }
-        "transaction_read_only" => Some((
-            None,
-            Some(ast::NamedOption { name: String::new(), value: Some(value.to_owned()) }.is_on()?),
-        )),
+        "transaction_read_only" => Some((None, Some(is_on(value)?))),
         _ => None,
     }
 }
@@ -88,6 +89,13 @@ impl Session {
                 if let Some(modes) = modes_of_setting(name, value) =>
             {
                 self.set_transaction(modes).await
+            }
+            Statement::Set { name, value: Some(ast::SetValue::Text(value)), .. }
+                if name == "transaction_deferrable"
+                    && let Some(is_on) = is_on(value) =>
+            {
+                self.set_deferrable(Some(is_on));
+                self.set_transaction((None, None)).await
             }
             Statement::Set { name, value, is_local } => self.set_statement(name, value.as_ref(), *is_local),
             Statement::Show(name) => self.show(name),
@@ -182,6 +190,7 @@ impl Session {
         if what == Discard::All {
             self.discard_sequence_values();
             self.prepared.clear();
+            self.close_portals();
             self.cursors.by_name.clear();
             self.channels.clear();
             self.locks.release_all().await;
@@ -278,7 +287,9 @@ impl Session {
         let (types, modifiers): (Vec<_>, Vec<_>) = declared.into_iter().unzip();
         let mut prepared = self.prepare_statement(Some(statement.clone()), types).await?;
         let domain = |modifier: Modifier| if modifier.domain().is_some() { modifier } else { Modifier::NONE };
-        prepared.domains = modifiers.into_iter().map(domain).collect();
+        prepared
+            .domains
+            .splice(..modifiers.len().min(prepared.domains.len()), modifiers.into_iter().map(domain));
         prepared.prepare_command = Some(written.full_text().into());
         self.add_statement(name.to_owned(), prepared)?;
         done("PREPARE")

@@ -6,6 +6,7 @@ use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, 
 use crate::planning::demand::{Demand, Prefix};
 use crate::planning::tokens::begin_token_read;
 use crate::planning::{Planned, Plans, Summary};
+use crate::schema::constraint_validity::{invalidate, invalidated_constraints};
 use crate::schema::table_locks::weak::use_planned;
 use crate::statement_result::Outcome;
 use crate::{Prepared, Receiver, Session, StatementResult};
@@ -20,7 +21,7 @@ use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
 use trandb_sql_planner::bind::{Field, Query};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::parse::ast::{self, Statement};
 use trandb_sql_types::value::{Row, Value, weight};
 
 /// The result size from which rows are streamed during execution. A smaller result is buffered, so its statement can be retried.
@@ -44,6 +45,10 @@ struct Executed {
     taken: u64,
     /// The rest of a query whose rows were not all demanded.
     suspended: Option<Box<CursorQuery>>,
+}
+
+fn catalog_update(statement: &Statement) -> Option<Box<ast::Query>> {
+    if let Statement::Dml(dml) = statement { invalidated_constraints(dml).map(Box::new) } else { None }
 }
 
 fn command_tag(planned: &Planned, count: u64) -> String {
@@ -75,6 +80,10 @@ impl Session {
             self.sequence_values.expire_reserves();
             return boxed(|| self.run_utility(prepared, statement, params, receiver)).await;
         }
+        if let Some(query) = catalog_update(statement) {
+            let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
+            return Ok(StatementResult::Done(format!("UPDATE {count}")));
+        }
         let mut ready = self.plan_and_lock(prepared, statement, params).await?;
         let Executed { rows, count, taken, suspended } =
             self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
@@ -98,6 +107,10 @@ impl Session {
         statement: &Statement,
         params: &[Value],
     ) -> Result<Outcome> {
+        if let Some(query) = catalog_update(statement) {
+            let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
+            return Ok(Outcome { rows: None, count: Some(count), is_change: true });
+        }
         let mut ready = self.plan_and_lock(prepared, statement, params).await?;
         let executed = self.run_ready(&mut ready, prepared, statement, params, None).await?;
         self.routines.suspended = executed.suspended;
@@ -395,7 +408,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn refuse_read_only(&self, statement: &Statement) -> Result<()> {
+    pub(crate) fn refuse_read_only(&self, statement: &Statement) -> Result<()> {
         self.refuse_nested_write(statement)?;
         if self.open.as_ref().is_some_and(|open| open.begin.read_only) {
             return Err(read_only_transaction(&statement.command()));

@@ -213,6 +213,8 @@ pub enum Type {
     AnyCompatibleRange,
     /// `anycompatiblemultirange`
     AnyCompatibleMultirange,
+    /// A type of PostgreSQL that has no values here but NULL, by its OID. Statements may name it, and no definition may store it.
+    Unsupported(u16),
 }
 
 /// The OIDs and the name of an enum, composite or range type.
@@ -282,6 +284,23 @@ impl Type {
         if matches!(self.element().unwrap_or(self), Self::Geometry | Self::Geography) { ':' } else { ',' }
     }
 
+    /// Whether it or its element type is [`Self::Unsupported`].
+    #[inline]
+    pub fn is_unsupported(self) -> bool {
+        matches!(self.element().unwrap_or(self), Self::Unsupported(_))
+    }
+
+    /// Checks that it can have values.
+    ///
+    /// # Errors
+    /// `0A000`.
+    pub fn check_supported(self) -> Result<()> {
+        match self.is_unsupported() {
+            true => Err(SqlError::unsupported(format!("type {}", self.element().unwrap_or(self)))),
+            false => Ok(()),
+        }
+    }
+
     /// Whether no column can have it.
     #[inline]
     pub fn is_pseudo(self) -> bool {
@@ -338,6 +357,7 @@ impl Type {
     pub fn lacks_equality(self) -> bool {
         matches!(self, Self::Json | Self::Jsonpath | Self::Point | Self::Box2d | Self::Box3d | Self::Spheroid)
             || matches!(self, Self::PgSnapshot | Self::TxidSnapshot | Self::Lquery | Self::Ltxtquery)
+            || matches!(self, Self::Unsupported(_))
     }
 
     fn check_operator(self, kind: &str, lacks_it: &dyn Fn(Self) -> bool) -> Result<()> {

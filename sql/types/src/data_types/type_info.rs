@@ -14,12 +14,12 @@ struct TypeInfo {
 }
 
 macro_rules! types {
-    ($($ty:ident $oid:literal $array:literal $size:literal $category:literal $names:expr;)*) => {
+    ($($ty:ident $(($id:literal))? $oid:literal $array:literal $size:literal $category:literal $names:expr;)*) => {
         const FACTS: &[TypeInfo] = &[$(TypeInfo {
-            ty: Type::$ty, oid: $oid, array_oid: $array, size: $size, category: $category, names: &$names,
+            ty: Type::$ty $(($id))?, oid: $oid, array_oid: $array, size: $size, category: $category, names: &$names,
         },)*];
         /// The array type of each element type.
-        const ARRAYS: &[(Type, Type)] = &[$((Type::$ty, Type::Array(&Type::$ty)),)*];
+        const ARRAYS: &[(Type, Type)] = &[$((Type::$ty $(($id))?, Type::Array(&Type::$ty $(($id))?)),)*];
     };
 }
 
@@ -111,6 +111,24 @@ types! {
     AnyCompatibleNonArray 5079 0 4 'P' ["anycompatiblenonarray"];
     AnyCompatibleRange 5080 0 -1 'P' ["anycompatiblerange"];
     AnyCompatibleMultirange 4538 0 -1 'P' ["anycompatiblemultirange"];
+    Unsupported(29) 29 1012 4 'U' ["cid"];
+    Unsupported(32) 32 0 8 'P' ["pg_ddl_command"];
+    Unsupported(142) 142 143 -1 'U' ["xml"];
+    Unsupported(269) 269 0 4 'P' ["table_am_handler"];
+    Unsupported(325) 325 0 4 'P' ["index_am_handler"];
+    Unsupported(601) 601 1018 32 'G' ["lseg"];
+    Unsupported(602) 602 1019 -1 'G' ["path"];
+    Unsupported(603) 603 1020 32 'G' ["box"];
+    Unsupported(604) 604 1027 -1 'G' ["polygon"];
+    Unsupported(628) 628 629 24 'G' ["line"];
+    Unsupported(718) 718 719 24 'G' ["circle"];
+    Unsupported(774) 774 775 8 'U' ["macaddr8"];
+    Unsupported(2280) 2280 0 4 'P' ["language_handler"];
+    Unsupported(3115) 3115 0 4 'P' ["fdw_handler"];
+    Unsupported(3310) 3310 0 4 'P' ["tsm_handler"];
+    Unsupported(3642) 3642 3644 -1 'U' ["gtsvector"];
+    Unsupported(4600) 4600 0 -1 'Z' ["pg_brin_bloom_summary"];
+    Unsupported(4601) 4601 0 -1 'Z' ["pg_brin_minmax_multi_summary"];
 }
 
 /// The OIDs of the types above that cluster version 10 has, sorted. The list is frozen, so a new type is gated by default.
@@ -267,7 +285,17 @@ impl Type {
             return Some(Self::Char);
         }
         let plain = FACTS.iter().find(|facts| facts.names.contains(&name)).map(|facts| facts.ty);
-        plain.or_else(|| range::built_in().find(|ty| ty.range_identity().is_some_and(|own| own.name == name)))
+        plain
+            .filter(|ty| !ty.is_unsupported())
+            .or_else(|| range::built_in().find(|ty| ty.range_identity().is_some_and(|own| own.name == name)))
+    }
+
+    /// The same among the unsupported types. They are looked up last, so that they hide no type of a user.
+    pub fn unsupported_named(name: &str) -> Option<Self> {
+        if let Some(element) = name.strip_prefix('_').or_else(|| name.strip_suffix("[]")) {
+            return Self::unsupported_named(element).and_then(Self::array).filter(|array| array.oid() != 0);
+        }
+        FACTS.iter().find(|facts| facts.ty.is_unsupported() && facts.names == [name]).map(|facts| facts.ty)
     }
 }
 

@@ -54,6 +54,9 @@ impl Array {
             return Err(malformed().detail("Array value must start with \"{\" or dimension information."));
         }
         Self::check_dimensions(&given)?;
+        let opening =
+            trimmed.bytes().filter(|byte| !byte.is_ascii_whitespace()).take_while(|byte| *byte == b'{');
+        Self::check_dimensions(&vec![(1, 1); opening.take(Self::DIMENSIONS_MAX + 1).count()])?;
         reserve(text.matches(element.delimiter()).count() * 2 * size_of::<String>())?;
         let mut reader =
             Reader { rest: trimmed, element, elements: Vec::new(), lengths: Vec::new(), item_depth: None };

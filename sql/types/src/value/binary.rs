@@ -57,7 +57,6 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
         | Type::Text
         | Type::Varchar
         | Type::Name
-        | Type::OneChar
         | Type::Json
         | Type::Refcursor
         | Type::Cstring
@@ -66,6 +65,7 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
         | Type::Dependencies
         | Type::McvList
         | Type::Aclitem => Value::text(utf8(&bytes)?),
+        Type::OneChar => super::text::shown_byte(bytes.first().copied()).into(),
         Type::Char => Value::Character(utf8(&bytes)?.into()),
         Type::Bytea => Value::Bytes(bytes[..].into()),
         Type::Date => {
@@ -194,6 +194,7 @@ pub fn to_binary(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
             out.put_u16(number.scale() as u16);
             groups.iter().for_each(|group| out.put_u16(*group));
         }
+        (Value::Text(text), Type::OneChar) => out.put_u8(super::text::first_byte(text).unwrap_or(0)),
         (Value::Text(text) | Value::Character(text), _) => out.put_slice(text.as_bytes()),
         (Value::Bytes(bytes), _) => out.put_slice(bytes),
         (Value::Date(days), _) => out.put_i32(*days),

@@ -36,6 +36,7 @@ pub fn bounds(ty: Type) -> (i64, i64) {
 pub fn from_text(text: &str, ty: Type) -> Result<Value> {
     let trimmed = text.trim_ascii();
     Ok(match ty {
+        Type::Unsupported(_) => return Err(SqlError::unsupported(format!("type {ty}"))),
         Type::Unknown
         | Type::Text
         | Type::Varchar
@@ -48,7 +49,7 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
         | Type::McvList => Value::text(text),
         Type::Char => Value::Character(text.into()),
         Type::Name => Value::text(cut(text, 63)),
-        Type::OneChar => one_byte(text).into(),
+        Type::OneChar => shown_byte(first_byte(text)).into(),
         Type::Bool => Value::Bool(boolean(trimmed).ok_or_else(|| invalid(text, ty))?),
         Type::Oid | Type::Xid if let Ok(number) = trimmed.parse::<i32>() => {
             Value::Int(number.cast_unsigned().into())
@@ -113,13 +114,18 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
     })
 }
 
-/// The first byte, which may be an octal escape. One beyond ASCII is kept as such an escape.
-fn one_byte(text: &str) -> String {
+/// The first byte, which may be an octal escape.
+pub(super) fn first_byte(text: &str) -> Option<u8> {
     let escaped = text
         .strip_prefix('\\')
         .filter(|digits| digits.len() == 3)
         .and_then(|digits| u8::from_str_radix(digits, 8).ok());
-    match escaped.or(text.bytes().next()) {
+    escaped.or(text.bytes().next())
+}
+
+/// The value of a `"char"`. A byte beyond ASCII is kept as an octal escape.
+pub(super) fn shown_byte(byte: Option<u8>) -> String {
+    match byte {
         None | Some(0) => String::new(),
         Some(byte @ ..128) => char::from(byte).into(),
         Some(byte) => format!("\\{byte:o}"),

@@ -13,7 +13,7 @@ pub use record::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
 pub use retained::RetainedTypes;
 
 use super::indexes::Link;
-use super::{Catalog, FIRST_ID, Mark, Name, Object, ObjectId, PG_CATALOG, SystemTable, Table};
+use super::{Catalog, FIRST_ID, Mark, Name, Object, ObjectId, PG_CATALOG, Relation, SystemTable, Table};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -170,6 +170,17 @@ impl Catalog {
         Some(own.find(hides_it).unwrap_or(built_in.oid()))
     }
 
+    /// The type of this name that a statement may use and no definition may store: an unsupported one, or the row type of a system
+    /// relation. Any other type of the name hides it.
+    pub fn transient_type(&self, name: &Name, path: &[String]) -> Option<Type> {
+        let is_searched = self.schemas_of(name, path).contains(&PG_CATALOG);
+        let row_type = || match self.find_relation(name, path).ok()?? {
+            Relation::System(table) => self.row_type(table.id),
+            _ => None,
+        };
+        Type::unsupported_named(&name.name).filter(|_| is_searched).or_else(row_type)
+    }
+
     /// The type with this name; for a domain, its base type.
     pub fn type_named(&self, name: &Name, path: &[String]) -> Option<Type> {
         self.type_of(self.type_oid_named(name, path)?)
@@ -283,7 +294,7 @@ impl Catalog {
 }
 
 impl SystemTable {
-    /// The type of its rows. It has no name in statements, because a release may add columns, which stored values would not survive.
+    /// The type of its rows. No definition can name it, because a release may add columns, which stored values would not survive.
     pub fn row_type(&self) -> Type {
         let id = row_type_oid(self.id);
         let identity =

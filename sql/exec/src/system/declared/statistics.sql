@@ -24,7 +24,8 @@ SELECT * FROM pg_stat_all_indexes WHERE schemaname NOT IN ('pg_catalog', 'inform
 VIEW 12035 pg_statio_all_tables (relid oid, schemaname, relname, heap_blks_read int8, heap_blks_hit int8,
     idx_blks_read int8, idx_blks_hit int8, toast_blks_read int8, toast_blks_hit int8, tidx_blks_read int8,
     tidx_blks_hit int8) AS
-SELECT relid, schemaname, relname FROM pg_stat_all_tables WHERE relid NOT IN (SELECT partrelid FROM pg_partitioned_table);
+SELECT relid, schemaname, relname, 0, 0, idx_tup_fetch, idx_tup_fetch FROM pg_stat_all_tables
+WHERE relid NOT IN (SELECT partrelid FROM pg_partitioned_table);
 
 VIEW 14175 pg_statio_sys_tables (LIKE pg_statio_all_tables) AS
 SELECT * FROM pg_statio_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema');
@@ -34,7 +35,7 @@ SELECT * FROM pg_statio_all_tables WHERE schemaname NOT IN ('pg_catalog', 'infor
 
 VIEW 14196 pg_statio_all_indexes (relid oid, indexrelid oid, schemaname, relname, indexrelname, idx_blks_read int8,
     idx_blks_hit int8) AS
-SELECT relid, indexrelid, schemaname, relname, indexrelname FROM pg_stat_all_indexes;
+SELECT relid, indexrelid, schemaname, relname, indexrelname, 0, 0 FROM pg_stat_all_indexes;
 
 VIEW 14201 pg_statio_sys_indexes (LIKE pg_statio_all_indexes) AS
 SELECT * FROM pg_statio_all_indexes WHERE schemaname IN ('pg_catalog', 'information_schema');
@@ -43,7 +44,7 @@ VIEW 14205 pg_statio_user_indexes (LIKE pg_statio_all_indexes) AS
 SELECT * FROM pg_statio_all_indexes WHERE schemaname NOT IN ('pg_catalog', 'information_schema');
 
 VIEW 14209 pg_statio_all_sequences (relid oid, schemaname, relname, blks_read int8, blks_hit int8) AS
-SELECT c.oid, n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind = 'S';
+SELECT c.oid, n.nspname, c.relname, 0, 0 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind = 'S';
 
 VIEW 14214 pg_statio_sys_sequences (LIKE pg_statio_all_sequences) AS
 SELECT * FROM pg_statio_all_sequences WHERE schemaname IN ('pg_catalog', 'information_schema');
@@ -57,7 +58,7 @@ VIEW 2619 pg_statistic (starelid oid, staattnum int2, stainherit bool, stanullfr
     staop3 oid, staop4 oid, staop5 oid, stacoll1 oid, stacoll2 oid, stacoll3 oid, stacoll4 oid, stacoll5 oid,
     stanumbers1 _float4, stanumbers2 _float4, stanumbers3 _float4, stanumbers4 _float4, stanumbers5 _float4,
     stavalues1 anyarray, stavalues2 anyarray, stavalues3 anyarray, stavalues4 anyarray, stavalues5 anyarray) AS
-SELECT c.oid, a.attnum, s.inherited, s.null_frac, s.avg_width, s.n_distinct,
+SELECT c.oid, a.attnum, s.inherited, s.null_frac, coalesce(s.avg_width, 0), s.n_distinct,
     coalesce(s.kinds[1], 0), coalesce(s.kinds[2], 0), 0, 0, 0, 0, 0, 0, 0, 0, a.attcollation, a.attcollation, 0, 0, 0,
     s.most_common_freqs, NULL, NULL, NULL, NULL,
     coalesce(s.most_common_vals, s.histogram_bounds), CASE WHEN s.kinds[1] = 1 THEN s.histogram_bounds END
@@ -106,15 +107,15 @@ SELECT 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, pg_postmaster_start_time();
 
 VIEW 14271 pg_stat_database_conflicts (datid oid, datname, confl_tablespace int8, confl_lock int8, confl_snapshot int8,
     confl_bufferpin int8, confl_deadlock int8) AS
-SELECT oid, datname FROM pg_database;
+SELECT oid, datname, 0, 0, 0, 0, 0 FROM pg_database;
 
 VIEW 14240 pg_stat_recovery_prefetch (stats_reset timestamptz, prefetch int8, hit int8, skip_init int8, skip_new int8,
     skip_fpw int8, skip_rep int8, wal_distance int4, block_distance int4, io_depth int4) AS
-SELECT NULL;
+SELECT pg_postmaster_start_time(), 0, 0, 0, 0, 0, 0, 0, 0, 0;
 
 VIEW 14293 pg_stat_wal (wal_records int8, wal_fpi int8, wal_bytes numeric, wal_buffers_full int8, wal_write int8,
     wal_sync int8, wal_write_time float8, wal_sync_time float8, stats_reset timestamptz) AS
-SELECT NULL;
+SELECT 0, 0, 0, 0, 0, 0, 0, 0, pg_postmaster_start_time();
 
 VIEW 14317 pg_stat_progress_basebackup (pid int4, phase text, backup_total int8, backup_streamed int8,
     tablespaces_total int8, tablespaces_streamed int8);

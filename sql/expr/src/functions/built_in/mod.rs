@@ -1,19 +1,22 @@
 //! The built-in functions and operators, as `pg_proc`, `pg_operator` and the `reg…` types show them.
 //!
-//! One implementation often serves several of PostgreSQL's signatures, and the binder implements others itself. So `functions.tsv` and
-//! `operators.tsv` list the signatures of PostgreSQL that TranDB accepts, with their OIDs. `tests/catalogs/signatures.py` generates
-//! and checks them. Everything else in the registry is added with an OID that is derived from its signature.
+//! One implementation often serves several of PostgreSQL's signatures, and the binder implements others itself. So `functions.tsv` lists
+//! all functions of PostgreSQL, and `operators.tsv` the operators that TranDB accepts, with their OIDs. `tests/catalogs/signatures.py`
+//! generates and checks them. Everything else in the registry is added with an OID that is derived from its signature.
 //!
 //! **Caveat:** derived OIDs can collide, so a release that adds functions may renumber a few.
 
 mod operators;
 mod routines;
+mod substitutes;
 
 pub use operators::{Operator, equality_operator, operators};
 pub use routines::{
     BuiltIn, Kind, all, any_routine, natives, routine, routines_named, support_function, support_name,
     support_oid,
 };
+pub(super) use substitutes::HELPERS;
+pub use substitutes::substitutes;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

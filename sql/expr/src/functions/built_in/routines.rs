@@ -16,6 +16,13 @@ use trandb_sql_types::data_types::Type;
 const UNLISTED: &str = "current_catalog current_date current_role current_time current_timestamp json_time jsonb_assign \
     localtime localtimestamp row_id similar_to user";
 
+/// As in `functions.tsv`. PostgreSQL gives them no fixed OIDs.
+const PLPGSQL_HANDLERS: [&[&str]; 3] = [
+    &["0", "plpgsql_call_handler", "fvu", "language_handler"],
+    &["0", "plpgsql_inline_handler", "fvu!", "void", "internal"],
+    &["0", "plpgsql_validator", "fvu!", "void", "oid"],
+];
+
 /// An aggregate may name a built-in function that has no OID. Its own OID then stands in, plus one of these for the transition and the
 /// final function.
 const SUPPORT_OFFSETS: [u32; 2] = [4 * OBJECT_ID_END, 5 * OBJECT_ID_END];
@@ -34,6 +41,8 @@ pub struct BuiltIn {
     pub kind: Kind,
     /// It is listed only in databases that have this extension.
     pub extension: Option<&'static str>,
+    /// False if it only resolves, and fails when it runs.
+    pub is_supported: bool,
 }
 
 #[derive(Default)]
@@ -43,7 +52,7 @@ struct Routines {
 }
 
 impl Routines {
-    fn add(&mut self, mut routine: Routine, kind: Kind) {
+    fn add(&mut self, mut routine: Routine, kind: Kind, is_supported: bool) {
         let overloads = self.by_name.entry(routine.name.clone()).or_default();
         let mut extension = None;
         if routine.id == 0 {
@@ -60,7 +69,7 @@ impl Routines {
         let extension = extension.filter(|_| !routine.name.starts_with("citext"));
         let routine = Arc::new(routine);
         overloads.push(routine.clone());
-        self.by_oid.insert(routine.id, BuiltIn { routine, kind, extension });
+        self.by_oid.insert(routine.id, BuiltIn { routine, kind, extension, is_supported });
     }
 }
 
@@ -72,18 +81,19 @@ static ROUTINES: LazyLock<Routines> = LazyLock::new(|| {
             Some('w') => Kind::Window,
             Some(letter) => Kind::Aggregate(letter),
         };
-        all.add(parse(&fields), kind);
+        all.add(parse(&fields), kind, !fields[2].ends_with('-'));
     }
 
     let is_missing = |name: &str| {
         name.chars().all(|sign| sign.is_ascii_alphanumeric() || sign == '_')
-            && !all.by_name.contains_key(name)
+            && !all.by_name.get(name).into_iter().flatten().any(|own| all.by_oid[&own.id].is_supported)
             && !UNLISTED.split(' ').any(|known| known == name)
     };
     let mut others: Vec<Routine> = registry::all().filter(|own| is_missing(own.name)).map(scalar).collect();
     others.extend(registry::all_set_returning().filter(|own| is_missing(own.name)).map(set_returning));
     others.extend(Type::all().filter(|ty| ty.extension().is_some()).flat_map(conversions));
-    others.into_iter().for_each(|routine| all.add(routine, Kind::Function));
+    others.into_iter().for_each(|routine| all.add(routine, Kind::Function, true));
+    PLPGSQL_HANDLERS.iter().for_each(|fields| all.add(parse(fields), Kind::Function, false));
     all
 });
 

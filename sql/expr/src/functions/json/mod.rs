@@ -4,6 +4,7 @@ mod build;
 mod expand;
 mod modify;
 mod populate;
+mod standard;
 
 pub(super) use expand::ROWS;
 pub(crate) use modify::subscript;
@@ -16,7 +17,7 @@ use trandb_sql_types::data_types::Type::{self, Bool, Int4, Json as Plain, Jsonb,
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Json, JsonParts, Value};
 
-pub(super) const TABLES: &[&[Function]] = &[build::FUNCTIONS, modify::FUNCTIONS];
+pub(super) const TABLES: &[&[Function]] = &[build::FUNCTIONS, modify::FUNCTIONS, standard::FUNCTIONS];
 
 pub fn json(args: &[Value], at: usize) -> Result<Arc<Json>> {
     match args.get(at) {

@@ -164,10 +164,14 @@ impl Binder<'_> {
             Relation::Table(table) if event.is_none() => Err(cannot_merge(&table.name)),
             Relation::Table(table) => Err(cannot_change("materialized view", &table.name)),
             Relation::Sequence(sequence) => Err(cannot_change("sequence", &sequence.name)),
-            Relation::System(table) => Err(SqlError::new(
-                state::INSUFFICIENT_PRIVILEGE,
-                format!("permission denied for table {}", table.name),
-            )),
+            Relation::System(table) if self.environment.authority.is_superuser() => {
+                Err(SqlError::unsupported(format!("changing the system relation {}", table.name)))
+            }
+            Relation::System(table) => {
+                let message = format!("permission denied for table {}", table.name);
+                Err(SqlError::new(state::INSUFFICIENT_PRIVILEGE, message)
+                    .schema(catalog.schema_name(table.schema)))
+            }
         }
     }
 

@@ -12,7 +12,8 @@ use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
-    self, Call, CallSyntax, FrameBound, FrameExclusion, FrameUnit, Ident, Over, SortBy, WindowSpec,
+    self, Call, CallSyntax, FrameBound, FrameExclusion, FrameUnit, Ident, JsonClauses, Over, SortBy,
+    WindowSpec,
 };
 
 /// A call without the clauses that do not affect its types.
@@ -31,7 +32,7 @@ fn parameter_types(name: &str, given: &[Type], bound: &Expr) -> Vec<Type> {
     // These depend on the type before the cast.
     let keeps_types = given == [Type::Char] && name.ends_with("length")
         || given.contains(&Type::Citext) && name.starts_with("regexp_");
-    let takes_any = name == "count"
+    let takes_any = matches!(name, "count" | "any_value")
         || name.starts_with("stddev")
         || matches!(name, "variance" | "var_pop" | "var_samp")
         || name.contains("json") && ["_agg", "_build_", "to_json"].iter().any(|part| name.contains(part));
@@ -110,6 +111,23 @@ impl Printer<'_> {
             Ok((Term::new(doc, class, ty).with_modifier(bound.modifier), bound.clone()))
         };
 
+        match call.syntax {
+            CallSyntax::IsJson(test) => {
+                let operand = self.operand(self.settled(args[0].clone())?, Class::Cast, false);
+                return finished(text!["(", operand, format!(" {test})")], Class::Call);
+            }
+            CallSyntax::Json(clauses) => {
+                let clauses = JsonClauses { returns_jsonb: Some(ty == Type::Jsonb), ..clauses };
+                let args: Vec<String> = args.into_iter().map(|arg| self.bare(arg).render(0, None)).collect();
+                let order = self.order_by(&call.order_by, |expr| self.key(self.expr(expr)?))?.render(0, None);
+                let order = if order.is_empty() { order } else { format!(" ORDER BY {order}") };
+                return finished(
+                    text![clauses.written(name, &args, &order), self.clauses(call)?],
+                    Class::Call,
+                );
+            }
+            _ => {}
+        }
         let resolved =
             self.binder.resolve_parameters(&bare, &stand_ins)?.filter(|found| !found.routine.is_native());
         let (routine, mut args) = match resolved {

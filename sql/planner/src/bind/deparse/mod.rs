@@ -119,6 +119,14 @@ fn named_query(query: &ast::Query) -> Option<(&ast::Query, Vec<String>)> {
     Some((inner, names))
 }
 
+/// For each column of a stored query, the column of a table or view that it selects.
+pub fn column_origins(text: &str, environment: &Environment) -> Vec<Option<ColumnId>> {
+    let environment = &unrestricted(environment);
+    let query =
+        stored_query(text).ok().and_then(|query| Binder::stored(environment).query(&query, None).ok());
+    query.into_iter().flat_map(|query| query.fields).map(|field| field.source).collect()
+}
+
 /// Prints the query of a view.
 pub fn shown_query(text: &str, layout: Layout, environment: &Environment) -> String {
     let environment = &unrestricted(environment);

@@ -3,7 +3,7 @@
 use super::layout::{Doc, STEP, text};
 use super::term::{Class, Term};
 use super::{Printer, unsupported};
-use crate::bind::column_name::name_of;
+use crate::bind::column_name::stored_name;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
@@ -245,9 +245,9 @@ impl Printer<'_> {
 
     pub(super) fn outputs(&self, items: &[SelectItem]) -> Result<Vec<Output>> {
         let output = |item: &SelectItem| match item {
-            SelectItem::Expr { expr, alias } => Ok((
+            SelectItem::Expr { expr, alias, .. } => Ok((
                 self.expr(expr)?,
-                alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone()),
+                alias.as_ref().map_or_else(|| stored_name(expr), |alias| alias.name.clone()),
             )),
             SelectItem::Star { .. } => unsupported(),
         };

@@ -9,11 +9,15 @@ use trandb_sql_types::data_types::Type::{self, *};
 /// Functions that PostgreSQL does not have, and whose names are therefore free.
 const INTERNAL: [&str; 4] = ["json_time", "jsonb_assign", "row_id", "similar_to"];
 
+/// Functions that release b65120c lacks. A user's function of such a name keeps its calls.
+pub(in crate::bind) const ADDED: [&str; 4] = ["any_value", "crypt", "gen_random_bytes", "gen_salt"];
+
 const NUMBERS: [Type; 6] = [Int2, Int4, Int8, Numeric, Float4, Float8];
 
 /// Returns the parameters of the built-in functions that a call with these arguments could mean.
 pub(super) fn built_in_signatures(name: &str, args: &[Type], catalog: &Catalog) -> Vec<Vec<Type>> {
     if INTERNAL.contains(&name)
+        || ADDED.contains(&name)
         || extension_of(name).is_some_and(|extension| !catalog.has_extension(extension))
     {
         return Vec::new();

@@ -40,7 +40,7 @@ pub fn is_stable_call(expr: &Expr) -> bool {
     matches!(&expr.kind, Kind::Subplan(subplan) if matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility == Volatility::Stable))
 }
 
-fn may_be_built_in(call: &ast::Call, catalog: &Catalog) -> bool {
+pub(super) fn may_be_built_in(call: &ast::Call, catalog: &Catalog) -> bool {
     call.name.qualifier().is_none_or(|schema| {
         crate::bind::calls::SCHEMAS.contains(&schema) || catalog.has_extension_in(schema)
     })
@@ -113,7 +113,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Returns the routine that fits a call best, unless a built-in function fits as well.
-    fn best_of(
+    pub(super) fn best_of(
         &self,
         routines: Vec<&'a Arc<Routine>>,
         call: &ast::Call,
@@ -126,7 +126,9 @@ impl<'a> Binder<'a> {
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let mut signatures: Vec<Vec<Type>> =
             candidates.iter().map(|candidate| candidate.types.clone()).collect();
-        if call.name.qualifier().is_none() && call.arg_names.is_empty() && !candidates[0].routine.is_native()
+        if call.name.qualifier().is_none()
+            && call.arg_names.is_empty()
+            && !candidates[0].routine.is_built_in()
         {
             signatures.extend(built_in_signatures(call.name.name(), &types, &self.environment.catalog));
         }
@@ -242,7 +244,7 @@ impl<'a> Binder<'a> {
             &args.iter().map(|arg| arg.ty).collect::<Vec<_>>(),
             &self.environment.catalog,
         )?;
-        if routine.is_native() {
+        if routine.is_built_in() {
             self.body.calls_native.set(true);
             for ((ty, _), arg) in
                 types.parameters.iter_mut().zip(&args).filter(|((ty, _), _)| *ty == Type::Any)
@@ -287,7 +289,7 @@ impl<'a> Binder<'a> {
                 format!("the aggregate {} cannot be called here", routine.name),
             ));
         }
-        if routine.is_native() {
+        if routine.is_built_in() {
             self.require_schema(&self.environment.catalog.object_name(&call.name)?)?;
             self.mention_built_in(&call.name);
         } else {
@@ -330,7 +332,17 @@ impl<'a> Binder<'a> {
             );
         }
 
-        let mut bound = self.bound_call(&candidate, call, args)?;
+        self.function_call(&candidate, call, args, columns).map(Some)
+    }
+
+    pub(super) fn function_call(
+        &self,
+        candidate: &Candidate<'_>,
+        call: &ast::Call,
+        args: &[Expr],
+        columns: Option<&[Field]>,
+    ) -> Result<Expr> {
+        let mut bound = self.bound_call(candidate, call, args)?;
         if let Some(columns) = columns {
             if bound.types.returns.0 != Type::Record {
                 let message = "a column definition list is only allowed for functions returning \"record\"";
@@ -341,14 +353,14 @@ impl<'a> Binder<'a> {
         }
         let (ty, modifier) = bound.types.returns;
         if !bound.routine.returns_set {
-            return Ok(Some(self.subplan(SubplanKind::Routine(bound), ty, modifier)));
+            return Ok(self.subplan(SubplanKind::Routine(bound), ty, modifier));
         }
         let args = std::mem::take(&mut bound.args);
-        Ok(Some(Expr::with_modifier(
+        Ok(Expr::with_modifier(
             Kind::Rows(Box::new(RowsCall::new(RowsSource::Routine(bound), args))),
             ty,
             modifier,
-        )))
+        ))
     }
 
     /// Binds `CALL`. Also returns the argument of each output parameter, unless it is left out.

@@ -2,7 +2,7 @@
 
 mod arguments;
 mod body;
-mod built_ins;
+pub(super) mod built_ins;
 mod calls;
 mod cursors;
 mod natives;

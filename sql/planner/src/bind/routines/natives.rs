@@ -1,11 +1,13 @@
 //! Finds the built-in routines that the session runs.
 
-use crate::bind::Binder;
+use super::calls::may_be_built_in;
+use crate::bind::{Binder, Field};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Routine;
+use trandb_sql_expr::functions::built_in::substitutes;
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::data_types::{Modifier, Type};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast;
 
 /// The routine that counts the bytes of the change log between two LSNs.
@@ -35,6 +37,28 @@ impl Binder<'_> {
         };
         let call = self.call_of(routine, args.to_vec())?;
         Ok(Some(self.subplan(SubplanKind::Routine(call), Type::Numeric, Modifier::NONE)))
+    }
+
+    /// The functions that a call may mean if no other one fits.
+    pub(in crate::bind) fn substitutes(&self, call: &ast::Call) -> Vec<&'static Arc<Routine>> {
+        let mut found = substitutes(call.name.name());
+        found.retain(|_| may_be_built_in(call, &self.environment.catalog));
+        found
+    }
+
+    /// Calls the best of them. None if none fits.
+    pub(in crate::bind) fn substitute_call(
+        &self,
+        substitutes: Vec<&'static Arc<Routine>>,
+        call: &ast::Call,
+        args: &[Expr],
+        columns: Option<&[Field]>,
+    ) -> Result<Option<Expr>> {
+        let Some(candidate) = self.best_of(substitutes, call, args)? else { return Ok(None) };
+        if candidate.routine.body.is_empty() && self.record.borrow().is_some() {
+            return Err(SqlError::unsupported(format!("function {}", candidate.routine.name)));
+        }
+        self.function_call(&candidate, call, args, columns).map(Some)
     }
 
     /// The native routines with the name of a call.

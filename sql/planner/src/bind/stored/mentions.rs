@@ -4,7 +4,7 @@ use super::Edit;
 use super::function_ids::id_in;
 use crate::bind::references::References;
 use crate::bind::{Binder, Field};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::extensions::extension_of;
 use trandb_sql_catalog::definitions::{Catalog, Name, ObjectId, Routine};
@@ -26,6 +26,8 @@ pub(in crate::bind) struct Record {
     literals: Vec<Literal>,
     /// Each `(value).*`, and the list of its fields.
     pub(in crate::bind) expansions: Vec<(String, String)>,
+    /// The aliases that a new definition needs, by their positions in its text.
+    pub(in crate::bind) aliases: BTreeMap<u32, String>,
     pub(in crate::bind) references: References,
 }
 

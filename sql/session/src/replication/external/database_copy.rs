@@ -38,6 +38,8 @@ pub struct DatabaseCopy {
     pub(crate) objects: Vec<Object>,
     pub(super) role_values: BTreeMap<RoleId, RoleId>,
     first: ObjectId,
+    /// It is made from a template, not from a backup.
+    is_clone: bool,
 }
 
 impl CatalogSnapshot {
@@ -63,25 +65,7 @@ impl CatalogSnapshot {
         if new_name.is_empty() || new_name.contains('\0') || truncated(new_name) != new_name {
             return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "a database name has 1 to 63 bytes"));
         }
-        let first = u32::try_from(counter).ok().filter(|counter| *counter < OBJECT_ID_END / 2);
-        let first = first.ok_or_else(|| {
-            SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects")
-        })?;
-
-        let key = catalog.find_database(name)?;
-        let numbered = |old_ids: Vec<ObjectId>| {
-            let mut copy = DatabaseCopy {
-                first: FIRST_ID + first + 1,
-                name: new_name.to_owned(),
-                ..DatabaseCopy::default()
-            };
-            old_ids.into_iter().for_each(|id| _ = copy.new_id(id));
-            let access = AccessCopy::new((&catalog, roles[0]), (&target.0, roles[1]), key);
-            copy.fill(&catalog, entries, access, key);
-            copy
-        };
-        // The first pass finds the old OIDs. Keeping their order keeps ranges and partition bounds valid.
-        let mut copy = numbered(numbered(Vec::new()).ids.into_keys().collect());
+        let mut copy = DatabaseCopy::new(&catalog, entries, new_name, (&target.0, roles), counter, None)?;
         for object in &copy.objects {
             copy.entries.push((key_of(object.id()), object.encode().map_err(corrupt)?.into()));
         }
@@ -90,6 +74,37 @@ impl CatalogSnapshot {
 }
 
 impl DatabaseCopy {
+    /// Copies the current database of a catalog. A clone has a key already: the OID of its schema `public`.
+    pub(crate) fn new(
+        catalog: &Catalog,
+        entries: &BTreeMap<Bytes, Bytes>,
+        name: &str,
+        (target, roles): (&Catalog, [&Roles; 2]),
+        counter: i64,
+        clone_key: Option<ObjectId>,
+    ) -> Result<Self> {
+        let first = u32::try_from(counter).ok().filter(|counter| *counter < OBJECT_ID_END / 2);
+        let first = first.ok_or_else(|| {
+            SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects")
+        })?;
+
+        let key = catalog.placement_id();
+        let numbered = |old_ids: Vec<ObjectId>| {
+            let mut copy = Self {
+                first: FIRST_ID + first + 1,
+                name: name.to_owned(),
+                ids: clone_key.map(|new| (key, new)).into_iter().collect(),
+                is_clone: clone_key.is_some(),
+                ..Self::default()
+            };
+            old_ids.into_iter().for_each(|id| _ = copy.new_id(id));
+            copy.fill(catalog, entries, AccessCopy::new((catalog, roles[0]), (target, roles[1]), key), key);
+            copy
+        };
+        // The first pass finds the old OIDs. Keeping their order keeps ranges and partition bounds valid.
+        Ok(numbered(numbered(Vec::new()).ids.into_keys().collect()))
+    }
+
     fn fill(
         &mut self,
         catalog: &Catalog,
@@ -319,7 +334,11 @@ impl DatabaseCopy {
             .flat_map(|hidden| hidden.objects.iter_mut().chain(&mut hidden.retired))
             .for_each(|id| self.map(id));
         table.comments.iter_mut().for_each(|(about, _)| self.map(about));
-        table.pause_retention();
+        if self.is_clone {
+            table.is_ingested = true;
+        } else {
+            table.pause_retention();
+        }
         if let Some(compression) = table.compression_mut() {
             self.renumber_keyspace(&mut compression.keyspace);
         }

@@ -18,6 +18,9 @@ impl CatalogSnapshot {
             Some(AccessData::Database(database)) if database.has_strict_sequences => {
                 Some("the option sequence_order".to_owned())
             }
+            Some(AccessData::Database(database)) if database.is_template => {
+                Some("a template database".to_owned())
+            }
             Some(AccessData::Database(database))
                 if database.subscriptions.iter().any(|own| own.origin.is_some()) =>
             {

@@ -233,6 +233,7 @@ impl Session {
         returns_rows: bool,
         receiver: Option<&mut dyn Receiver>,
     ) -> Result<StatementResult> {
+        let name = &self.cursor_of(name).await?;
         let returned = if returns_rows { ReturnedRows::All } else { ReturnedRows::None };
         let Fetched { count, rows, .. } = self.move_cursor(name, direction, returned, receiver).await?;
         if !returns_rows {

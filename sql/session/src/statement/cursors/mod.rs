@@ -5,7 +5,7 @@
 //! | `query.rs` | suspending and resuming a query |
 //! | `rows.rs` | the rows that may still be fetched, in memory and on disk |
 //! | `fetch.rs` | `FETCH` and `MOVE` |
-//! | `portals.rs` | row limits of the extended protocol |
+//! | `portals.rs` | the portals of the extended protocol |
 
 mod fetch;
 mod portals;
@@ -13,6 +13,7 @@ mod query;
 mod rows;
 
 pub(crate) use fetch::ReturnedRows;
+pub use portals::{Portal, Rest};
 pub(crate) use query::CursorQuery;
 
 use crate::{Session, StatementResult, Status};
@@ -59,6 +60,7 @@ pub(crate) struct Cursor {
     key: Value,
     scroll: Scroll,
     is_held: bool,
+    is_binary: bool,
     /// It outlasts the end of the transaction.
     pub(crate) outlives_transaction: bool,
     /// The number of cursors that the session has opened before it.
@@ -81,7 +83,14 @@ impl Cursor {
         let statement = self.statement.as_ref().map_or(Value::Null, |(text, _)| Value::Text(text.clone()));
         let (may_scroll, opened_at) = (self.scroll != Scroll::No, Value::Timestamp(self.opened_at));
         (!name.starts_with(HIDDEN)).then(|| {
-            vec![name.into(), statement, self.is_held.into(), false.into(), may_scroll.into(), opened_at]
+            vec![
+                name.into(),
+                statement,
+                self.is_held.into(),
+                self.is_binary.into(),
+                may_scroll.into(),
+                opened_at,
+            ]
         })
     }
 }
@@ -98,6 +107,8 @@ fn missing(name: &str) -> SqlError {
 #[derive(Default)]
 pub(crate) struct Cursors {
     pub(crate) by_name: BTreeMap<String, Cursor>,
+    /// Their names are not those of cursors.
+    pub(crate) portals: BTreeMap<String, Portal>,
     /// The cursors, portals and large-object descriptors opened so far. It orders them among savepoints.
     pub(crate) opened: u64,
 }
@@ -107,10 +118,22 @@ impl Cursors {
         self.by_name.get_mut(name).ok_or_else(|| missing(name))
     }
 
-    pub(crate) fn check_name(&self, name: &str) -> Result<()> {
-        if self.by_name.contains_key(name) {
+    fn check_unused(&self, name: &str) -> Result<()> {
+        if self.by_name.contains_key(name) || self.portals.contains_key(name) {
             return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
+        Ok(())
+    }
+
+    /// Closes a portal or a cursor. False if there is none.
+    fn remove(&mut self, name: &str) -> bool {
+        let portal = self.portals.remove(name);
+        self.by_name.remove(portal.as_ref().and_then(Portal::rest).unwrap_or(name)).is_some()
+            || portal.is_some()
+    }
+
+    pub(crate) fn check_name(&self, name: &str) -> Result<()> {
+        self.check_unused(name)?;
         if self.by_name.len() >= CURSORS_MAX
             && self.by_name.keys().filter(|name| !name.starts_with(HIDDEN)).count() >= CURSORS_MAX
         {
@@ -122,8 +145,11 @@ impl Cursors {
 
     pub(crate) fn close(&mut self, cursor: Option<&str>) -> Result<StatementResult> {
         match cursor {
-            None => self.by_name.retain(|name, _| name.starts_with(HIDDEN)),
-            Some(name) => drop(self.by_name.remove(name).ok_or_else(|| missing(name))?),
+            None => {
+                Vec::from_iter(self.portals.keys().cloned()).iter().for_each(|name| _ = self.remove(name));
+                self.by_name.retain(|name, _| name.starts_with(HIDDEN));
+            }
+            Some(name) => self.remove(name).then_some(()).ok_or_else(|| missing(name))?,
         }
         Ok(StatementResult::Done(
             if cursor.is_some() { "CLOSE CURSOR" } else { "CLOSE CURSOR ALL" }.to_owned(),
@@ -140,11 +166,6 @@ impl Cursors {
 }
 
 impl Session {
-    /// The columns of a cursor.
-    pub fn cursor_fields(&self, name: &str) -> Option<&[Field]> {
-        self.cursors.by_name.get(name).map(|cursor| &cursor.fields[..])
-    }
-
     /// Whether a cursor can be declared so.
     pub(super) fn check_declaration(&self, declared: &Declare) -> Result<()> {
         if !declared.with_hold && self.status() == Status::Idle && !self.is_nested() {
@@ -227,6 +248,7 @@ impl Session {
         let charge = self.charge(Kind::Cursor, text.len())?;
         let cursor = self.add_cursor(&declared.name.name, opened, Some(environment), declared.scroll).await?;
         (cursor.is_held, cursor.statement) = (declared.with_hold, Some((text.into(), charge)));
+        cursor.is_binary = declared.is_binary;
         Ok(StatementResult::Done("DECLARE CURSOR".to_owned()))
     }
 
@@ -250,6 +272,7 @@ impl Session {
             key: Value::Null,
             scroll,
             is_held: false,
+            is_binary: false,
             outlives_transaction: false,
             number: self.cursors.opened,
             statement: None,
