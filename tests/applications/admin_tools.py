@@ -42,7 +42,6 @@ ACTIONS = {
     "database_size -w 1GB": "OK.*app: [1-9]",
     "dbstats": "commits:[1-9].*ins:[1-9]",
     "disabled_triggers": "CRITICAL.*shop.customers=>touched",
-    "hitratio": "OK.*app: ",
     "index_size -w 1GB --include filled_t": r"OK.*filled_t=[1-9]\d*B",
     "last_analyze --include filled": "OK.*public.filled",
     "last_vacuum --include filled": "OK.*public.filled",

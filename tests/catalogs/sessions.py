@@ -90,7 +90,7 @@ REQUESTS = [
     query("CREATE DOMAIN code AS int CHECK (VALUE > 0); CREATE TABLE t (id int PRIMARY KEY, c code)"),
     query("CREATE FUNCTION twice(a int, OUT b int) LANGUAGE sql AS 'SELECT 2 * a'"),
     extended(parse("SELECT $1::code, $2::int + 1"), describe("S")),
-    extended(parse("INSERT INTO t VALUES ($1, $2) RETURNING c"), describe("S"), bind("", values=[b"1", b"0"]), execute("")),
+    extended(parse("INSERT INTO t VALUES ($1, $2) RETURNING c"), describe("S"), bind("", values=[b"2", b"3"]), execute("")),
     extended(parse("SELECT * FROM twice($1, $2)", types=[23, 2278]), bind("", values=[b"4", b""]), describe("P"), execute("")),
     # EXECUTE
     query("PREPARE by_sql (int) AS SELECT $1 AS a, 'x'::text AS b; PREPARE change AS INSERT INTO t VALUES (1, 1)"),
@@ -111,6 +111,10 @@ REQUESTS = [
     query("MOVE 7 fresh"),
     extended(execute("fresh")),
     query(f"DECLARE fresh CURSOR FOR {SERIES}"),
+    query("ROLLBACK; BEGIN"),
+    extended(parse("SELECT count(*) FROM t"), bind("early")),
+    query("DELETE FROM t"),
+    extended(execute("early")),
     # A cursor is a portal.
     query(f"ROLLBACK; BEGIN; DECLARE c CURSOR FOR {SERIES}"),
     extended(describe("P", "c"), execute("c", 2)),
@@ -121,12 +125,13 @@ REQUESTS = [
     extended(parse(SERIES), bind("c")),
     query(f"ROLLBACK; BEGIN; DECLARE b BINARY CURSOR FOR {SERIES}"),
     query("FETCH 2 b"),
+    extended(describe("P", "b"), execute("b", 1)),
     extended(parse("FETCH 1 b"), bind(""), describe("P"), execute("")),
     # Their lifetimes
     query("SAVEPOINT s"),
-    extended(parse(SERIES), bind("inner")),
+    extended(parse(SERIES), bind("later")),
     query("ROLLBACK TO s"),
-    query("FETCH 1 \"inner\""),
+    query("FETCH 1 later"),
     query("ROLLBACK; BEGIN"),
     extended(parse(SERIES), bind("p"), execute("p", 1)),
     query("CLOSE ALL"),
@@ -143,6 +148,12 @@ def messages_equal_those_of_postgres(lab):
     expected, found = (list(replies(database, REQUESTS)) for database in owned_databases(lab, "described"))
     different = [f"{request}\n  PostgreSQL: {old}\n  TranDB:     {new}" for request, old, new in zip(REQUESTS, expected, found, strict=True) if old != new]
     assert not different, "\n".join(different)
+
+
+def a_restricted_setting_cannot_be_copied(lab):
+    for database in owned_databases(lab, "curious"):
+        database.fails("42501", "ALTER ROLE curious SET data_directory FROM CURRENT")
+        database.fails("42501", "CREATE FUNCTION f() RETURNS int LANGUAGE sql SET data_directory FROM CURRENT AS 'SELECT 1'")
 
 
 def an_idle_session_ends(lab):
@@ -186,6 +197,16 @@ def keepalives_follow_their_settings(lab):
             assert 400 < seconds(connection) <= 500
 
 
+# Earlier releases let every role set these.
+UNRESTRICTED = {"deadlock_timeout", "lc_messages", "log_min_duration_statement", "track_counts", "track_functions"}
+
+
+def is_intended(name, expected, found):
+    """A setting that cannot be changed accepts its present value. Only SET changes the modes of a transaction."""
+    is_accepted = found[2] is None and (expected[2] == "55P02" or name in UNRESTRICTED)
+    return expected[:2] == found[:2] and (is_accepted or (name.startswith("transaction_") and found[2] == "0A000"))
+
+
 def settings_have_the_same_rules(lab):
     """As a plain owner, each setting is shown and set to its own value."""
 
@@ -206,16 +227,18 @@ def settings_have_the_same_rules(lab):
     listed = "SELECT name FROM pg_settings"
     names = sorted(name for (name,) in set(lab.postgres.admin.sql(listed)) & set(lab.cluster.admin.sql(listed)))
     assert len(names) > 340
-    # Earlier releases let every role set some settings that PostgreSQL keeps from it.
-    different = [
-        (name, old, new)
-        for name, old, new in zip(names, outcomes(postgres, names), outcomes(trandb, names), strict=True)
-        if old != new and not (name in SETTABLE and old[:2] == new[:2] and new[2] is None)
-    ]
+    outcome_pairs = zip(names, outcomes(postgres, names), outcomes(trandb, names), strict=True)
+    different = [(name, old, new) for name, old, new in outcome_pairs if old != new and not is_intended(name, old, new)]
     assert not different, "\n".join(map(str, different))
 
 
-SETTABLE = set()
-
 if __name__ == "__main__":
-    main([messages_equal_those_of_postgres, an_idle_session_ends, keepalives_follow_their_settings, settings_have_the_same_rules])
+    main(
+        [
+            messages_equal_those_of_postgres,
+            a_restricted_setting_cannot_be_copied,
+            an_idle_session_ends,
+            keepalives_follow_their_settings,
+            settings_have_the_same_rules,
+        ]
+    )

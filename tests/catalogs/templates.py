@@ -157,7 +157,7 @@ def a_crash_leaves_all_or_nothing(lab):
             time.sleep(seconds * step / 5)
             cluster.kill()
         cluster.start()
-        if cluster.admin.sql(f"SELECT FROM pg_database WHERE datname = '{name}'"):
+        if cluster.admin.sql(f"SELECT 1 FROM pg_database WHERE datname = '{name}'"):
             database = Database(cluster, name)
         else:
             assert not running.result(), "an acknowledged database is lost"

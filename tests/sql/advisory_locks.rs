@@ -27,7 +27,7 @@ fn modes_and_levels_stack_within_a_database() {
 
     for (user, database) in [("ada", "trandb"), ("bob", "shop")] {
         let [mut a, mut b] = [0, 1].map(|node| sign_in(&cluster.nodes[node], user, database));
-        let listed = "SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND granted ORDER BY 1";
+        let listed = "SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory' AND granted ORDER BY 1";
         for (statements, answer, free) in [
             ("SELECT pg_try_advisory_lock_shared(1) FROM generate_series(1, 2)", "t t", "t f"),
             ("SELECT pg_advisory_unlock(1)", "f", "t f"),

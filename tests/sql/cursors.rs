@@ -82,7 +82,7 @@ fn a_cursor_skips_rows_that_its_transaction_has_changed_since() {
 
 #[test]
 #[ignore = "ci"]
-fn a_cursor_follows_a_moved_row_or_fails() {
+fn a_cursor_follows_moved_rows() {
     let (_cluster, mut a, mut b) = start();
     let declare = "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id FOR UPDATE";
     let update = |id: u32| {
@@ -92,12 +92,11 @@ fn a_cursor_follows_a_moved_row_or_fails() {
     run(&mut b, &update(1));
     assert_eq!(ask(&mut a, "FETCH ALL c; COMMIT"), "-1 2 3");
 
-    // The session's second forwarding record replaces its first. PostgreSQL follows both rows.
+    // The session's second forwarding record replaces its first.
     run(&mut a, declare);
     run(&mut b, &update(2));
     run(&mut b, &update(3));
-    assert_eq!(ask(&mut a, "FETCH ALL c"), "40001");
-    run(&mut a, "ROLLBACK");
+    assert_eq!(ask(&mut a, "FETCH ALL c; COMMIT"), "-1 -2 -3");
 
     // An older record does not make a deleted row look moved.
     run(&mut a, declare);

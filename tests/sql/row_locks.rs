@@ -89,6 +89,30 @@ fn let_transactions_age() {
 
 #[test]
 #[ignore = "ci"]
+fn a_row_is_followed_after_another_one_has_used_its_key() {
+    let (_cluster, mut a, mut b) = start();
+    let (other_passes, update) = (
+        "UPDATE t SET id = 1 WHERE n = 20; UPDATE t SET id = 2 WHERE id = 1",
+        "UPDATE t SET n = n WHERE n = 10",
+    );
+    let cases = [
+        ("UPDATE t SET id = 7 WHERE id = 1", "7"),
+        (
+            "UPDATE t SET id = 7 WHERE id = 1; UPDATE t SET id = 1 WHERE id = 7; UPDATE t SET id = 8 WHERE id = 1",
+            "8",
+        ),
+        ("DELETE FROM t WHERE id = 1", ""),
+    ];
+    for (change, expected) in cases {
+        run(&mut a, &format!("BEGIN; {change}; {other_passes}"));
+        let statements = format!("BEGIN; {update} RETURNING id");
+        assert_eq!(ask_blocked(&mut b, &statements, &mut a, "COMMIT"), [expected, ""], "{change}");
+        run(&mut b, "UPDATE t SET id = 1 WHERE n = 10; COMMIT");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_limit_locks_only_the_rows_that_it_returns() {
     let (cluster, mut a, mut b) = start();
     assert_eq!(ask(&mut a, "BEGIN; SELECT id FROM t ORDER BY n DESC LIMIT 1 FOR UPDATE"), "3");

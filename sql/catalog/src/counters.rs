@@ -23,6 +23,9 @@ pub enum Event {
     Delete,
     Analyze,
     AutoAnalyze,
+    Vacuum,
+    /// Not a count, but the time of the last `VACUUM`.
+    VacuumTime,
     SequentialScan,
     /// With the OID of the index.
     IndexScan(ObjectId),
@@ -84,6 +87,12 @@ impl Counters {
                 counts.add_to(database, event, count);
             }
         }
+    }
+
+    pub fn record_vacuum(&self, table: ObjectId, now: i64) {
+        let counts = &mut self.totals().counts;
+        counts.add_to(table, Event::Vacuum, 1);
+        counts.0.insert((table, Event::VacuumTime), now);
     }
 
     pub fn get(&self, id: ObjectId, event: Event) -> i64 {

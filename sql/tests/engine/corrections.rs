@@ -176,3 +176,25 @@ fn an_older_standby_stops_before_values_that_it_would_compute_differently() {
         assert!(!needs(upgraded(&[statement])), "{statement}");
     }
 }
+
+#[test]
+fn definitions_keep_their_column_names() {
+    let query = "SELECT to_json(q) FROM (SELECT true, 1::int::text) q";
+    let (old, new) = (r#"{"bool":true,"int4":"1"}"#, r#"{"?column?":true,"text":"1"}"#);
+    let function = format!("CREATE OR REPLACE FUNCTION f() RETURNS json LANGUAGE sql AS '{query}'");
+    let dynamic = format!(
+        "CREATE FUNCTION g(OUT r json) LANGUAGE plpgsql AS $$ BEGIN EXECUTE '{query}' INTO r; END $$"
+    );
+    let memory = upgraded(&[&function, &dynamic]);
+    let steps =
+        [(query, new), ("SELECT f()", old), ("SELECT g()", old), (&function, ""), ("SELECT f()", new)];
+    check(&mut session(&memory), &steps);
+}
+
+#[test]
+fn templates_need_the_new_cluster_version() {
+    let mut old = session(&Memory::default().at_version_11());
+    for options in ["TEMPLATE trandb", "IS_TEMPLATE true"] {
+        check(&mut old, &[(&format!("CREATE DATABASE other {options}"), "ERROR:  0A000")]);
+    }
+}

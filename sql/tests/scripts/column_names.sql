@@ -20,3 +20,5 @@ SELECT to_json(held) FROM held;
 CREATE FUNCTION f() RETURNS bigint LANGUAGE sql BEGIN ATOMIC SELECT q.int8 FROM (SELECT 2::int::bigint) q; END;
 SELECT f();
 WITH u AS (UPDATE t SET m = 5 RETURNING 1::int::bigint, CASE WHEN false THEN 0 ELSE abs(m) END) SELECT to_json(u) FROM u;
+CREATE FUNCTION g() RETURNS json LANGUAGE sql AS 'SELECT to_json(q) FROM (SELECT true, 1::int::text) q';
+SELECT g();

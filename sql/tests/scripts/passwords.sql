@@ -19,3 +19,5 @@ SELECT crypt('secret', 'ab');
 CREATE TABLE account (id int PRIMARY KEY, token text DEFAULT encode(gen_random_bytes(8), 'hex'), hash text);
 INSERT INTO account (id, hash) SELECT n, crypt('secret', gen_salt('bf', 4)) FROM generate_series(1, 3) n;
 SELECT count(DISTINCT token), count(DISTINCT hash) FROM account WHERE hash = crypt('secret', hash);
+SELECT gen_salt('md5', 5);
+SELECT crypt('a', '$2a$+4$abcdefghijklmnopqrstuu');

@@ -49,3 +49,7 @@ ALTER ROLE trandb RENAME TO other;
 DROP ROLE teller;
 DROP TABLE ledger, drafts;
 DROP ROLE teller, tellers, clerks, trainee;
+CREATE ROLE "Read only";
+CREATE ROLE "9";
+SELECT oid::regrole, oid::regrole::text::regrole = oid FROM pg_roles WHERE rolname IN ('Read only', '9') ORDER BY rolname;
+DROP ROLE "Read only", "9";

@@ -18,7 +18,7 @@ const MODES: [(&str, &str); 8] = [
 
 fn wait_for_locks(client: &mut Client, expected: &str) {
     eventually("pg_locks shows the locks", || {
-        let locks = ask(client, "SELECT mode, granted FROM pg_locks ORDER BY granted");
+        let locks = ask(client, "SELECT mode, granted FROM pg_locks WHERE NOT fastpath ORDER BY granted");
         if locks == expected { Ok(()) } else { Err(locks) }
     });
 }
@@ -57,7 +57,10 @@ fn table_locks_exclude_statements_on_other_nodes() {
     run(&mut holder, "ROLLBACK TO before; SELECT pg_advisory_xact_lock(1, 2)");
     expect(
         &mut other,
-        &[(count, "3"), ("SELECT locktype, classid, objid, objsubid FROM pg_locks", "advisory|1|2|2")],
+        &[
+            (count, "3"),
+            ("SELECT locktype, classid, objid, objsubid FROM pg_locks WHERE NOT fastpath", "advisory|1|2|2"),
+        ],
     );
     run(&mut holder, "COMMIT");
 
@@ -85,9 +88,15 @@ fn a_wait_for_a_row_is_listed_on_other_nodes() {
     run(&mut other, "SET lock_timeout = '60s'");
     std::thread::scope(|scope| {
         scope.spawn(|| run(&mut other, "UPDATE t SET n = 3"));
-        wait_for_locks(&mut holder, "ExclusiveLock|f");
-        let waits = "SELECT locktype, relation::regclass, wait_event_type FROM pg_locks JOIN pg_stat_activity USING (pid)";
-        expect(&mut holder, &[(waits, "tuple|t|Lock"), ("COMMIT", "")]);
+        wait_for_locks(&mut holder, "ExclusiveLock|f ExclusiveLock|t");
+        let waits = "SELECT locktype, relation::regclass, wait_event_type FROM pg_locks JOIN pg_stat_activity USING (pid)
+                     WHERE NOT granted";
+        let blocks =
+            "SELECT h.pid = pg_backend_pid() FROM pg_locks h JOIN pg_locks w USING (locktype, transactionid)
+                      WHERE h.granted AND NOT w.granted";
+        let own = "SELECT locktype, mode FROM pg_locks WHERE fastpath AND pid = pg_backend_pid() ORDER BY 1";
+        let held = "relation|RowExclusiveLock virtualxid|ExclusiveLock";
+        expect(&mut holder, &[(waits, "tuple|t|Lock"), (blocks, "t"), (own, held), ("COMMIT", "")]);
     });
     wait_for_locks(&mut holder, "");
 }

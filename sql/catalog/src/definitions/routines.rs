@@ -105,6 +105,9 @@ pub struct Routine {
     pub dependencies: Vec<super::Dependency>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub aggregate: Option<super::aggregates::AggregateDefinition>,
+    /// In its body, columns without an alias have PostgreSQL's names, and not those of release b65120c. Needs cluster version 12.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_standard_names: bool,
 }
 
 impl Routine {
@@ -162,6 +165,11 @@ impl Routine {
     /// Whether it is a `DO` block, which is not in the catalog.
     pub fn is_anonymous(&self) -> bool {
         self.id == 0
+    }
+
+    /// Whether its body is a user's text that names columns as release b65120c did.
+    pub fn has_release_names(&self) -> bool {
+        !self.has_standard_names && !self.is_anonymous() && !self.is_built_in() && !self.has_standard_body()
     }
 
     /// Whether the names in its body are resolved when it is created.

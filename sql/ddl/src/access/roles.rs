@@ -296,6 +296,9 @@ impl Editor<'_> {
         database: Option<&Ident>,
         change: &SettingChange,
     ) -> Result<()> {
+        if let SettingChange::FromCurrent(name) = change {
+            self.environment.check_setting_access(name)?;
+        }
         let entry = role.map(|role| self.entry(&role.name)).transpose()?;
         if let Some(entry) = entry.as_ref().filter(|entry| entry.id != self.rights().id) {
             self.require_control(entry)?;

@@ -1,7 +1,7 @@
 //! `pg_stat_activity`, `pg_locks`, and the authorization of signals. The sessions are on all nodes, so the executor fetches them.
 
 use super::pg::{none, table};
-use super::rows::{flag, int};
+use super::rows::int;
 use super::{Definition, id, optional, text};
 use crate::kv::Database;
 use trandb_sql_catalog::definitions::BUILT_IN_DATABASE_OID;
@@ -101,12 +101,7 @@ pub(crate) async fn rows_of(
         return Ok(rows);
     }
     if table.id == LOCKS_ID {
-        return Ok(database
-            .sessions()
-            .await
-            .iter()
-            .flat_map(|session| locks(session, environment))
-            .collect());
+        return Ok(super::locks::rows(&database.sessions().await, environment));
     }
     let sessions = if table.id == ID { database.sessions().await } else { Vec::new() };
     Ok(if sessions.is_empty() { environment.system_rows(table) } else { rows(sessions, environment) })
@@ -127,38 +122,9 @@ fn own_row(environment: &Environment) -> Vec<Vec<Value>> {
     rows(vec![own], environment)
 }
 
-fn database_id(session: &Activity, environment: &Environment) -> Value {
+pub(super) fn database_id(session: &Activity, environment: &Environment) -> Value {
     let database = environment.catalog.databases().into_iter().find(|(_, name)| *name == session.database);
     id(database.map_or(BUILT_IN_DATABASE_OID, |(id, _)| id))
-}
-
-fn locks(session: &Activity, environment: &Environment) -> Vec<Vec<Value>> {
-    let nulls = |count| std::iter::repeat_n(Value::Null, count);
-    let row = |(target, is_granted): &(LockTarget, bool)| {
-        let (kind, relation, key, mode) = match target {
-            LockTarget::Table(table, mode) => ("relation", id(*table), nulls(3).collect(), mode.as_str()),
-            LockTarget::Row(table, mode) => ("tuple", id(*table), nulls(3).collect(), mode.as_str()),
-            LockTarget::Advisory(numbers) | LockTarget::SharedAdvisory(numbers) => {
-                let low = numbers.last().copied().unwrap_or_default();
-                let high = if let [high, _] = numbers[..] { high } else { low >> 32 };
-                (
-                    "advisory",
-                    Value::Null,
-                    vec![id(high as u32), id(low as u32), int(numbers.len() as i64)],
-                    target.as_advisory().map_or("", |(_, mode)| mode.name()),
-                )
-            }
-        };
-        let state =
-            [Value::Null, int(session.pid.into()), text(mode), flag(*is_granted), flag(false), Value::Null];
-        [text(kind), database_id(session, environment), relation]
-            .into_iter()
-            .chain(nulls(4))
-            .chain(key)
-            .chain(state)
-            .collect()
-    };
-    session.locks.entries().iter().map(row).collect()
 }
 
 fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {

@@ -22,6 +22,7 @@ mod indexes;
 pub mod jobs;
 mod large_objects;
 mod listing;
+mod locks;
 mod operators;
 mod partition;
 mod pg;

@@ -239,6 +239,14 @@ impl Environment {
         self.settings.get("in_hot_standby").is_some_and(|value| value == "on")
     }
 
+    /// Checks that the current role may read a setting.
+    ///
+    /// # Errors
+    /// `42501`.
+    pub fn check_setting_access(&self, name: &str) -> Result<()> {
+        self.calls.setting_rules.map_or(Ok(()), |rules| rules.check_read(&name.to_lowercase(), self))
+    }
+
     /// Returns a setting, including changes by this statement.
     pub fn setting(&self, name: &str) -> Option<String> {
         let name = name.to_lowercase();

@@ -186,7 +186,9 @@ pub(super) fn name_in_path(
             name if name.is_empty() => plain(),
             name => quote_name(&name),
         },
-        Type::Regrole => super::access::role_name(number, environment),
+        Type::Regrole => {
+            environment.directory().entry(id).map_or_else(plain, |entry| quote_name(&entry.role.name))
+        }
         Type::Regproc | Type::Regprocedure => {
             signatures::routine_name(id, ty, environment, path).unwrap_or_else(plain)
         }
@@ -265,7 +267,10 @@ pub fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String
 /// If a type of the user hides it even in its own schema, a built-in type is reached through `pg_catalog`.
 fn hideable_type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
     let (schema, name) = (catalog.schema_name(catalog.type_schema(ty)), modifier.describe(ty));
-    let is_found = |schema| catalog.type_named(&Name { schema, name: ty.to_string() }, path) == Some(ty);
+    let is_found = |schema| {
+        let name = Name { schema, name: ty.to_string() };
+        catalog.type_named(&name, path).or_else(|| catalog.transient_type(&name, path)) == Some(ty)
+    };
     if (schema == "pg_catalog" || path.contains(&schema)) && is_found(None) {
         name
     } else {

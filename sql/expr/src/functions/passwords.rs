@@ -20,6 +20,8 @@ const BCRYPT_BASE64: GeneralPurpose =
 const COSTS: std::ops::RangeInclusive<i64> = 4..=31;
 const DEFAULT_COST: i64 = 6;
 
+const MD5_ROUNDS: i64 = 1000;
+
 /// The bytes of a password that bcrypt reads.
 const KEY_BYTES_MAX: usize = 72;
 
@@ -43,10 +45,10 @@ fn gen_salt(args: &[Value], environment: &Environment) -> Result<Value> {
             let cost = if count == 0 { DEFAULT_COST } else { count };
             format!("$2a${cost:02}${}", BCRYPT_BASE64.encode(random_bytes(16, environment)?))
         }
-        ("bf", _) => return Err(invalid("gen_salt: Incorrect number of rounds")),
-        ("md5", _) => {
+        ("md5", 0 | MD5_ROUNDS) => {
             format!("$1${}", GeneralPurpose::new(&CRYPT, NO_PAD).encode(random_bytes(6, environment)?))
         }
+        ("bf" | "md5", _) => return Err(invalid("gen_salt: Incorrect number of rounds")),
         ("des" | "xdes", _) => return Err(des()),
         _ => return Err(invalid("gen_salt: Unknown salt algorithm")),
     }))
@@ -55,7 +57,8 @@ fn gen_salt(args: &[Value], environment: &Environment) -> Result<Value> {
 /// `setting` follows `$2a$`: the cost, a dollar sign and the salt.
 fn bcrypt(password: &[u8], setting: &str) -> Result<String> {
     let parts = || {
-        let (cost, rest) = setting.split_once('$').filter(|(cost, _)| cost.len() == 2)?;
+        let (cost, rest) =
+            setting.split_once('$').filter(|(cost, _)| cost.len() == 2 && !cost.starts_with('+'))?;
         let cost = cost.parse().ok().filter(|cost| COSTS.contains(cost))?;
         Some((cost, BCRYPT_BASE64.decode(rest.get(..22)?).ok()?))
     };
@@ -88,7 +91,7 @@ fn md5_crypt(password: &[u8], setting: &str) -> Result<String> {
     first.extend(halves.take_while(|length| *length > 0).map(|length| [password[0], 0][length % 2]));
 
     let mut digest = Md5::digest(first);
-    for round in 0..1000 {
+    for round in 0..MD5_ROUNDS {
         spend(3 * password.len())?;
         let ends = if round % 2 == 1 { [password, &digest[..]] } else { [&digest[..], password] };
         let unless_divisible = |divisor, part| if round % divisor == 0 { &[][..] } else { part };
@@ -110,6 +113,7 @@ fn crypt(args: &[Value], _: &Environment) -> Result<Value> {
         Some(("$2a$", rest)) => bcrypt(password, rest)?,
         Some(("$1$", rest)) => md5_crypt(password, rest)?,
         _ if setting.len() < 2 => return Err(invalid("invalid salt")),
+        Some(("$2x$", _)) => return Err(SqlError::unsupported("the bcrypt variant $2x$")),
         _ => return Err(des()),
     };
     Ok(Value::text(hash))

@@ -119,7 +119,7 @@ fn find(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
 
 fn setting(args: &[Value], environment: &Environment) -> Result<Value> {
     let name = text_at(args, 0).to_lowercase();
-    environment.calls.setting_rules.map_or(Ok(()), |rules| rules.check_read(&name, environment))?;
+    environment.check_setting_access(&name)?;
     match environment.setting(&name) {
         Some(value) => Ok(Value::text(shown_setting(&name, &value))),
         None if args.get(1).is_some_and(Value::is_true) => Ok(Value::Null),

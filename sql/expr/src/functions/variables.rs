@@ -22,6 +22,8 @@ pub struct Variables {
     pub constants: Option<Vec<Value>>,
     /// The function has a SQL-standard body, whose calls were resolved when it was created.
     pub is_stored: bool,
+    /// See [`Routine::has_release_names`].
+    pub has_release_names: bool,
     pub collations: VariableCollations,
 }
 

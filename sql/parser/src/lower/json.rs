@@ -92,6 +92,9 @@ impl Lowering<'_> {
                         return Err(encoding.unsupported());
                     }
                     let ty = self.type_name(part.first()?)?;
+                    if ty.name.name() == "bytea" {
+                        return Err(part.unsupported());
+                    }
                     let is_json = matches!(ty.name.name(), "json" | "jsonb") && !ty.is_array;
                     clauses.returns_jsonb = Some(is_json && ty.name.name() == "jsonb");
                     result_type = (!is_json).then_some(ty);

@@ -1,7 +1,8 @@
 //! The name of an output column that has no alias.
 //!
 //! Stored definitions keep the names of release b65120c, by which they may refer to their own subqueries. A new definition gets an alias
-//! wherever PostgreSQL's name differs, so its text means the same to both releases.
+//! wherever PostgreSQL's name differs, so its text means the same to both releases. A function whose body is a string keeps the old names
+//! until it is replaced.
 
 use super::Binder;
 use super::type_name::resolve;
@@ -28,7 +29,11 @@ impl Binder<'_> {
             Name::None => (stored_name(expr), UNNAMED.to_owned()),
         };
         let is_recorded = self.record.borrow().is_some();
-        if name == stored || self.has_resolved_calls() || !is_recorded && self.reads_as_release() {
+        let is_in_old_body = self.variables().is_some_and(|variables| variables.has_release_names);
+        if name == stored
+            || self.has_resolved_calls()
+            || !is_recorded && (is_in_old_body || self.reads_as_release())
+        {
             return stored;
         }
         self.record(|record| record.aliases.extend((span.end > 0).then(|| (span.end, name.clone()))));

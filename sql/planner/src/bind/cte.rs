@@ -133,6 +133,10 @@ impl Binder<'_> {
         self.check_recursive_collations(name, (&start.fields, &step.fields), all)?;
         let step =
             self.continue_search(cte, self.conform(step, &start.fields, name)?, &start.fields, width)?;
+        // A stored `GROUP BY` may rely on the primary key of the first term's table.
+        if self.finds_origins || !self.has_resolved_calls() {
+            start.fields.iter_mut().for_each(|field| field.source = None);
+        }
         Ok(Query {
             plan: Plan::Recursive { id, start: Box::new(start.plan), step: Box::new(step), all },
             fields: start.fields,

@@ -267,7 +267,7 @@ impl Binder<'_> {
                 }
             };
             shown.push(Field {
-                source: fields[at].source,
+                source: expr.as_column().and_then(|original| fields[original].source),
                 original_offset: expr.as_column().map_or(0, |original| merged.len() - shown.len() + original),
                 table: using_alias.map(|alias| alias.name.clone()),
                 ..Field::of(fields[at].name.clone(), &expr)

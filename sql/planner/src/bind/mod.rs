@@ -127,6 +127,8 @@ pub struct Binder<'a> {
     named: RefCell<Rc<Vec<NamedQuery>>>,
     /// The column of each scalar subquery, by the address of its syntax tree.
     subquery_names: RefCell<BTreeMap<usize, String>>,
+    /// It binds a stored query only for the origins of its columns.
+    finds_origins: bool,
     /// The domains of the parameters that have got one by inference.
     pub param_domains: RefCell<BTreeMap<usize, Modifier>>,
 
@@ -181,6 +183,7 @@ impl<'a> Binder<'a> {
             copies: Cell::new(0),
             named: RefCell::default(),
             subquery_names: RefCell::default(),
+            finds_origins: false,
             param_domains: RefCell::default(),
 
             record: RefCell::default(),

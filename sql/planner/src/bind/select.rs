@@ -328,7 +328,9 @@ fn is_in_star(field: &Field, table: Option<&str>) -> bool {
 
 fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {
     match expr.kind {
-        Kind::Column { level: 0, index } => names.fields[index].source,
+        Kind::Column { level, index } => {
+            std::iter::successors(Some(names), |scope| scope.parent).nth(level)?.fields.get(index)?.source
+        }
         _ => None,
     }
 }

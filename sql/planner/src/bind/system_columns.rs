@@ -127,8 +127,8 @@ impl<'a> Binder<'a> {
             let branches = vec![(is_not_null(column(places.end)), Expr::value(Value::Int(0), Type::Xid))];
             return Ok(Some(Expr::new(Kind::Case { branches, otherwise: None }, Type::Xid)));
         }
-        self.call_bound("::catalog_xmin", [places.end].into_iter().chain(places).map(column).collect())
-            .map(Some)
+        let (end, places) = (places.end, places.filter(|place| !fields[*place].ty.is_polymorphic()));
+        self.call_bound("::catalog_xmin", [end].into_iter().chain(places).map(column).collect()).map(Some)
     }
 
     /// Whether a variable or a table has this name. Earlier releases had no `xmin`, so these keep their meaning.

@@ -118,7 +118,10 @@ impl Resources for Source {
             address.as_deref().and_then(|address| address.rsplit_once(':')).unwrap_or(("", "0"));
         let switch = |is_on| if is_on { "on" } else { "off" }.to_owned();
         vec![
-            ("data_directory", config.node.data_dir.display().to_string()),
+            (
+                "data_directory",
+                std::path::absolute(&config.node.data_dir).unwrap_or_default().display().to_string(),
+            ),
             ("fsync", switch(!config.node.ephemeral)),
             ("listen_addresses", host.trim_matches(['[', ']']).to_owned()),
             ("max_connections", config.limits.connections.to_string()),

@@ -32,6 +32,7 @@ pub(crate) async fn vacuum(
     let (rights, mut keyspaces) = (environment.authority.rights(catalog), Vec::new());
     for table in tables.into_iter().filter(|table| table.schema != TEMPORARY) {
         if may_maintain(&rights, table, catalog) {
+            environment.statements.counters.record_vacuum(table.id, environment.now);
             let indexes = std::iter::once(&table.rows).chain(&table.indexes).map(|index| &index.keyspace);
             keyspaces.extend(indexes.chain(table.batch_keyspace()).map(|keyspace| keyspace.to_string()));
         } else if !names.is_empty() {

@@ -172,6 +172,7 @@ impl Code {
             constants: None,
             collations: self.collations.clone(),
             is_stored: self.routine.has_standard_body(),
+            has_release_names: self.routine.has_release_names(),
         }
     }
 }

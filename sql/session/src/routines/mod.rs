@@ -49,6 +49,8 @@ pub(crate) struct Nesting {
     pub(crate) memory: usize,
     /// The function is not volatile, so it reads at its caller's snapshot.
     pub(crate) is_read_only: bool,
+    /// See [`Routine::has_release_names`](trandb_sql_catalog::definitions::Routine::has_release_names).
+    pub(crate) has_release_names: bool,
     /// An enclosing statement writes by the transaction's catalog, which therefore must not follow other sessions.
     pub(crate) is_catalog_fixed: bool,
     /// It reads at the snapshot of a cursor, which may lack the rows of later indexes and rewrites.

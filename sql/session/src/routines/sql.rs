@@ -95,7 +95,7 @@ impl Activation<'_> {
             last = self.execute(sql, if is_result { Demand::First(1) } else { Demand::All }).await?.rows;
         }
         if is_void {
-            return Ok(Value::Null);
+            return Ok(if self.code.routine.is_built_in() { Value::text("") } else { Value::Null });
         }
 
         let is_whole_row = returns_whole_row(last.as_ref().map(|(fields, _)| &fields[..]), returns.0)?;

@@ -90,6 +90,7 @@ impl Session {
             conflict: Conflict::UseColumn,
             constants: None,
             is_stored: false,
+            has_release_names: self.nesting.has_release_names,
             collations: Default::default(),
         });
         let values: Row = params.into_iter().map(|(value, _)| value).collect();

@@ -11,7 +11,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{
-    AccessData, AccessRecord, Catalog, DatabaseAccess, Object, ObjectId, Sequence,
+    AccessData, AccessRecord, Catalog, DatabaseAccess, Object, ObjectId, Sequence, Table,
 };
 use trandb_sql_catalog::legacy_record::RECORDS;
 use trandb_sql_catalog::store::{
@@ -20,6 +20,7 @@ use trandb_sql_catalog::store::{
 use trandb_sql_ddl::{NEXT_ID, ROWS_PER_BATCH};
 use trandb_sql_exec::kv::{self, SortedLoad, SqlTransaction};
 use trandb_sql_exec::sequences;
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The requests that are in flight at once.
@@ -93,6 +94,7 @@ async fn copy_snapshot(
     }
     let mut copy = plan_copy(session, &source, &read_counters(snapshot, &source).await?, name).await?;
 
+    warn_of_plain_oids(session, &source);
     create_keyspaces(session, &copy).await?;
     copy_rows(session, snapshot, &copy).await?;
     if !copy.rewritten.is_empty() {
@@ -106,6 +108,20 @@ async fn copy_snapshot(
         copy.entries.drain(..).map(|(key, value)| Mutation::new(CATALOG.into(), key, Some(value), false));
     open.store.write_all(counters.collect()).await?;
     Ok(copy.objects)
+}
+
+/// A value of type `oid` may as well name a large object, which keeps its OID. So it is not renumbered.
+fn warn_of_plain_oids(session: &mut Session, source: &Catalog) {
+    let has_oids = |table: &&Arc<Table>| {
+        table.columns.iter().any(|column| !column.is_dropped && column.ty().contains(&|ty| ty == Type::Oid))
+    };
+    if let Some(table) = source.tables().find(has_oids) {
+        let message = format!(
+            "the copied objects have new OIDs, but columns of type oid, as in table \"{}\", keep their values",
+            table.name
+        );
+        session.notices.push(("WARNING", message));
+    }
 }
 
 /// The entries of the catalog's keyspace that hold the state of a database's sequences.

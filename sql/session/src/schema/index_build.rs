@@ -251,7 +251,7 @@ pub(super) async fn fill_page(
     let mut reader = session.auxiliary();
     reader.begin(Some(Isolation::RepeatableRead), Some(true), true, None).await?;
     let next = fill_next(database, table, index, page, (&computed, environment), Some(&mut *reader)).await;
-    reader.roll_back().await;
+    reader.end_reading().await;
     next
 }
 

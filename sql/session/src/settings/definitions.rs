@@ -167,6 +167,15 @@ pub(super) fn find(name: &str) -> Option<&'static Definition> {
 }
 
 /// A Boolean setting as it is shown.
+/// The kernel's limit.
+fn keepalive_max(name: &str) -> f64 {
+    match name {
+        "tcp_keepalives_count" => 127.0,
+        "tcp_user_timeout" => i32::MAX.into(),
+        _ => i16::MAX.into(),
+    }
+}
+
 pub(super) fn switch(value: &str) -> Option<&'static str> {
     from_text(value, Type::Bool).ok().map(|value| if value.is_true() { "on" } else { "off" })
 }
@@ -204,6 +213,7 @@ impl Values {
             Self::Listed(listed) => return listed.parse(value),
             Keepalive => listed::named(name)
                 .and_then(|listed| listed.number(value))
+                .filter(|number| *number <= keepalive_max(name))
                 .map(|number| if number == 0.0 { default.to_owned() } else { number.to_string() }),
             Text | Special => Some(value.to_owned()),
             Fixed => (same(value, default) || switch(value) == Some(default)).then(|| default.to_owned()),
@@ -233,7 +243,7 @@ impl Values {
             }),
         };
         parsed.ok_or_else(|| match self {
-            Keepalive => "Specify a number that is not negative.".to_owned(),
+            Keepalive => format!("Specify a number from 0 to {}.", keepalive_max(name)),
             Text | Special | Fixed | Locale | Self::Listed(_) => format!("Only \"{default}\" is supported."),
             Switch => "Available values: on, off.".to_owned(),
             OneOf(names) => format!("Available values: {}.", names.join(", ")),

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 const VALUES: &str = "authentication_timeout=30s data_checksums=on jit=off jit_provider= krb_server_keyfile= log_checkpoints=off \
     log_timezone=UTC max_connections=10000 shared_preload_libraries=pg_stat_statements ssl_cert_file= ssl_ciphers= ssl_ecdh_curve= \
     ssl_key_file= ssl_library=rustls stats_fetch_consistency=none timezone_abbreviations=Default unix_socket_directories= \
-    update_process_title=off";
+    update_process_title=off wal_buffers=4MB";
 
 /// Another value would change what a client sees, or what is logged. So it is refused.
 const UNCHANGEABLE: &str = "allow_in_place_tablespaces allow_system_table_mods debug_print_parse debug_print_plan \

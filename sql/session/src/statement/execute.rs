@@ -65,6 +65,11 @@ impl Session {
             }
             let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
+                _ if self.precedes_portals(statement)
+                    && let Err(error) = Box::pin(self.start_portals()).await =>
+                {
+                    Some(Err(error))
+                }
                 Statement::Query(_) | Statement::Dml(_) if self.acting.is_none() => None,
                 _ if self.has_predecessors()
                     && !self.is_failed

@@ -224,13 +224,22 @@ impl Session {
 
     /// Rolls the transaction back.
     pub fn roll_back(&mut self) -> BoxFuture<'_, ()> {
+        self.discard_transaction(Event::Rollback)
+    }
+
+    /// Ends an internal transaction that has only read. The statistics count it as a commit.
+    pub(crate) fn end_reading(&mut self) -> BoxFuture<'_, ()> {
+        self.discard_transaction(Event::Commit)
+    }
+
+    fn discard_transaction(&mut self, outcome: Event) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.is_failed = false;
             let Some(mut open) = self.open.take() else { return };
             let tables = std::mem::take(&mut open.store.locks.tables);
             SqlTransaction::abort(open.store).await;
             self.clean_up(open.ddl.staged, tables).await;
-            self.publish_counts(open.catalog.placement_id(), Event::Rollback);
+            self.publish_counts(open.catalog.placement_id(), outcome);
             self.cursors.end_transaction(false);
             self.has_new_settings |= self.settings.all() != open.settings.all();
             self.settings.restore(open.settings);

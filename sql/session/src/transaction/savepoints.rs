@@ -141,6 +141,7 @@ impl Session {
         // A failed expression may have left pending settings and notifications there.
         self.routines.environments.clear();
         self.cursors.by_name.retain(|_, cursor| cursor.number < cursors_opened);
+        self.cursors.portals.retain(|_, portal| portal.number < cursors_opened);
         Ok(())
     }
 }

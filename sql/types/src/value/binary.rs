@@ -66,6 +66,7 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
         | Type::McvList
         | Type::Aclitem => Value::text(utf8(&bytes)?),
         Type::OneChar => super::text::shown_byte(bytes.first().copied()).into(),
+        Type::Void => Value::text(""),
         Type::Char => Value::Character(utf8(&bytes)?.into()),
         Type::Bytea => Value::Bytes(bytes[..].into()),
         Type::Date => {

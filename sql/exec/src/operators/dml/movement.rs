@@ -8,7 +8,7 @@
 //! |---|---|
 //! | have the row's new key | is locked there |
 //! | are unchanged since the snapshot | was deleted |
-//! | have any other new record | may have moved: `40001`, as PostgreSQL reports for a row that has left its partition |
+//! | have any other new record | may have moved: a small table is searched for it; otherwise `40001`, as for a row that has left its partition |
 //!
 //! For a cursor, the snapshot is the one at which it found its rows.
 
@@ -21,7 +21,9 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::definitions::{TEMPORARY, Table};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
-use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, ReadMode};
+use trandb_sql_catalog::store::{
+    CATALOG, FORWARDING, Lock, LockMode, Range, ReadMode, ReadScope, stored_range,
+};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -31,6 +33,10 @@ const SLOTS: u32 = 4096;
 
 /// Those for sessions, which share a slot if their process IDs differ by a multiple of this prime.
 const SESSION_SLOTS: i32 = 4093;
+
+/// A search for a row whose record was overwritten reads so many pages at most, and is repeated so often while the row moves on.
+const SEARCH_PAGES_MAX: usize = 4;
+const SEARCHES_MAX: usize = 16;
 
 /// The size of a row's identity and the checksum of its old key.
 const ORIGIN_BYTES: usize = 8;
@@ -117,22 +123,25 @@ pub(super) async fn follow(
         let (mut key, identity) = (sought.0.clone(), sought.1.identity(sought.0));
         let may_have_record = record.is_some()
             || of_sessions.iter().any(|record| record.is_new || record.new_key(identity, &key).is_some());
-        let (mut visited, mut found) = (BTreeSet::from([key.clone()]), None);
-        while may_have_record
-            && found.is_none()
-            && let Some((next, is_new)) = forwarded(table, &key, identity, exec).await?
-        {
-            // The row has returned to a key. If that was before the snapshot, it was deleted there.
-            match visited.insert(next.clone()) {
-                true => key = next,
-                false if is_new => return Err(may_have_moved()),
-                false => break,
-            }
+        let (mut visited, mut found, mut searches) = (BTreeSet::from([key.clone()]), None, 0);
+        while may_have_record && found.is_none() {
+            let next = match forwarded(table, &key, identity, exec).await? {
+                Forwarding::None => None,
+                Forwarding::To { key, .. } if visited.insert(key.clone()) => Some(key),
+                // The row had returned to a key before the snapshot, and was deleted there.
+                Forwarding::To { is_new: false, .. } => None,
+                _ if searches < SEARCHES_MAX => {
+                    searches += 1;
+                    search(table, sought, exec).await?
+                }
+                _ => return Err(may_have_moved()),
+            };
+            let Some(next) = next else { break };
+            key = next;
             let is_sought = |row: &StoredRow| is_same_row(table, sought, row);
             let value = exec.store.get(&table.rows.keyspace, key.clone(), ReadMode::Current).await?;
             // Another row may have that key by now, and must not be locked.
-            if read_locked(table, key.clone(), value, |_| false, exec).await?.as_ref().is_some_and(is_sought)
-            {
+            if is_version_of(table, sought, &key, value, exec).await? {
                 let locked = exec.try_lock(&table.rows.keyspace, &key, Lock::Present(mode), wait).await?;
                 let Some(value) = locked else { return Ok(None) };
                 found = read_locked(table, key.clone(), value, |_| false, exec).await?.filter(is_sought);
@@ -195,21 +204,69 @@ async fn read_slots(prefix: String, read_mode: ReadMode, exec: &mut Exec<'_>) ->
     Ok(slots)
 }
 
-/// The key that a row has moved to from this one, and whether that was since the snapshot. None if it has not moved.
-async fn forwarded(
-    table: &Table,
-    key: &Bytes,
-    identity: u32,
-    exec: &mut Exec<'_>,
-) -> Result<Option<(Bytes, bool)>> {
+/// What the records say about a row that is not at a key.
+enum Forwarding {
+    /// It has not moved.
+    None,
+    /// `is_new` if it has moved since the snapshot.
+    To { key: Bytes, is_new: bool },
+    /// Its record may have been overwritten, or names no key.
+    Unknown,
+}
+
+async fn forwarded(table: &Table, key: &Bytes, identity: u32, exec: &mut Exec<'_>) -> Result<Forwarding> {
     let mut records = records_for(table, key, exec).await?;
     let is_new = records.iter().any(|record| record.is_new);
     records.retain(|record| record.is_new == is_new);
-    match records.iter().find_map(|record| record.new_key(identity, key)) {
-        Some(new_key) if !new_key.is_empty() => Ok(Some((new_key, is_new))),
-        None if !is_new => Ok(None),
-        _ => Err(may_have_moved()),
+    Ok(match records.iter().find_map(|record| record.new_key(identity, key)) {
+        Some(key) if !key.is_empty() => Forwarding::To { key, is_new },
+        None if !is_new => Forwarding::None,
+        _ => Forwarding::Unknown,
+    })
+}
+
+/// The key of a row in a new snapshot of its table. None if it has been deleted.
+async fn search(table: &Table, sought: SeenRow<'_>, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
+    if !has_identities(table) || table.is_partition() || table.security.is_enabled {
+        return Err(may_have_moved());
     }
+    exec.store.await_predecessors().await?;
+    let (keyspace, mut reader) = (&table.rows.keyspace, exec.database.reader(ReadScope::More, None)?);
+    let mut start = Bytes::new();
+    for _ in 0..SEARCH_PAGES_MAX {
+        let range = Range {
+            keyspace: keyspace.clone(),
+            start,
+            end: None,
+            limit: BATCH,
+            read_mode: ReadMode::Snapshot,
+        };
+        let page = reader.scan(stored_range(range), false).await?;
+        for (key, value) in page.entries {
+            if !is_version_of(table, sought, &key, Some(value), exec).await? {
+                continue;
+            }
+            // Another row may have the same identity by chance.
+            let earlier = exec.store.get(keyspace, key.clone(), ReadMode::Snapshot).await?;
+            if key == *sought.0 || !is_version_of(table, sought, &key, earlier, exec).await? {
+                return Ok(Some(key));
+            }
+        }
+        let Some(next) = page.next else { return Ok(None) };
+        start = next;
+    }
+    Err(may_have_moved())
+}
+
+async fn is_version_of(
+    table: &Table,
+    sought: SeenRow<'_>,
+    key: &Bytes,
+    value: Option<Bytes>,
+    exec: &mut Exec<'_>,
+) -> Result<bool> {
+    let row = read_locked(table, key.clone(), value, |_| false, exec).await?;
+    Ok(row.is_some_and(|row| is_same_row(table, sought, &row)))
 }
 
 /// Fails if the row that a foreign key check has waited for may have left its partition.

@@ -62,7 +62,12 @@ pub fn substitutes(name: &str) -> Vec<&'static Arc<Routine>> {
             (written_bodies(), operators().iter().map(|own| (own.function, own.name)).collect());
         let functions = all().values().filter(|own| own.kind == Kind::Function && own.extension.is_none());
         let substitute = |routine: &Routine, is_supported: bool| {
-            let body = written.get(&routine.name).cloned().or_else(|| derived_body(routine, &signs));
+            let is_binary_pattern = routine.name == "like_escape" && routine.returns == Bytea.oid();
+            let body = written
+                .get(&routine.name)
+                .filter(|_| !is_binary_pattern)
+                .cloned()
+                .or_else(|| derived_body(routine, &signs));
             match body {
                 Some(body) => Some(Routine { body, ..routine.clone() }),
                 None if is_supported => None,

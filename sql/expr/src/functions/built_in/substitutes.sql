@@ -91,6 +91,9 @@ FUNCTION pg_stat_get_snapshot_timestamp AS SELECT NULL::timestamptz;
 FUNCTION pg_is_wal_replay_paused AS SELECT false;
 FUNCTION pg_get_wal_replay_pause_state AS SELECT 'not paused';
 
+-- There are no such files.
+FUNCTION pg_ls_waldir, pg_ls_archive_statusdir, pg_ls_logdir, pg_ls_tmpdir AS SELECT NULL::text, NULL::int8, NULL::timestamptz WHERE false;
+
 -- A relation has no file, and a value no compression of its own.
 FUNCTION pg_relation_filenode AS SELECT nullif(relfilenode, 0::oid) FROM pg_catalog.pg_class WHERE oid = $1;
 FUNCTION pg_relation_filepath, pg_column_compression AS SELECT NULL::text;

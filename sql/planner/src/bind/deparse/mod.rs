@@ -122,8 +122,9 @@ fn named_query(query: &ast::Query) -> Option<(&ast::Query, Vec<String>)> {
 /// For each column of a stored query, the column of a table or view that it selects.
 pub fn column_origins(text: &str, environment: &Environment) -> Vec<Option<ColumnId>> {
     let environment = &unrestricted(environment);
-    let query =
-        stored_query(text).ok().and_then(|query| Binder::stored(environment).query(&query, None).ok());
+    let mut binder = Binder::stored(environment);
+    binder.finds_origins = true;
+    let query = stored_query(text).ok().and_then(|query| binder.query(&query, None).ok());
     query.into_iter().flat_map(|query| query.fields).map(|field| field.source).collect()
 }
 

@@ -65,6 +65,7 @@ impl Binder<'_> {
             conflict: Conflict::UseColumn,
             constants: None,
             is_stored: !is_new,
+            has_release_names: false,
             collations: Default::default(),
         };
         self.body.variables = Some(Cow::Owned(variables));

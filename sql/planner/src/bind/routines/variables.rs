@@ -57,7 +57,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Views, defaults and policies do not see them.
-    fn variables(&self) -> Option<&Variables> {
+    pub(in crate::bind) fn variables(&self) -> Option<&Variables> {
         self.body.variables.as_deref().filter(|_| !self.is_stored.get() && !self.is_in_view_or_policy())
     }
 

@@ -11,6 +11,7 @@ mod join_order;
 mod long_lists;
 mod min_max;
 mod outer_joins;
+mod postpone_subqueries;
 mod prune_columns;
 mod prune_partitions;
 mod push_limits;
@@ -35,8 +36,16 @@ macro_rules! rules {
 }
 
 /// Rewrites that need no costs.
-pub(super) const LOGICAL: &[Rule] =
-    rules![simplify, semi_joins, inline_ctes, outer_joins, push_predicates, prune_partitions, push_limits];
+pub(super) const LOGICAL: &[Rule] = rules![
+    simplify,
+    semi_joins,
+    inline_ctes,
+    outer_joins,
+    push_predicates,
+    postpone_subqueries,
+    prune_partitions,
+    push_limits
+];
 
 /// Cost-based choices, and the cleanup that must follow them. After `prune_columns`, scans no longer return whole rows.
 pub(super) const PHYSICAL: &[Rule] = rules![

@@ -270,7 +270,7 @@ async fn rewrite_keyspace(session: &mut Session, source: &Source<'_>, catalog: &
         let range =
             Range { keyspace: source.loaded.clone(), start, end: None, limit, read_mode: ReadMode::Snapshot };
         let result = rewrite_page(session, source, range, catalog).await;
-        session.roll_back().await;
+        session.end_reading().await;
 
         let may_pass = |error: &SqlError| {
             error.is_retryable()

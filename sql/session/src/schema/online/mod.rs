@@ -219,7 +219,7 @@ async fn build_staged(
         let mut schema = open_schema(session, &shared, &environment, Catalog::clone(after))?;
         schema.writers = Writers::Enforcing;
         let checked = schema.check_new_rules(old, new, ReadMode::Snapshot).await;
-        session.roll_back().await;
+        session.end_reading().await;
         checked?;
     }
     Ok(())

@@ -53,6 +53,10 @@ impl Portal {
         self.result.as_ref()?.cursor.as_deref()
     }
 
+    fn is_pending_query(&self) -> bool {
+        !self.has_run && matches!(self.prepared.statement, Some(Statement::Query(_)))
+    }
+
     /// Its columns, if it returns rows, and their format codes.
     pub fn format(&self) -> (Option<&[Field]>, &[i16]) {
         (self.prepared.fields.as_deref(), &self.format_codes)
@@ -145,7 +149,7 @@ impl Session {
     pub fn cursor_format(&self, name: &str) -> Option<(Option<&[Field]>, &[i16])> {
         self.cursors.portals.get(name).map(Portal::format).or_else(|| {
             let cursor = self.cursors.by_name.get(name)?;
-            Some((Some(&cursor.fields[..]), if cursor.is_binary { BINARY } else { &[] }))
+            Some((Some(&cursor.fields[..]), &[]))
         })
     }
 
@@ -162,6 +166,25 @@ impl Session {
         let cursor = Box::pin(self.open_portal(name, &mut portal)).await;
         self.return_portal(name, portal);
         cursor
+    }
+
+    /// Whether a statement could change the rows of a portal that has not started.
+    pub(in crate::statement) fn precedes_portals(&self, statement: &Statement) -> bool {
+        use Statement::{Call, Copy, Dml, Do, Execute};
+        self.cursors.portals.values().any(Portal::is_pending_query)
+            && matches!(statement, Dml(_) | Call(_) | Do { .. } | Copy(_) | Execute { .. })
+            && !self.is_nested()
+            && !self.is_failed
+            && self.status() != Status::Idle
+    }
+
+    /// Gives these portals their snapshots, which must not include writes after their Bind.
+    pub(in crate::statement) async fn start_portals(&mut self) -> Result<()> {
+        let pending = self.cursors.portals.iter().filter(|(_, portal)| portal.is_pending_query());
+        for name in pending.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.cursor_of(&name).await?;
+        }
+        Ok(())
     }
 
     async fn open_portal(&mut self, name: &str, portal: &mut Portal) -> Result<String> {
