@@ -169,7 +169,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: trandb
-          image: "trandb:0.1.0"
+          image: "trandb:0.1.4"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

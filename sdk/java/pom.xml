@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>trandb</groupId>
   <artifactId>trandb-client</artifactId>
-  <version>0.1.0</version>
+  <version>0.1.4</version>
   <description>Client for TranDB, a distributed transactional database</description>
   <licenses>
     <license><name>MIT</name></license>

@@ -15,7 +15,7 @@
     <dependency>
       <groupId>trandb</groupId>
       <artifactId>trandb-client</artifactId>
-      <version>0.1.0</version>
+      <version>0.1.4</version>
     </dependency>
   </dependencies>
 
