@@ -26,20 +26,20 @@ system-tests *ARGS:
 integration-test *ARGS:
     cargo test --workspace --test processes {{ARGS}}
 
-# A sweep of the deterministic simulation over so many seeds (docs/testing.md)
+# A sweep of the deterministic simulation over so many seeds (docs/internals/testing.md)
 sim SEEDS="100":
     .ci/run sim {{SEEDS}}
 
-# Random transactions compared with PostgreSQL 15, through one node or all of several (docs/testing.md)
+# Random transactions compared with PostgreSQL 15, through one node or all of several (docs/internals/testing.md)
 differential SEED="1" COUNT="10000" NODES="1":
     DIFFERENTIAL_SEED={{SEED}} DIFFERENTIAL_TRANSACTIONS={{COUNT}} DIFFERENTIAL_NODES={{NODES}} .ci/run differential
 
-# Real PostgreSQL applications on three nodes: all of them, or the named ones (docs/testing.md)
+# Real PostgreSQL applications on three nodes: all of them, or the named ones (docs/internals/testing.md)
 applications *NAMES:
     cargo build --release --bin trandb-node
     tests/applications/run.py {{NAMES}}
 
-# A data model, compared with another system. MODE is quick, full or race (docs/testing.md)
+# A data model, compared with another system. MODE is quick, full or race (docs/internals/testing.md)
 models TOPIC MODE="full" *ARGS:
     cargo build --release --bin trandb-node
     .ci/models install

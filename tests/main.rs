@@ -1,7 +1,7 @@
 //! Tests that start real processes, with one module for each feature.
 //!
 //! A test without `#[ignore]` runs in `cargo test`. For all others, the prefix of the reason names the step of `.ci/run` that
-//! runs them: see docs/testing.md.
+//! runs them: see docs/internals/testing.md.
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "these tests are never simulated")]
 

@@ -1,4 +1,4 @@
-//! The contents of backup files. `docs/backup.md` describes the format; `trandb_runtime::backup` compresses, encrypts and stores them.
+//! The contents of backup files. `docs/administration/backup.md` describes the format; `trandb_runtime::backup` compresses, encrypts and stores them.
 //!
 //! Backups are numbered consecutively within a destination. A full backup and the incremental ones after it form a chain.
 

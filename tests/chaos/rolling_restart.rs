@@ -1,4 +1,4 @@
-//! The rolling restart of docs/operations.md, with much data written while each node is down. Every partition must keep accepting writes.
+//! The rolling restart of docs/administration/operations.md, with much data written while each node is down. Every partition must keep accepting writes.
 
 use super::figures::Figures;
 use super::{probe, settings};

@@ -11,27 +11,27 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 /// The pages that need only a running node, in reading order.
 const BASIC: [&str; 8] = [
     "README.md",
-    "docs/command-line.md",
-    "docs/import-export.md",
-    "docs/keyspaces.md",
-    "docs/transactions.md",
-    "docs/testing.md",
-    "docs/migrations.md",
-    "docs/troubleshooting.md",
+    "docs/clients/command-line.md",
+    "docs/clients/import-export.md",
+    "docs/clients/keyspaces.md",
+    "docs/clients/transactions.md",
+    "docs/internals/testing.md",
+    "docs/sql/migrations.md",
+    "docs/administration/troubleshooting.md",
 ];
 
 /// The pages that have a test of their own. That of `clients.md` is in `sdk/conformance`.
 const OTHERS: [&str; 10] = [
-    "docs/backup.md",
-    "docs/client.md",
-    "docs/clients.md",
-    "docs/monitoring.md",
-    "docs/operations.md",
-    "docs/regions.md",
-    "docs/scaling.md",
-    "docs/security.md",
-    "docs/sql.md",
-    "docs/upgrading.md",
+    "docs/administration/backup.md",
+    "docs/clients/rust.md",
+    "docs/clients/README.md",
+    "docs/administration/monitoring.md",
+    "docs/administration/operations.md",
+    "docs/administration/regions.md",
+    "docs/administration/scaling.md",
+    "docs/administration/security.md",
+    "docs/sql/README.md",
+    "docs/administration/upgrading.md",
 ];
 
 /// Commands that are skipped, because they build or run until they are stopped. `local.rs`, `demo.rs`, `prompt.rs`, `cluster/recovery.rs`
@@ -96,14 +96,14 @@ fn every_command_of_the_docs_works_in_order() {
 #[ignore = "ci"]
 fn the_scaling_page_works() {
     let cluster = Cluster::single(&["--partitions", "4"]);
-    let run = Shell::start(&cluster.nodes[0].ports).run_all(commands(&read("docs/scaling.md")));
+    let run = Shell::start(&cluster.nodes[0].ports).run_all(commands(&read("docs/administration/scaling.md")));
     assert!(run > 5, "only {run} commands were found");
 }
 
 #[test]
 #[ignore = "ci"]
 fn the_regions_page_works() {
-    let (cluster, page) = (crate::cluster::regions::start(3), read("docs/regions.md"));
+    let (cluster, page) = (crate::cluster::regions::start(3), read("docs/administration/regions.md"));
     let ports = &cluster.nodes[0].ports;
     assert!(Shell::start(ports).run_all(commands(&page)) > 5);
     let mut session = crate::sql::statements::connect(&ports.postgres);
@@ -120,7 +120,7 @@ fn the_operations_page_works() {
     let other = (third + 1) % 3;
     let mut shell = Shell::start(&cluster.nodes[other].ports);
     let mut run = 0;
-    for command in ["docs/operations.md", "docs/upgrading.md"].iter().flat_map(|page| commands(&read(page))) {
+    for command in ["docs/administration/operations.md", "docs/administration/upgrading.md"].iter().flat_map(|page| commands(&read(page))) {
         if command.ends_with("remove n3") {
             cluster.nodes[third].kill9();
             // The removal is refused until the other nodes have detected the failure.
@@ -138,7 +138,7 @@ fn the_operations_page_works() {
 fn the_backup_runbook_works() {
     let [source, restored, standby] = [(); 3].map(|()| Cluster::single(&["--partitions", "2"]));
     let mut shell = Shell::start(&source.nodes[0].ports);
-    let page = read("docs/backup.md")
+    let page = read("docs/administration/backup.md")
         .replace("/mnt/", &format!("{}/", shell.folder.path().display()))
         .replace("db1:7400", &source.nodes[0].ports.native)
         .replace("new1:7400", &restored.nodes[0].ports.native)
@@ -173,7 +173,7 @@ fn the_security_and_monitoring_pages_work() {
 
     let mut node = None;
     for mut command in
-        ["docs/security.md", "docs/monitoring.md"].iter().flat_map(|page| commands(&read(page)))
+        ["docs/administration/security.md", "docs/administration/monitoring.md"].iter().flat_map(|page| commands(&read(page)))
     {
         if command.starts_with("trandb-node --tls-dir certs ") {
             let certs = shell.folder.path().join("certs").display().to_string();
@@ -202,7 +202,7 @@ fn the_security_and_monitoring_pages_work() {
 #[test]
 #[ignore = "ci/drivers: needs psql and pg_dump"]
 fn the_sql_page_works() {
-    let page = read("docs/sql.md");
+    let page = read("docs/sql/README.md");
     let on_fresh_node = |commands: Vec<String>| {
         let cluster = Cluster::single(&["--partitions", "2"]);
         let mut shell = Shell::start(&cluster.nodes[0].ports);
@@ -237,7 +237,7 @@ fn the_client_examples_work() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let ports = &cluster.nodes[0].ports;
     let examples = format!("{}/examples/", programs().display());
-    let page = read("docs/client.md").replace("cargo run -p trandb-client --example ", &examples);
+    let page = read("docs/clients/rust.md").replace("cargo run -p trandb-client --example ", &examples);
     let commands = commands(&page).into_iter().map(|command| format!("{command} {}", ports.native));
     assert!(Shell::start(ports).run_all(commands) >= 2);
 }

@@ -59,7 +59,7 @@ impl Postgres {
         let created = command("initdb")
             .args(options)
             .output()
-            .expect("PostgreSQL 15 is installed: see docs/testing.md");
+            .expect("PostgreSQL 15 is installed: see docs/internals/testing.md");
         assert!(created.status.success(), "initdb: {}", String::from_utf8_lossy(&created.stderr));
 
         let server = command("postgres")

@@ -1,7 +1,7 @@
 //! Loopback ports for nodes.
 //!
 //! The port of a node that is stopped, or has yet to start, looks free. So every suite that may run at the same time has a range of its
-//! own (`docs/testing.md`), and the processes of this suite reserve blocks of theirs. Outgoing connections use ports from 32768 on.
+//! own (`docs/internals/testing.md`), and the processes of this suite reserve blocks of theirs. Outgoing connections use ports from 32768 on.
 
 use std::net::{TcpListener, TcpStream};
 use std::ops::Range;

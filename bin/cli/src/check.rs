@@ -12,7 +12,7 @@ use trandb_judge::{Anomaly, History, Kind, Level, Malformed};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The history file, in the JSON lines format of docs/testing.md; `-` for standard input.
+    /// The history file, in the JSON lines format of docs/internals/testing.md; `-` for standard input.
     file: PathBuf,
     /// Isolation level to check: read_committed, snapshot, serializable or strict_serializable.
     #[arg(long, default_value_t = Level::default())]

@@ -45,7 +45,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--megabytes", type=int, default=400, help="data stored in the scenarios under load (default: %(default)s)")
     parser.add_argument("--rate", type=int, default=300, help="writes per second, at most (default: %(default)s)")
     parser.add_argument("--ignore-timing", action="store_true", help="report missed time limits without failing")
-    parser.add_argument("--manual", type=Path, default=REPOSITORY / "docs/deployment.md", help="the page whose commands are run")
+    parser.add_argument("--manual", type=Path, default=REPOSITORY / "docs/administration/deployment.md", help="the page whose commands are run")
     options = parser.parse_args()
     if unknown := set(options.scenarios) - set(SCENARIOS):
         parser.error(f"unknown scenarios: {', '.join(unknown)}")

@@ -1,4 +1,4 @@
-//! Backup destinations. `docs/backup.md` describes the layout and the file format.
+//! Backup destinations. `docs/administration/backup.md` describes the layout and the file format.
 //!
 //! | module | contents |
 //! |---|---|

@@ -18,7 +18,7 @@ enum Derivation {
     Quantile(&'static str, f64),
 }
 
-/// The names appear in responses and in the history's file. `docs/console.md` describes them.
+/// The names appear in responses and in the history's file. `docs/administration/console.md` describes them.
 const SERIES: &[(&str, Derivation)] = &[
     ("requests", Rate),
     ("statements", Rate),

@@ -34,7 +34,7 @@ spec:
         variables.after >= 3 && variables.note != variables.oldNote &&
         variables.note.matches('^[0-9]+ to ' + string(variables.after) + '( |$)') &&
         int(variables.note.split(' ')[0]) >= variables.before
-      message: TranDB nodes must be decommissioned first. Use `helm upgrade --set replicas=N`, or see docs/deployment.md.
+      message: TranDB nodes must be decommissioned first. Use `helm upgrade --set replicas=N`, or see docs/administration/deployment.md.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -55,11 +55,11 @@ def documented_programs_run(run: Run) -> None:
     folder = run.scratch / "documented"
     folder.mkdir()
     for language, name in FILES.items():
-        (folder / name).write_text(block("docs/clients.md", language))
+        (folder / name).write_text(block("docs/clients/README.md", language))
         equal(processes.run(*build(run.scratch, folder / name), run.cluster.addresses(GRPC)[0]), OUTPUT, name)
-        equal(blocks(f"sdk/{READMES[language][0]}/README.md", language)[0], block("docs/clients.md", language))
+        equal(blocks(f"sdk/{READMES[language][0]}/README.md", language)[0], block("docs/clients/README.md", language))
 
-    equal(block("docs/clients.md", "rust"), (ROOT / "client/examples/quickstart.rs").read_text())
+    equal(block("docs/clients/README.md", "rust"), (ROOT / "client/examples/quickstart.rs").read_text())
     equal(processes.run(program("examples/quickstart"), run.cluster.addresses(0)[0]), OUTPUT)
 
 

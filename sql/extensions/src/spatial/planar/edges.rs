@@ -1,6 +1,6 @@
 //! Segments, and a static R-tree of them.
 //!
-//! A tree is built for each operand of each call, where `rstar` is too slow: see `docs/decisions.md`.
+//! A tree is built for each operand of each call, where `rstar` is too slow: see `docs/internals/decisions.md`.
 
 use super::parts::{Parts, rings};
 use geo::kernels::RobustKernel;
