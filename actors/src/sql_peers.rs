@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{Activity, RequestContext, SessionRequest};
+use trandb_backend::{Activity, GAP_DATABASE, RequestContext, SessionRequest};
 use trandb_cluster::wire::Announcement;
 use trandb_cluster::{Error, NodeId};
 
@@ -34,15 +34,30 @@ pub(crate) fn notify_clients(context: &NodeContext, announcements: &[Announcemen
     }
 }
 
+/// Tells the listeners of this node that a link has gone down or come up. Notifications are not stored, so they may have missed some.
+pub(crate) fn notify_gap(context: &NodeContext, peer: NodeId) {
+    let database = Some(GAP_DATABASE.to_owned());
+    notify_clients(
+        context,
+        &[Announcement { database, channel: String::new(), payload: peer.to_string(), connection: 0 }],
+    );
+}
+
 /// Delivers notifications to the clients of all nodes, starting with this one.
+///
+/// # Errors
+/// A node that is up may have missed some. A node that is down warns its own listeners.
 pub(crate) async fn announce(
     context: &NodeContext,
     announcements: &[Announcement],
     request: &RequestContext,
-) {
+) -> Result<(), Error> {
     notify_clients(context, announcements);
     let others = context.other_nodes();
-    join_all(others.map(|node| announce_to(context, node, announcements, request))).await;
+    join_all(others.map(|node| announce_to(context, node, announcements, request)))
+        .await
+        .into_iter()
+        .collect()
 }
 
 async fn announce_to(
@@ -50,7 +65,7 @@ async fn announce_to(
     node: NodeId,
     announcements: &[Announcement],
     request: &RequestContext,
-) {
+) -> Result<(), Error> {
     for announcements in announcements.chunks(NOTIFICATIONS_PER_MESSAGE) {
         let within = PEER_MAX.min(request.deadline.saturating_duration_since(Instant::now()));
         let weight = |one: &Announcement| 64 + one.channel.len() + one.payload.len();
@@ -58,9 +73,15 @@ async fn announce_to(
         let call = ControlCall::Announce(announcements.to_vec());
         if let Err(error) = context.call_control(node, call, within, weight).await {
             tracing::warn!(target: LOG_TARGET, %node, %error, "clients of a node were not told what was announced");
-            return;
+            let is_up = context.hub.states().borrow().get(&node).is_some_and(|state| state.is_up());
+            return if is_up {
+                Err(Error::unavailable(format!("{node} has not confirmed them: {error}")))
+            } else {
+                Ok(())
+            };
         }
     }
+    Ok(())
 }
 
 /// Runs another node's fragment.

@@ -119,3 +119,25 @@ fn a_cursor_outlasts_the_schema_changes_of_others() {
     run(&mut b, "COMMIT");
     assert_eq!(ask(&mut a, "MOVE 2903 c; FETCH ALL c; COMMIT"), "3000");
 }
+
+/// PostgreSQL follows the row instead.
+#[test]
+#[ignore = "ci"]
+fn current_of_fails_for_a_row_whose_key_has_changed() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "INSERT INTO t SELECT n, 0 FROM generate_series(100, 5000) n");
+    run(&mut a, "CREATE TEMPORARY TABLE own (id int PRIMARY KEY, n int); INSERT INTO own VALUES (1, 10)");
+    for table in ["t", "own"] {
+        let fetch = format!("BEGIN; DECLARE c CURSOR FOR SELECT n FROM {table} WHERE id = 1; FETCH c");
+        let update = format!("UPDATE {table} SET n = 0 WHERE CURRENT OF c RETURNING id");
+        for (change, expected) in [("UPDATE ? SET id = 9000", "0A000"), ("DELETE FROM ?", "")] {
+            run(&mut a, &format!("{fetch}; {} WHERE CURRENT OF c", change.replace('?', table)));
+            assert_eq!(ask(&mut a, &update), expected, "{table}: {change}");
+            run(&mut a, "ROLLBACK");
+        }
+    }
+
+    run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT n FROM t WHERE id = 1; FETCH c");
+    run(&mut b, "UPDATE t SET id = 9000 WHERE id = 1");
+    assert_eq!(ask(&mut a, "DELETE FROM t WHERE CURRENT OF c"), "0A000");
+}

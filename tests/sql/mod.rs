@@ -21,6 +21,7 @@ mod maintenance;
 mod memory_owners;
 mod migration_locks;
 mod migrations;
+mod notifications;
 mod pushdown;
 mod recency;
 pub(crate) mod recorded_scripts;

@@ -28,7 +28,7 @@ pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
-    Endpoint, FaultInjection, KeyValue, MemoryReservation, Notifications, OpReply, Place, REQUEST_COPIES,
-    RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
+    Endpoint, FaultInjection, GAP_DATABASE, KeyValue, MemoryReservation, Notifications, OpReply, Place,
+    REQUEST_COPIES, RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
 };
 pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

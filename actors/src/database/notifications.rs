@@ -20,15 +20,15 @@ impl Notifications for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             Authorizer::of(&kv).allow(&context, &Permission::SignedIn)?;
-            sql_peers::announce(&kv.context, &announcements, &context).await;
-            Ok(())
+            sql_peers::announce(&kv.context, &announcements, &context).await
         })
     }
 
     /// Needs no right: the request has an effect only with the connection's secret key.
     fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()> {
         let kv = self.kv.clone();
-        Box::pin(async move { sql_peers::announce(&kv.context, &[request], &context).await })
+        // Cancellation is best effort, and its client gets no response.
+        Box::pin(async move { drop(sql_peers::announce(&kv.context, &[request], &context).await) })
     }
 
     fn announcement_queue_usage(&self) -> f64 {

@@ -113,8 +113,11 @@ async fn keyspace(run: &Run, source: &Source, name: &str, new_name: &str) -> Res
 
 /// The cluster refuses the writes of clients while this job is active.
 async fn cluster(run: &Run, source: &Source) -> Result<String, Error> {
-    let no_settings =
-        || Error::invalid("the backup is of an earlier format, without cluster settings: omit --settings");
+    let no_settings = || {
+        Error::invalid(
+            "the backup lacks the cluster settings of that moment (an earlier format, or too many changes): omit --settings",
+        )
+    };
     let settings = run
         .job()?
         .options

@@ -108,9 +108,9 @@ impl Source {
         Ok(Self { repository, chain, at, metadata, position, advice: OnceCell::new() })
     }
 
-    /// The cluster settings at the restored moment. Backups of format 1 have none.
+    /// The cluster settings at the restored moment. Backups of format 1 have none, and others only their latest changes.
     pub(super) fn settings(&self) -> Option<Settings> {
-        Some(self.chain.last()?.settings.as_ref()?.at(self.at))
+        self.chain.last()?.settings.as_ref()?.at(self.at)
     }
 
     /// The number and definition of a keyspace.

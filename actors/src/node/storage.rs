@@ -128,7 +128,11 @@ impl Storage {
         let options = WalOptions { segment_bytes: config.storage.wal_segment_bytes, salt: random.next_u64() };
         let (mut log, mut recovered) = Wal::open(disk.clone(), wal, options)?;
         if let Some((segment, offset)) = recovered.torn_tail {
-            tracing::info!(segment, offset, "truncated an incomplete write at the end of the log");
+            tracing::warn!(
+                segment,
+                offset,
+                "truncated an incomplete write at the end of the log; unless a crash interrupted it, the disk has damaged acknowledged data"
+            );
         }
         if let IdentityStore::Directory(directory) = &id_store
             && migrate(directory.path(), &mut log, &recovered.groups, &*engine)?

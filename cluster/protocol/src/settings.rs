@@ -11,7 +11,7 @@ const DAY_MS: u64 = 24 * 60 * 60_000;
 const DEFERRABLE: &[&str] =
     &["analyze", "auto_index", "compression", "orphan_cleanup", "refresh", "retention"];
 
-/// Changes of settings that are remembered for backups. A moment before the oldest one is restored with the settings at that change.
+/// Changes of settings that are remembered for backups. The settings of a moment before the oldest one cannot be restored.
 const CHANGES_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy)]
@@ -241,12 +241,33 @@ pub struct SettingsHistory {
 }
 
 impl SettingsHistory {
-    /// The settings at a moment of the period.
-    pub fn at(&self, moment: Timestamp) -> Settings {
+    /// The settings at a moment of the period. None if changes after it may have been forgotten.
+    pub fn at(&self, moment: Timestamp) -> Option<Settings> {
+        if self.changes.0.len() >= CHANGES_MAX && self.changes.0.iter().all(|(at, ..)| *at > moment) {
+            return None;
+        }
+
         let mut settings = self.last.clone();
         for (_, name, previous) in self.changes.0.iter().rev().take_while(|(at, ..)| *at > moment) {
             settings.set(name, *previous);
         }
-        settings
+        Some(settings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_before_a_forgotten_change_are_unknown() {
+        let (setting, mut changes) = (ALL[0], SettingChanges::default());
+        for nth in 1..=CHANGES_MAX as u64 + 10 {
+            changes.push(Timestamp(nth), setting.name.to_owned(), Some(nth));
+        }
+
+        let history = changes.history(&Settings::default(), Timestamp(0));
+        assert_eq!(history.at(Timestamp(5)), None);
+        assert_eq!(history.at(Timestamp(20)).map(|settings| settings.get(setting)), Some(21));
     }
 }

@@ -158,7 +158,8 @@ impl Session {
     pub(crate) fn apply_zone_settings(&mut self) {
         let known = self.settings.known();
         let (zone, date_order, style) = &self.zone_settings;
-        if known.zone != *zone || known.date_order != *date_order || known.style != *style {
+        let has_changed = known.zone != *zone || known.date_order != *date_order || known.style != *style;
+        if has_changed || self.zone.is_anticipated() {
             self.zone.set(zone_of(&known.zone).unwrap_or_default(), known.date_order, known.style);
             self.zone_settings = (known.zone.clone(), known.date_order, known.style);
         }
@@ -282,6 +283,7 @@ impl Session {
                 detached_session,
                 declarations(),
                 &crate::settings::Rules,
+                self.zone.clone(),
             ),
             deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
             builds: self.shared.node.builds.clone(),

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_memory::{Account, Charge, Exhausted, Kind};
-use trandb_sql_catalog::definitions::{AtCommit, Catalog, Object, ObjectId, TEMPORARY};
+use trandb_sql_catalog::definitions::{AtCommit, Catalog, Object, ObjectId, Semantics, TEMPORARY};
 use trandb_sql_exec::kv::TemporaryRows;
 use trandb_sql_types::data_types::{PinnedTypes, TypeOwner};
+use trandb_sql_types::error::{SqlError, state};
 
 /// A definition takes about so many times its encoded size in memory.
 const DEFINITION_COPIES: usize = 2;
@@ -22,6 +23,8 @@ pub(crate) struct Temporary {
     changes: u64,
     /// The cached result of [`Self::with`].
     known: Mutex<Option<Arc<Catalog>>>,
+    /// The meaning of the functions that have computed the tables' indexes and generated columns, if they may depend on it.
+    semantics: Option<Semantics>,
     pub(crate) rows: TemporaryRows,
 }
 
@@ -35,6 +38,7 @@ impl Temporary {
             charge: account.charge(Kind::TemporaryTable),
             changes,
             known,
+            semantics: None,
             rows: TemporaryRows::new(account),
         }
     }
@@ -46,6 +50,16 @@ impl Temporary {
     /// Checks that the session has memory for a further definition.
     pub(crate) fn check_memory(&self) -> Result<(), Exhausted> {
         if self.is_empty() { Ok(()) } else { self.charge.check(self.sizes.values().sum::<usize>() + 1) }
+    }
+
+    /// Fails if the database has got a correction since the tables' values were computed.
+    pub(crate) fn check_semantics(&self, catalog: &Catalog) -> Result<(), SqlError> {
+        if self.semantics.is_none_or(|computed| computed == catalog.semantics()) {
+            return Ok(());
+        }
+        let message = "a temporary table depends on results of functions that an upgrade has corrected";
+        Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .hint("Run DISCARD TEMP, or connect again."))
     }
 
     /// Returns a catalog extended by these tables.
@@ -82,6 +96,8 @@ impl Temporary {
             (object.id(), (object.defined_types().first().copied().map(TypeOwner::new), pinned))
         };
         self.types = found.iter().map(types_of).collect();
+        self.semantics =
+            catalog.has_temporary_dependents().then(|| self.semantics.unwrap_or_else(|| catalog.semantics()));
 
         let mut others = (*catalog).clone();
         found.iter().for_each(|object| others.remove(object.id()));

@@ -198,3 +198,21 @@ fn templates_need_the_new_cluster_version() {
         check(&mut old, &[(&format!("CREATE DATABASE other {options}"), "ERROR:  0A000")]);
     }
 }
+
+#[test]
+fn a_temporary_index_is_not_used_after_its_meaning_has_changed() {
+    let memory = upgraded(&["CREATE DOMAIN code AS text CHECK (VALUE ~ '^a')"]);
+    let table = r"CREATE TEMPORARY TABLE t (a text); CREATE INDEX ON t (substring(a, '\d+|\d+\.\d+'))";
+    let mut user = session(&memory);
+    table.split("; ").for_each(|statement| check(&mut user, &[(statement, "")]));
+    check(
+        &mut user,
+        &[
+            ("INSERT INTO t VALUES ('10.50')", ""),
+            ("DROP DOMAIN code", ""),
+            (r"SELECT a FROM t WHERE substring(a, '\d+|\d+\.\d+') = '10.50'", "ERROR:  55000"),
+            ("DISCARD TEMP", ""),
+            (r"SELECT substring('10.50', '\d+|\d+\.\d+')", "10.50"),
+        ],
+    );
+}

@@ -7,9 +7,12 @@ use tokio::sync::broadcast;
 use trandb_cluster::Error;
 use trandb_cluster::wire::Announcement;
 
+/// The database of an announcement that tells this node's listeners of a possible gap. Its payload names the other node.
+pub const GAP_DATABASE: &str = "\0gap";
+
 /// Messages to the clients of all nodes.
 pub trait Notifications {
-    /// Delivers announcements to the clients of all nodes. Nodes that cannot be reached are left out.
+    /// Delivers announcements to the clients of all nodes. Fails if a node that is up may have missed some.
     fn announce(
         &self,
         announcements: Vec<Announcement>,

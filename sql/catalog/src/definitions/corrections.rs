@@ -9,7 +9,8 @@
 //!
 //! So finalizing writes nothing, and a backup or a standby carries the decision in its catalog.
 //!
-//! **Caveat:** expressions are examined as text, so one may count as dependent although its result is the same. Temporary tables do not count.
+//! **Caveat:** expressions are examined as text, so one may count as dependent although its result is the same. Temporary tables do not count:
+//! their session fails its queries instead, once the meaning has changed.
 
 use super::{
     AccessData, AccessRecord, Catalog, DatabaseAccess, Dependent, Mark, Object, ObjectId, PUBLIC, Table,
@@ -164,6 +165,12 @@ impl Catalog {
                 Box::new(self.permanent_tables().filter_map(|table| self.object(table.id)))
             }
         }
+    }
+
+    /// Whether the stored values of a temporary table may depend on a correction.
+    pub fn has_temporary_dependents(&self) -> bool {
+        let marks = [Mark::ComputedWithRegex, Mark::ComputedWithCasts, Mark::ComputedWithObjects];
+        marks.into_iter().any(|mark| self.marked(mark).any(Object::is_temporary))
     }
 
     /// The recorded correction on which a standby of cluster version 11 would misread an object of any database.

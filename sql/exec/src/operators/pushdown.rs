@@ -15,7 +15,7 @@ use trandb_sql_expr::plan::{
 use trandb_sql_expr::pushdown::{Fragment, HashJoin, HashTable, Lookup, Parent, Step};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{OutputStyle, Value};
 
 /// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
@@ -31,6 +31,8 @@ fn is_bound(part: &Expr) -> bool {
         || match &part.kind {
             Kind::Subplan(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
             Kind::Switch { .. } | Kind::Spread { .. } => true,
+            // A fragment carries no style.
+            Kind::Cast { .. } | Kind::Call { .. } if OutputStyle::current().affects_input(part.ty) => true,
             Kind::Cast { .. } if part.modifier.domain().is_some() || has_constrained_members(part.ty) => true,
             Kind::Compare { left, .. } | Kind::Quantified { test: Test::Compare(_), left, .. } => {
                 left.ty != Type::Record && left.ty.is_anonymous_record()

@@ -11,6 +11,7 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_catalog::store::Begin;
 use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::value::zone::{OwnZone, Zone};
 use trandb_sql_types::value::{Row, SettingValues, Value};
 
 /// How a query is printed.
@@ -115,6 +116,9 @@ pub trait SettingRules: std::fmt::Debug + Sync {
 
     /// The text that is stored for a value. None if it is invalid.
     fn stored_form(&self, name: &str, value: &str, environment: &Environment) -> Option<String>;
+
+    /// The zone of a stored value of `TimeZone`.
+    fn zone(&self, value: &str) -> Option<Zone>;
 }
 
 type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
@@ -125,6 +129,7 @@ pub struct Calls {
     /// The built-in routines that the session runs.
     pub natives: &'static [Arc<Routine>],
     pub(super) setting_rules: Option<&'static dyn SettingRules>,
+    pub(super) zone: Option<OwnZone>,
     open_detached: Option<OpenDetached>,
     detached: Mutex<Option<Box<dyn DetachedSession>>>,
     /// The session's settings after the last call.
@@ -138,11 +143,13 @@ impl Calls {
         open_detached: OpenDetached,
         natives: &'static [Arc<Routine>],
         setting_rules: &'static dyn SettingRules,
+        zone: OwnZone,
     ) -> Self {
         Self {
             natives,
             open_detached: Some(open_detached),
             setting_rules: Some(setting_rules),
+            zone: Some(zone),
             ..Self::default()
         }
     }

@@ -138,6 +138,13 @@ fn set_config(args: &[Value], environment: &Environment) -> Result<Value> {
             environment.calls.setting_rules.and_then(|rules| rules.stored_form(name, value, environment));
         stored.unwrap_or_else(|| value.to_owned())
     });
+    if name.eq_ignore_ascii_case("timezone")
+        && let (Some(own), Some(rules)) = (&environment.calls.zone, environment.calls.setting_rules)
+        && let Some(zone) = value.as_deref().and_then(|value| rules.zone(value))
+    {
+        own.anticipate(zone);
+    }
+
     let shown = value.as_deref().map(|value| shown_setting(name, value));
     environment.change_setting((name.to_owned(), value, args[2].is_true()));
     optional(shown)
@@ -222,9 +229,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_get_serial_sequence", &[Text, Text], Text, |args, environment| {
         let table = number_of(text_at(args, 0), Regclass, Some(environment))?;
         let Some(Object::Table(table)) = object(table, environment) else { return Ok(Value::Null) };
-        let column = table.column_named(text_at(args, 1));
-        let is_its = |owner| column.is_some_and(|column| owner == Some((table.id, column.id)));
-        let owned = environment.catalog.sequences_of(table.id).find(|sequence| is_its(sequence.owner));
+        let column = table.column_named(text_at(args, 1)).ok_or_else(|| {
+            let message =
+                format!("column \"{}\" of relation \"{}\" does not exist", text_at(args, 1), table.name);
+            SqlError::new(state::UNDEFINED_COLUMN, message)
+        })?;
+        let owner = Some((table.id, column.id));
+        let owned = environment.catalog.sequences_of(table.id).find(|sequence| sequence.owner == owner);
         let name = |sequence: &Arc<trandb_sql_catalog::definitions::Sequence>| {
             format!(
                 "{}.{}",

@@ -2,6 +2,7 @@
 
 use super::{Expr, Join, Kind};
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::spatial::SpatialModifier;
 
 /// The predicates that hold only if the bounding boxes of their operands intersect, or both are empty.
 const BOX_PREDICATES: [&str; 14] = [
@@ -59,7 +60,8 @@ impl<'a> SpatialPredicate<'a> {
             .into_iter()
             .find(|(tested, operand)| is_tested(tested) && is_known(operand))?;
         self.distance.is_none_or(is_known).then(|| {
-            (tested, SpatialCondition { operand: operand.clone(), distance: self.distance.cloned() })
+            let srid = SpatialModifier::unpack(tested.modifier).map_or(0, |modifier| modifier.srid);
+            (tested, SpatialCondition { operand: operand.clone(), distance: self.distance.cloned(), srid })
         })
     }
 }
@@ -69,6 +71,8 @@ impl<'a> SpatialPredicate<'a> {
 pub struct SpatialCondition {
     pub operand: Expr,
     pub distance: Option<Expr>,
+    /// The SRID that the type of the tested values declares, or 0.
+    pub srid: i32,
 }
 
 /// An ascending order by the operator `<->`.
@@ -136,12 +140,13 @@ impl SpatialJoinKey {
             let (tested, known) = predicate
                 .solve(|expr| uses(expr, is_left) && !uses(expr, !is_left), |expr| !uses(expr, is_left))?;
             let is_join = uses(&known.operand, !is_left);
-            let tested = SpatialCondition { operand: tested.clone(), distance: None };
+            let tested = SpatialCondition { operand: tested.clone(), distance: None, srid: 0 };
             let (left, right) = if is_left { (tested, known) } else { (known, tested) };
             let local = |expr: &Expr| expr.moved(&|column| column - width);
             let right = SpatialCondition {
                 operand: local(&right.operand),
                 distance: right.distance.as_ref().map(local),
+                srid: right.srid,
             };
             is_join.then_some(Self { left, right })
         };

@@ -4,7 +4,7 @@ use super::client::Client;
 use std::sync::Arc;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
-use trandb_backend::Backend;
+use trandb_backend::{Backend, GAP_DATABASE};
 use trandb_cluster::wire::Announcement;
 use trandb_sql::SqlError;
 use trandb_sql::session::Session;
@@ -49,7 +49,11 @@ impl Notifications {
             match self.pending.take().unwrap_or_else(|| receiver.try_recv()) {
                 Ok(announcement) => {
                     let Announcement { database, channel, payload, connection } = &*announcement;
-                    if session.listens_to(database.as_deref(), channel) {
+                    if database.as_deref() == Some(GAP_DATABASE) {
+                        let message =
+                            format!("notifications may have been lost: the link to {payload} has been down");
+                        client.notice("WARNING", &SqlError::notice("WARNING", &message));
+                    } else if session.listens_to(database.as_deref(), channel) {
                         client.notification(*connection, channel, payload);
                     }
                 }

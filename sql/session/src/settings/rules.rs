@@ -133,4 +133,8 @@ impl SettingRules for Rules {
     fn stored_form(&self, name: &str, value: &str, environment: &Environment) -> Option<String> {
         parse(definitions::find(name)?, value, &environment.settings).ok()
     }
+
+    fn zone(&self, value: &str) -> Option<Zone> {
+        zone_of(value)
+    }
 }

@@ -1,7 +1,7 @@
 //! Session control statements: transactions, settings and prepared statements.
 
 use crate::access::roles::run_role_statement;
-use crate::errors::inside_transaction_block;
+use crate::errors::{failed, inside_transaction_block};
 use crate::statement_result::done;
 use crate::temporary::Temporary;
 use crate::{Open, Prepared, Session, StatementResult, Status};
@@ -201,9 +201,11 @@ impl Session {
     }
 
     async fn start(&mut self, requested: TransactionModes) -> Result<StatementResult> {
+        if self.is_failed {
+            return Err(failed());
+        }
         if self.status() != Status::Idle {
             self.notices.push(("WARNING", "there is already a transaction in progress".to_owned()));
-            return done("BEGIN");
         }
         let (isolation, read_only) = modes(requested);
         // Earlier statements of the same message become part of the block.

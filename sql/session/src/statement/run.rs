@@ -14,7 +14,7 @@ use std::sync::{Arc, PoisonError};
 use trandb_api::boxed;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY};
 use trandb_sql_catalog::store::{CATALOG, ReadScope};
-use trandb_sql_exec::operators::dml::{Changed, lock_single_row, run};
+use trandb_sql_exec::operators::dml::{Changed, lock_single_row, require_fetched_key, run};
 use trandb_sql_exec::operators::{Exec, Operator, Outer, SingleRowQuery};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
@@ -133,6 +133,9 @@ impl Session {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         open.store.lock_timeout = self.settings.known().lock_timeout;
         let catalog = self.next_catalog().await?;
+        if matches!(statement, Statement::Query(_) | Statement::Dml(_)) {
+            self.temporary.check_semantics(&catalog)?;
+        }
         self.begin_statement().await?;
         self.locate_cursor_row(statement, params)?;
         Ok(match self.without_later_indexes(&catalog) {
@@ -362,6 +365,11 @@ impl Session {
         }
         let mut exec = self.exec(environment, params);
         let mut changed = run(change, &mut exec).await?;
+        if changed.count == 0
+            && let Some((_, Value::Record(fetched))) = &environment.frame.cursor_row
+        {
+            boxed(|| require_fetched_key(&change.table, fetched, &mut exec)).await?;
+        }
         let (rows, taken) = match changed.take_rows() {
             Some(rows) => (rows, 0),
             None => {

@@ -37,18 +37,21 @@ fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Enviro
 }
 
 impl Session {
-    /// PostgreSQL refuses `CONCURRENTLY` in a transaction block.
+    /// Warns if `CONCURRENTLY` has no effect. PostgreSQL refuses it in a transaction block.
     fn warn_of_blocking(&mut self, prepared: &Prepared, ddl: &Ddl, is_online: bool) {
-        let takes_keyword = match ddl {
-            Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_) | Ddl::Reindex { .. } => {
-                self.is_nested() || !is_online && !self.transaction().store.is_single_statement()
+        let warning = match ddl {
+            Ddl::Reindex { .. } => {
+                "CONCURRENTLY has no effect on REINDEX: writers wait until the transaction ends"
             }
-            _ => false,
+            Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_)
+                if self.is_nested() || !is_online && !self.transaction().store.is_single_statement() =>
+            {
+                "CONCURRENTLY has no effect in a transaction block: writers wait until the transaction ends"
+            }
+            _ => return,
         };
         let is_keyword = |token: Token<'_>| token.text.eq_ignore_ascii_case("concurrently");
-        if takes_keyword && significant(&prepared.text().text).any(is_keyword) {
-            let warning =
-                "CONCURRENTLY has no effect in a transaction block: writers wait until the transaction ends";
+        if significant(&prepared.text().text).any(is_keyword) {
             self.notices.push(("WARNING", warning.to_owned()));
         }
     }

@@ -168,10 +168,7 @@ impl Session {
             self.notices
                 .push(("WARNING", format!("the database's replication slots were not dropped: {error}")));
         }
-        // The transaction has committed, even if its notifications cannot be delivered.
-        if let Err(error) = self.apply_channel_actions(channel_actions).await {
-            self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
-        }
+        self.apply_channel_actions(channel_actions).await;
         if !to_place.is_empty() {
             Box::pin(wait_for_placement(self, &to_place)).await;
         }

@@ -4,7 +4,7 @@ use super::ingest::mark_ingested_tables;
 use crate::schema::table_locks::Wait;
 use crate::schema::table_locks::weak::{lock_written_tables, require_table_locks};
 use crate::{Open, Session, Shared, StatementResult, Status};
-use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
 use trandb_sql_exec::kv::Key;
 use trandb_sql_exec::operators::Exec;
@@ -13,12 +13,19 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 
 /// Returns the OIDs of the constraints of a name, with their clones in partitions.
-fn constraints_named(name: &QualifiedName, catalog: &Catalog) -> Result<Vec<ObjectId>> {
+fn constraints_named(name: &QualifiedName, path: &[String], catalog: &Catalog) -> Result<Vec<ObjectId>> {
     let (schema, name) =
         (catalog.object_name(name)?.schema.map(|schema| catalog.schema(&schema)), name.name());
     let (mut found, mut exists) = (Vec::new(), false);
-    let tables = catalog.with_name(name, None).into_iter().filter_map(Object::as_table);
-    for table in tables.filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
+    let mut tables: Vec<_> = catalog.with_name(name, None).into_iter().filter_map(Object::as_table).collect();
+    tables.retain(|table| constraints(table).any(|(_, known, ..)| known == name));
+
+    // Released programs may rely on a match outside the search path.
+    let mut searched =
+        std::iter::once(TEMPORARY).chain(path.iter().filter_map(|schema| catalog.schema(schema)));
+    let schema =
+        schema.or_else(|| searched.find(|id| tables.iter().any(|table| table.schema == *id)).map(Some));
+    for table in tables.into_iter().filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
         let Some((id, _, deferral, _)) = constraints(table).find(|(_, known, ..)| *known == name) else {
             continue;
         };
@@ -70,9 +77,10 @@ impl Session {
             return done;
         }
         let catalog = self.catalog(false).await?;
+        let path = self.search_path(&self.authority(), &catalog);
         let mut keys: Vec<ObjectId> = Vec::with_capacity(names.len());
         for name in names {
-            keys.extend(constraints_named(name, &catalog)?);
+            keys.extend(constraints_named(name, &path, &catalog)?);
         }
         if let Some(open) = &self.open {
             open.deferred.set(Some(&*keys).filter(|keys| !keys.is_empty()), waits);

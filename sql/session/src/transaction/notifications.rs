@@ -87,17 +87,17 @@ impl Session {
                 charge.resize(*bytes).map_err(trandb_sql_exec::operators::out_of_memory)?;
                 open.channel_actions.listen_changes.append(&mut actions.listen_changes);
                 open.channel_actions.notifications.append(&mut actions.notifications);
-                Ok(())
             }
             None => self.apply_channel_actions(actions).await,
         }
+        Ok(())
     }
 
     /// Applies the actions of a committed transaction.
     pub(super) async fn apply_channel_actions(
         &mut self,
         ChannelActions { listen_changes, notifications }: ChannelActions,
-    ) -> Result<()> {
+    ) {
         for (channel, starts) in listen_changes {
             match channel {
                 Some(channel) if starts => drop(self.channels.insert(channel)),
@@ -106,13 +106,16 @@ impl Session {
             }
         }
         if notifications.is_empty() {
-            return Ok(());
+            return;
         }
         // Duplicate notifications are sent once.
         let mut known = BTreeSet::new();
         let new: Vec<Notification> =
             notifications.into_iter().filter(|one| known.insert(one.clone())).collect();
-        self.shared.database.notify(new).await
+        // The transaction has committed, even if its notifications cannot be delivered.
+        if let Err(error) = self.shared.database.notify(new).await {
+            self.notices.push(("WARNING", format!("notifications may not have been delivered: {error}")));
+        }
     }
 
     /// Whether notifications can be delivered now, which is only between transactions.

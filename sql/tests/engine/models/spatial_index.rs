@@ -286,3 +286,22 @@ fn expressions_and_partial_indexes_are_searched() {
         assert_eq!(client.error("CREATE INDEX ON stops USING brin (st_point(x, y))"), "0A000");
     });
 }
+
+#[test]
+fn an_index_does_not_hide_an_operand_of_another_srid() {
+    let mut session = trandb_sql::session::Session::new(Arc::new(shared(1 << 24)), "trandb", 1);
+    for statement in [
+        "CREATE EXTENSION postgis",
+        "CREATE TABLE places (id int PRIMARY KEY, at geometry(Point, 4326))",
+        "INSERT INTO places SELECT n, ST_SetSRID(ST_MakePoint(n % 90, n / 90), 4326) FROM generate_series(1, 3000) n",
+        "CREATE INDEX ON places USING gist (at)",
+        "ANALYZE places",
+    ] {
+        crate::harness::run(&mut session, statement).expect(statement);
+    }
+
+    let query = "SELECT id FROM places WHERE ST_Intersects(at, 'SRID=3857;POINT(1000000 1000000)')";
+    assert!(crate::harness::shown(&mut session, &format!("EXPLAIN {query}")).contains("places_at_idx"));
+    let error = crate::harness::run(&mut session, query).expect_err("has mixed SRIDs");
+    assert!(error.to_string().contains("mixed SRID"), "{error}");
+}

@@ -2,7 +2,7 @@
 
 /// Something is not supported.
 pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
-/// `INSERT` has more or fewer values than columns.
+/// A statement is malformed.
 pub const SYNTAX_ERROR: &str = "42601";
 /// No such column.
 pub const UNDEFINED_COLUMN: &str = "42703";

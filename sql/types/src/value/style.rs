@@ -97,6 +97,11 @@ impl OutputStyle {
         }
     }
 
+    /// Whether it changes how text is read as a type. With `sql_standard`, the leading sign of an interval applies to all its fields.
+    pub fn affects_input(self, ty: Type) -> bool {
+        self.intervals == IntervalStyle::SqlStandard && ty.contains(&|ty| ty == Type::Interval)
+    }
+
     /// Formats a value that is not NULL.
     pub fn text(self, value: &Value, ty: Type) -> String {
         if self.affects(ty) { to_text(&self.formatted(value, ty), ty) } else { to_text(value, ty) }

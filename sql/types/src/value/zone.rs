@@ -10,6 +10,7 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
@@ -245,7 +246,14 @@ type SessionState = (Zone, DateOrder, OutputStyle, Option<i64>);
 
 /// A session's zone, date order, output style and transaction time, which its statements can change.
 #[derive(Debug, Clone, Default)]
-pub struct OwnZone(Arc<Mutex<SessionState>>);
+pub struct OwnZone(Arc<SharedState>);
+
+#[derive(Debug, Default)]
+struct SharedState {
+    state: Mutex<SessionState>,
+    /// The zone is that of [`OwnZone::anticipate`].
+    is_anticipated: AtomicBool,
+}
 
 impl OwnZone {
     /// Changes the zone, also for the rest of the running statement.
@@ -254,19 +262,33 @@ impl OwnZone {
         style.make_current();
         date_order.make_current();
         PRESENT.set(zone.clone());
-        let mut own = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut own = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
         *own = (zone, date_order, style, own.3);
+        self.0.is_anticipated.store(false, Ordering::Relaxed);
+    }
+
+    /// Changes the zone for the rest of the running statement, before the session's settings have changed.
+    pub fn anticipate(&self, zone: Zone) {
+        PRESENT.set(zone.clone());
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner).0 = zone;
+        self.0.is_anticipated.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the zone may differ from that of the last call of [`Self::set`].
+    #[inline]
+    pub fn is_anticipated(&self) -> bool {
+        self.0.is_anticipated.load(Ordering::Relaxed)
     }
 
     /// Sets the start of the running transaction.
     #[inline]
     pub fn set_now(&self, now: i64) {
         NOW.set(Some(now));
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).3 = Some(now);
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner).3 = Some(now);
     }
 
     fn get(&self) -> SessionState {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Runs a future in it.

@@ -59,6 +59,7 @@ pub use deferred::check_deferred;
 pub use exclusion::violation as exclusion_violation;
 pub(crate) use lock_rows::Locking;
 pub use lock_single_row::lock_single_row;
+pub use movement::require_fetched_key;
 pub use parents::{entry_of, index_of, is_key_of, to_partition};
 pub use part::Changed;
 pub(super) use recheck::concurrent_update;

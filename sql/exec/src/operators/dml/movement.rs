@@ -24,9 +24,10 @@ use trandb_sql_catalog::row_version::{RowVersion, checksum};
 use trandb_sql_catalog::store::{
     CATALOG, FORWARDING, Lock, LockMode, Range, ReadMode, ReadScope, stored_range,
 };
-use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::Value;
 
 /// The slots of one table for keys.
 const SLOTS: u32 = 4096;
@@ -267,6 +268,47 @@ async fn is_version_of(
 ) -> Result<bool> {
     let row = read_locked(table, key.clone(), value, |_| false, exec).await?;
     Ok(row.is_some_and(|row| is_same_row(table, sought, &row)))
+}
+
+/// Follows a `WHERE CURRENT OF` that has changed nothing. Fails if the cursor's row exists with another key, because the clause
+/// searches by the fetched one. `fetched` has the values of that key, and the row's version.
+///
+/// # Errors
+/// `0A000`, and database errors.
+pub async fn require_fetched_key(table: &Table, fetched: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    let Some((version, values)) = fetched.split_last().filter(|_| has_identities(table)) else {
+        return Ok(());
+    };
+    let mut row = vec![Value::Null; table.columns.len()];
+    table.key_places().zip(values).for_each(|(place, value)| row[place] = value.clone());
+    let fetched_key = row_key(table, &row);
+    let sought = (&fetched_key, RowVersion::of(version).unwrap_or_default());
+
+    // A trigger or a policy has skipped the row.
+    let keyspace = &table.rows.keyspace;
+    let value = exec.store.get(keyspace, fetched_key.clone(), ReadMode::Snapshot).await?;
+    if is_version_of(table, sought, &fetched_key, value, exec).await? {
+        return Ok(());
+    }
+
+    let mut next = Some(Bytes::new());
+    while let Some(start) = next {
+        let range = Range {
+            keyspace: keyspace.clone(),
+            start,
+            end: None,
+            limit: BATCH,
+            read_mode: ReadMode::Snapshot,
+        };
+        let page = exec.store.scan(stored_range(range)).await?;
+        for (key, value) in page.entries {
+            if is_version_of(table, sought, &key, Some(value), exec).await? {
+                return Err(SqlError::unsupported("WHERE CURRENT OF a row whose primary key has changed"));
+            }
+        }
+        next = page.next;
+    }
+    Ok(())
 }
 
 /// Fails if the row that a foreign key check has waited for may have left its partition.

@@ -16,15 +16,22 @@ use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_expr::plan::{Access, SpatialCondition};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
+use trandb_sql_types::value::spatial::Geometry;
 
 fn range(index: &Index, KeyRange { start, end }: KeyRange, limit: usize) -> Range {
     Range { keyspace: index.keyspace.clone(), start, end: Some(end), limit, read_mode: ReadMode::Snapshot }
 }
 
+fn has_other_srid(operand: &Value, srid: i32) -> bool {
+    srid != 0 && operand.as_scalar::<Geometry>().is_some_and(|geometry| geometry.srid() != srid)
+}
+
 fn region_of(condition: &SpatialCondition, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Region {
     let value = |expr| exec.value(expr, row, outer);
     match (value(&condition.operand), condition.distance.as_ref().map(value).transpose()) {
-        (Ok(operand), Ok(distance)) => Region::around(&operand, distance.as_ref()),
+        (Ok(operand), Ok(distance)) if !has_other_srid(&operand, condition.srid) => {
+            Region::around(&operand, distance.as_ref())
+        }
         // The recheck reports the error, unless an earlier conjunct rejects the row.
         _ => Region::EVERYTHING,
     }
