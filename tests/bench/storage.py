@@ -42,10 +42,17 @@ class Node:
 
     def start(self, *arguments: str) -> float:
         """Returns the seconds until the node was ready."""
-        began = time.monotonic()
+        self.spawn(*arguments)
+        return self.wait_until_ready()
+
+    def spawn(self, *arguments: str) -> None:
         command = [str(self.programs / "trandb-node"), "--data-dir", str(self.data), "--port-base", str(self.port), *arguments]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
+
+    def wait_until_ready(self) -> float:
+        assert self.process
+        began = time.monotonic()
         while self.process.poll() is None and time.monotonic() - began < READY_SECONDS_MAX:
             with contextlib.suppress(OSError):
                 self.http("/readyz")

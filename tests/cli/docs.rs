@@ -3,14 +3,16 @@
 //! The commands run in one shell, as a reader would type them. The placeholders `<id>` and `<version>` are replaced with the value that was
 //! last printed. Hosts and ports are replaced with those of the test's nodes.
 
-use crate::harness::{Cluster, Node, Ports, clean, eventually};
+use crate::harness::{Cluster, Node, Ports, clean, eventually, timeouts};
+use rustix::process::{Pid, Signal, kill_process_group};
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 /// The pages that need only a running node, in reading order.
 const BASIC: [&str; 8] = [
-    "README.md",
+    "docs/tutorial/first-steps.md",
     "docs/clients/command-line.md",
     "docs/clients/import-export.md",
     "docs/clients/keyspaces.md",
@@ -20,8 +22,12 @@ const BASIC: [&str; 8] = [
     "docs/administration/troubleshooting.md",
 ];
 
-/// The pages that have a test of their own. That of `clients.md` is in `sdk/conformance`.
-const OTHERS: [&str; 10] = [
+/// The pages that have a test of their own. That of `clients/README.md` is in `sdk/conformance`, and that of `moving-from-postgresql.md`
+/// in `tests/replication/imports.py`.
+const OTHERS: [&str; 13] = [
+    "README.md",
+    "docs/tutorial/cluster.md",
+    "docs/sql/moving-from-postgresql.md",
     "docs/administration/backup.md",
     "docs/clients/rust.md",
     "docs/clients/README.md",
@@ -63,7 +69,10 @@ fn read(page: &str) -> String {
 fn every_page_with_commands_is_tested_and_names_existing_recipes() {
     let recipes = read("justfile");
     let mut pages = vec!["README.md".to_owned()];
-    for folder in ["docs", "docs/internals"] {
+    let parts = ["tutorial", "sql", "administration", "clients", "reference", "internals"];
+    for folder in
+        &Vec::from_iter(parts.map(|part| format!("docs/{part}")).into_iter().chain(["docs".to_owned()]))
+    {
         let entries = std::fs::read_dir(repository().join(folder)).expect(folder);
         let names = entries.map(|entry| entry.expect("is read").file_name().to_string_lossy().into_owned());
         pages.extend(names.filter(|name| name.ends_with(".md")).map(|name| format!("{folder}/{name}")));
@@ -91,12 +100,38 @@ fn every_command_of_the_docs_works_in_order() {
     assert!(run > 15, "only {run} commands were found");
 }
 
+#[test]
+#[ignore = "ci"]
+fn the_cluster_tutorial_works() {
+    let (first, mut page) = (Ports::free_range(30), read("docs/tutorial/cluster.md"));
+    for offset in [0, 1, 10, 11, 20, 21] {
+        page = page.replace(&(7500 + offset).to_string(), &format!("<port {offset}>"));
+    }
+    for offset in 0..30 {
+        page = page.replace(&format!("<port {offset}>"), &(first + offset).to_string());
+    }
+
+    let mut shell = Shell::start(&Ports::free(1)[0]);
+    shell.run_all(["unset TRANDB_ADDR TRANDB_PG".to_owned()]);
+    shell.run_all(timeouts().map(|(name, value)| format!("export {name}={value}")));
+    // A loop of the page must not wait forever.
+    shell.run_all(["sleep() { command sleep \"$@\"; [ $((++sleeps)) -lt 120 ] || exit; }".to_owned()]);
+    shell.run_all(commands(&page));
+
+    let words = shell.seen.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+    let words = words.collect::<Vec<_>>().join(" ");
+    for expected in ["balance 1000 120", "max 100000 121", "max 100000 122"] {
+        assert!(words.contains(expected), "no command printed {expected:?}: {}", shell.seen);
+    }
+}
+
 /// The page names partitions of a new cluster, which a gather of the other pages' tables would replace.
 #[test]
 #[ignore = "ci"]
 fn the_scaling_page_works() {
     let cluster = Cluster::single(&["--partitions", "4"]);
-    let run = Shell::start(&cluster.nodes[0].ports).run_all(commands(&read("docs/administration/scaling.md")));
+    let run =
+        Shell::start(&cluster.nodes[0].ports).run_all(commands(&read("docs/administration/scaling.md")));
     assert!(run > 5, "only {run} commands were found");
 }
 
@@ -120,7 +155,10 @@ fn the_operations_page_works() {
     let other = (third + 1) % 3;
     let mut shell = Shell::start(&cluster.nodes[other].ports);
     let mut run = 0;
-    for command in ["docs/administration/operations.md", "docs/administration/upgrading.md"].iter().flat_map(|page| commands(&read(page))) {
+    for command in ["docs/administration/operations.md", "docs/administration/upgrading.md"]
+        .iter()
+        .flat_map(|page| commands(&read(page)))
+    {
         if command.ends_with("remove n3") {
             cluster.nodes[third].kill9();
             // The removal is refused until the other nodes have detected the failure.
@@ -172,8 +210,9 @@ fn the_security_and_monitoring_pages_work() {
     shell.run_all(["export PGPASSWORD=ada-password".to_owned()]);
 
     let mut node = None;
-    for mut command in
-        ["docs/administration/security.md", "docs/administration/monitoring.md"].iter().flat_map(|page| commands(&read(page)))
+    for mut command in ["docs/administration/security.md", "docs/administration/monitoring.md"]
+        .iter()
+        .flat_map(|page| commands(&read(page)))
     {
         if command.starts_with("trandb-node --tls-dir certs ") {
             let certs = shell.folder.path().join("certs").display().to_string();
@@ -210,6 +249,8 @@ fn the_sql_page_works() {
         shell.run_all(commands);
     };
 
+    on_fresh_node(commands(&read("README.md")));
+
     // This file is a dump of a PostgreSQL database.
     let dumped = format!("cat {}/../tests/drivers/dumped.sql", env!("CARGO_MANIFEST_DIR"));
     on_fresh_node(commands(&page.replace("pg_dump --no-owner shop", &dumped)));
@@ -222,7 +263,8 @@ fn the_sql_page_works() {
     let topics = std::fs::read_dir(repository().join("docs/sql")).expect("is there");
     let topics = topics
         .map(|entry| entry.expect("is listed").path())
-        .filter(|path| path.extension() == Some("md".as_ref()));
+        .filter(|path| path.extension() == Some("md".as_ref()) && !path.ends_with("README.md"))
+        .chain(["memory.md", "upgrading.md"].map(|page| repository().join("docs/administration").join(page)));
     let examples = topics.map(|path| sql_blocks(&std::fs::read_to_string(path).expect("is text")));
     on_fresh_node(examples.map(|sql| format!("{psql} <<'SQL'\n{sql}SQL")).collect());
 }
@@ -295,6 +337,7 @@ impl Shell {
         let path = std::env::var("PATH").expect("is set");
         let folder = tempfile::tempdir().expect("a folder");
         let mut process = clean(Command::new("bash"))
+            .process_group(0)
             .current_dir(folder.path())
             .env("PATH", format!("{}:{path}", programs().display()))
             .env("TRANDB_ADDR", &ports.native)
@@ -377,8 +420,8 @@ impl Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        // The shell may already have exited.
-        let _ = self.process.kill();
+        // This includes its background jobs. They may all have exited.
+        let _ = kill_process_group(Pid::from_child(&self.process), Signal::KILL);
         let _ = self.process.wait();
     }
 }

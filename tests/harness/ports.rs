@@ -24,6 +24,8 @@ struct Reserved {
     unused: Range<u16>,
 }
 
+static RESERVED: Mutex<Reserved> = Mutex::new(Reserved { listeners: Vec::new(), unused: 0..0 });
+
 impl Reserved {
     fn take(&mut self) -> String {
         loop {
@@ -65,7 +67,6 @@ pub(crate) struct Ports {
 impl Ports {
     /// Addresses for this many nodes, which no other test gets while this process runs.
     pub(crate) fn free(nodes: usize) -> Vec<Self> {
-        static RESERVED: Mutex<Reserved> = Mutex::new(Reserved { listeners: Vec::new(), unused: 0..0 });
         let mut reserved = RESERVED.lock().expect("a block of ports was free");
         let ports = |_| Self {
             native: reserved.take(),
@@ -75,6 +76,14 @@ impl Ports {
             grpc: reserved.take(),
         };
         (0..nodes).map(ports).collect()
+    }
+
+    /// The first of so many adjacent ports, for nodes with `--port-base`.
+    pub(crate) fn free_range(count: u16) -> u16 {
+        let mut reserved = RESERVED.lock().expect("a block of ports was free");
+        reserved.reserve_block();
+        reserved.unused.start += count;
+        reserved.unused.start - count
     }
 
     pub(super) fn arguments(&self) -> [&str; 8] {

@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import threading
@@ -117,6 +118,31 @@ def reverts_to_postgres_without_loss(lab):
     assert not source.sql("TABLE pg_subscription") and not target.sql("TABLE pg_publication")
     assert_clean(lab, source)
     assert_clean(lab, target)
+
+
+def the_examples_of_the_manual_work(lab):
+    page = (ROOT / "docs/sql/moving-from-postgresql.md").read_text()
+    move, way_back = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
+    trandb = shlex.join(map(str, lab.cluster.command("--yes")))
+    addresses = ",".join(f"127.0.0.1:{port}" for port in lab.cluster.ports)
+
+    def run_example(script, source):
+        script = re.sub(r"postgresql://admin:[^']*", Database(lab.cluster, source.name).url, script)
+        script = re.sub(r"postgresql://\w+@db.example.com/shop", source.url.replace(f":{PASSWORD}", ""), script)
+        script = f'trandb() {{ {trandb} "$@" --pg {addresses}; }}\n{script.replace("battery staple", PASSWORD)}'
+        subprocess.run(["bash", "-e", "-c", script], env=os.environ | {"PGPASSWORD": PASSWORD}, check=True, timeout=900)
+
+    owned, reverted = owned_database(lab, "manual"), lab.postgres.create_database("manual_reverted")
+    for source in owned, reverted:
+        source.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (7)")
+    run_example(move, owned)
+    assert Database(lab.cluster, owned.name).value("TABLE t") == 7
+    owned.fails("25006", "DELETE FROM t")
+
+    run(lab, "import", reverted, "--follow", "--detach")
+    run_example(way_back, reverted)
+    Database(lab.cluster, reverted.name).fails("25006", "DELETE FROM t")
+    assert reverted.value("DELETE FROM t RETURNING id") == 7
 
 
 def moved_with_a_way_back(lab, name, schema):
@@ -574,7 +600,7 @@ if __name__ == "__main__":
           keeps_the_settings_of_the_server, keeps_amounts_of_money_or_refuses_them, a_cutover_names_differing_rows_and_copies_a_recreated_table,
             a_change_after_the_comparison_stops_the_cutover,
           keeps_literals_grantors_floats_and_results_in_the_time_zone, reverts_to_postgres_without_loss,
-          abort_does_not_bypass_the_way_back,
+          abort_does_not_bypass_the_way_back, the_examples_of_the_manual_work,
             a_revert_names_what_it_would_lose,
             a_revert_compares_whole_definitions,
             a_revert_can_overwrite_what_postgres_cannot_apply,

@@ -88,7 +88,8 @@ pub fn main(version: &'static str) -> ExitCode {
     }
 }
 
-fn definition(version: &'static str) -> clap::Command {
+/// The commands and options of `trandb`.
+pub fn definition(version: &'static str) -> clap::Command {
     // The subcommands of `config` take the node's flags, including `--version`.
     Cli::command().version(version).mut_subcommands(|command| match command.get_name() {
         "config" => command.mut_subcommands(|command| command.version(version)),

@@ -4,7 +4,7 @@ use clap::Parser;
 use std::path::PathBuf;
 use trandb_runtime::config::{Setting, Sources};
 
-/// A node of TranDB, a distributed, durable, transactional key-value database.
+/// A node of TranDB, a distributed, durable, transactional database.
 ///
 /// Without flags, runs a durable single-node database in ./trandb-data that listens on loopback only.
 #[derive(Debug, Default, Parser)]

@@ -1,7 +1,7 @@
 """Measures one commit on one machine, and writes docs/benchmarks.md and the headline table of the README.
 
 It needs an otherwise idle machine. Each section's result is saved when it finishes. The pages are written only if all sections
-have results of the same programs, machine and settings.
+have results of the same programs, machine and settings, and if their baselines agree.
 """
 
 import argparse
@@ -23,6 +23,8 @@ from . import pages, provenance, results
 from .context import PORTS, ROOT, Run, wait_until_idle
 from .sections import SECTIONS
 
+SECONDS_MIN = 10
+
 
 def absolute(text: str) -> Path:
     return Path(text).absolute()
@@ -33,7 +35,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--programs", type=absolute, help="a directory with release builds of trandb-node, trandb and etcd-load")
     parser.add_argument("--profile-guided", type=absolute, help="a directory with the programs of deploy/packaging/build")
     parser.add_argument("--rounds", type=positive, default=3, help="turns of each system")
-    parser.add_argument("--seconds", type=positive, default=2, help="the duration of a turn")
+    parser.add_argument("--seconds", type=positive, default=SECONDS_MIN, help="the duration of a turn; shorter only with --trial")
     parser.add_argument("--trial", action="store_true", help="test the sections with little data, and write the pages to --results")
     selection = parser.add_mutually_exclusive_group()
     selection.add_argument("--only", nargs="+", choices=SECTIONS, metavar="SECTION", help=f"measure some of {', '.join(SECTIONS)}")
@@ -45,6 +47,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--port", type=positive, default=21000, help=f"the first of {PORTS} ports")
 
     options = parser.parse_args()
+    if options.seconds < SECONDS_MIN and not options.trial:
+        parser.error(f"turns of less than {SECONDS_MIN} s are too noisy to publish")
     options.results = options.results or ROOT / "target" / ("benchmarks-trial" if options.trial else "benchmarks")
     return options
 

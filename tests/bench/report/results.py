@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 RATE_UNITS = ("/s", "/min")
+OTHER_SYSTEMS = ("etcd", "Redis", "PostgreSQL")
 
 
 @dataclass

@@ -1,37 +1,29 @@
-//! Generates `docs/reference/` from a node's catalogs and the list of cluster settings. With `UPDATE_REFERENCE=1` it writes the pages.
+//! Generates `docs/reference/` from the code and from a node's catalogs. With `UPDATE_REFERENCE=1` it writes the pages.
+
+mod commands;
+mod errors;
+mod functions;
+mod http;
+mod metrics;
+mod settings;
 
 use crate::harness::Cluster;
-use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::connect;
 use postgres::{Client, SimpleQueryMessage};
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use trandb_runtime::maintenance::NOTATION;
 
 const UPDATE: &str = "UPDATE_REFERENCE=1 cargo test --workspace --test processes cli::reference";
-
-const FUNCTIONS: &str = "# SQL functions
-
-These are the signatures in `pg_proc`, without unsupported functions and those behind types and operators. Constructs with their own syntax, such as
-`COALESCE`, are not listed. The [SQL manual](../sql.md) describes the behavior and the differences from PostgreSQL.
-";
-
-const SETTINGS: &str = "# Settings
-
-| kind | applies to | changed with |
-|---|---|---|
-| [cluster settings](#cluster-settings) | all nodes, at once | `trandb setting set` |
-| [SQL parameters](#sql-parameters) | a session | `SET`, `ALTER ROLE` or `ALTER DATABASE` |
-| node settings | one node | its configuration file; [`config/node.toml`](../../config/node.toml) is their reference |
-";
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
+fn read(file: &str) -> String {
+    std::fs::read_to_string(repository().join(file)).expect(file)
+}
+
 /// The rows of a query in this directory.
 fn rows(client: &mut Client, file: &str) -> Vec<Vec<String>> {
-    let query = std::fs::read_to_string(repository().join("tests/cli/reference").join(file)).expect(file);
     let cells = |message: SimpleQueryMessage| -> Option<Vec<String>> {
         let SimpleQueryMessage::Row(row) = message else { return None };
         Some(
@@ -40,70 +32,59 @@ fn rows(client: &mut Client, file: &str) -> Vec<Vec<String>> {
                 .collect(),
         )
     };
+    let query = read(&format!("tests/cli/reference/{file}"));
     client.simple_query(&query).expect(file).into_iter().filter_map(cells).collect()
 }
 
-fn functions(client: &mut Client) -> String {
-    let section = |title: &str, mut lines: Vec<String>| {
-        lines.sort();
-        if lines.is_empty() {
-            String::new()
-        } else {
-            format!("\n## {title}\n\n```text\n{}\n```\n", lines.join("\n"))
-        }
+/// Joins the lines of a text from the code, and escapes what Markdown would take for a tag or for emphasis.
+fn prose(text: &str) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let escape = |(at, part): (usize, &str)| match at % 2 {
+        0 => part.replace('<', "\\<").replace('*', "\\*"),
+        _ => part.to_owned(),
     };
-    let mut known = BTreeSet::from_iter(rows(client, "functions.sql"));
-    let mut page = FUNCTIONS.to_owned();
-    for (kind, title) in
-        [("f", "Functions"), ("a", "Aggregates"), ("w", "Window functions"), ("p", "Procedures")]
-    {
-        page +=
-            &section(title, known.iter().filter(|row| row[0] == kind).map(|row| row[1].clone()).collect());
-    }
-    for extension in ask(client, "SELECT name FROM pg_available_extensions ORDER BY name").split(' ') {
-        run(client, &format!("CREATE EXTENSION IF NOT EXISTS \"{extension}\""));
-        let added = rows(client, "functions.sql").into_iter().filter(|row| known.insert(row.clone()));
-        let line = |row: Vec<String>| match row[0].as_str() {
-            "a" => format!("{}  -- aggregate", row[1]),
-            "p" => format!("{}  -- procedure", row[1]),
-            _ => row[1].clone(),
-        };
-        page += &section(&format!("Extension `{extension}`"), added.map(line).collect());
-    }
-    page
+    line.split('`').enumerate().map(escape).collect::<Vec<_>>().join("`")
 }
 
-fn settings(client: &mut Client) -> String {
-    const HEAD: &str = "| name | default | values | meaning |\n|---|---|---|---|\n";
-    let mut page = format!("{SETTINGS}\n## Cluster settings\n\n{HEAD}");
-    for setting in trandb_cluster::settings::ALL {
-        let error = setting.parse("?", &NOTATION).expect_err("is no value");
-        let (_, values) = error.split_once("expected ").expect("names the values");
-        let default = setting.format(setting.default, &NOTATION);
-        page += &format!("| `{}` | `{default}` | {values} | {} |\n", setting.name, setting.about);
+/// A table after an empty line, or nothing if it has no rows.
+fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let line = |row: [String; N]| format!("| {} |\n", row.map(|cell| cell.replace('|', "\\|")).join(" | "));
+    let body: String = rows.into_iter().map(line).collect();
+    if body.is_empty() {
+        return body;
     }
-    page += "\n## SQL parameters\n";
-    for category in rows(client, "settings.sql").chunk_by(|one, other| one[0] == other[0]) {
-        page += &format!("\n### {}\n\n{HEAD}", category[0][0]);
-        page.extend(category.iter().map(|row| format!("| {} |\n", row[1..].join(" | "))));
+    format!("\n| {} |\n{}|\n{body}", header.join(" | "), "|---".repeat(N))
+}
+
+/// The names in backticks, separated by commas.
+fn code_list<T: std::fmt::Display>(names: impl IntoIterator<Item = T>) -> String {
+    names.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+}
+
+fn assert_current(name: &str, page: &str) {
+    let path = repository().join("docs/reference").join(name);
+    let page = format!("<!-- Generated by `{UPDATE}`. -->\n\n{page}");
+    if std::env::var_os("UPDATE_REFERENCE").is_some() {
+        std::fs::write(&path, &page).expect("is written");
     }
-    page
+
+    let stored = std::fs::read_to_string(&path).unwrap_or_default();
+    let difference = page.lines().zip(stored.lines()).find(|(new, old)| new != old);
+    assert!(page == stored, "docs/reference/{name} is out of date: run `{UPDATE}`\n{difference:#?}");
 }
 
 #[test]
-fn the_reference_pages_are_up_to_date() {
+fn the_pages_from_the_code_are_up_to_date() {
+    assert_current("commands.md", &commands::page());
+    assert_current("errors.md", &errors::page());
+    assert_current("http.md", &http::page());
+    assert_current("metrics.md", &metrics::page());
+}
+
+#[test]
+fn the_pages_from_the_catalogs_are_up_to_date() {
     let cluster = Cluster::single(&[]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
-    for (name, page) in [("settings.md", settings(&mut client)), ("functions.md", functions(&mut client))] {
-        let (path, page) = (
-            repository().join("docs/reference").join(name),
-            format!("<!-- Generated by `{UPDATE}`. -->\n\n{page}"),
-        );
-        if std::env::var_os("UPDATE_REFERENCE").is_some() {
-            std::fs::write(&path, &page).expect("is written");
-        }
-        let stored = std::fs::read_to_string(&path).unwrap_or_default();
-        let difference = page.lines().zip(stored.lines()).find(|(new, old)| new != old);
-        assert!(page == stored, "docs/reference/{name} is out of date: run `{UPDATE}`\n{difference:#?}");
-    }
+    assert_current("settings.md", &settings::page(&mut client));
+    assert_current("functions.md", &functions::page(&mut client));
 }

@@ -1,6 +1,6 @@
 -- The cells of each parameter's row, after its category.
 SELECT category,
-    '`' || name || '`',
+    name,
     CASE WHEN boot_val = '' THEN 'empty' ELSE '`' || boot_val || '`' || coalesce(' ' || unit, '') END,
     CASE
         WHEN context = 'internal' THEN 'fixed'
@@ -13,5 +13,4 @@ SELECT category,
     END || CASE WHEN context = 'superuser' THEN '; superusers only' ELSE '' END,
     short_desc
 FROM pg_settings
-WHERE short_desc !~ '^Tunes PostgreSQL'
 ORDER BY category COLLATE "C", lower(name) COLLATE "C"

@@ -83,8 +83,7 @@ def measure(run: Run, nodes: int, *flags: str, has_tpcc: bool = True) -> list[Ro
             pair.postgres.connection.execute(f"VACUUM {tables}".encode())
             wait_until_idle()
 
-        ours, theirs = (load_pgbench(run, side) for side in sides)
-        rows = [Row("`pgbench -i`, rows", "/s", [ours], "PostgreSQL", [theirs])]
+        rows = [compare("`pgbench -i`, rows", "/s", functools.partial(load_pgbench, run))]
         rows += [compare(name, "/s", functools.partial(run_pgbench, run, script)) for name, script in PGBENCH_SCRIPTS.items()]
 
         for database in pair:
