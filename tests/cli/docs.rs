@@ -101,10 +101,10 @@ fn every_command_of_the_docs_works_in_order() {
 }
 
 #[test]
-#[ignore = "ci"]
+#[ignore = "ci/drivers: needs psql"]
 fn the_cluster_tutorial_works() {
     let (first, mut page) = (Ports::free_range(30), read("docs/tutorial/cluster.md"));
-    for offset in [0, 1, 10, 11, 20, 21] {
+    for offset in [0, 1, 5, 10, 11, 20, 21] {
         page = page.replace(&(7500 + offset).to_string(), &format!("<port {offset}>"));
     }
     for offset in 0..30 {

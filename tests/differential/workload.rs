@@ -123,7 +123,7 @@ const DDL: &[&str] = &[
     "SET CONSTRAINTS ALL {DEFERRED|DEFERRED|IMMEDIATE}",
 ];
 
-/// TranDB looks for duplicates in a new unique index only at the commit, so these run as transactions of their own.
+/// These run as transactions of their own, and so online.
 const ALONE: &[&str] = &[
     "ALTER TABLE item {ADD CONSTRAINT once UNIQUE (k, c)|DROP CONSTRAINT IF EXISTS once}",
     "ALTER TABLE parent {DROP CONSTRAINT IF EXISTS parent_code_key {|CASCADE}|ADD CONSTRAINT parent_code_key UNIQUE (code)}",

@@ -432,6 +432,14 @@ def lists_problems_before_it_changes_anything(lab):
     run(lab, "verify", source, fails="checksums differ")
 
 
+def the_check_names_missing_rights(lab):
+    lab.postgres.admin.sql(f"CREATE USER plain PASSWORD '{PASSWORD}'")
+    source = lab.postgres.create_database("unowned").as_user("plain")
+    report = run(lab, "import", source, "--follow", "--check", fails="it needs the attribute REPLICATION")
+    assert "the user needs CREATE on it" in report.stdout + report.stderr
+    run(lab, "import", source, "--check")
+
+
 def compares_the_schema(lab):
     source = lab.postgres.create_database("every_kind")
     source.sql((ROOT / "tests/catalogs/schema.sql").read_text())
@@ -608,4 +616,5 @@ if __name__ == "__main__":
             a_copy_of_the_source_is_not_taken_for_it,
             indexes_are_built_under_the_settings_of_the_database,
           a_cutover_notices_a_rewrite_and_survives_the_loss_of_trandb, refuses_a_privileged_namesake_and_a_generated_key,
+          the_check_names_missing_rights,
           compares_the_schema, follows_a_truncation_that_cascades_to_partitions, refuses_replica_triggers_and_shows_no_password, moves_in_and_out_under_load_and_kills])

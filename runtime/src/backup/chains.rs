@@ -113,9 +113,10 @@ impl Repository {
             };
             let at = if let RestorePoint::At(at) = point { at } else { last.upto };
             if at > last.upto || last.since.is_none() && at < last.upto {
-                let side = if at > last.upto { "latest" } else { "next" };
+                let (side, advice) =
+                    if at > last.upto { ("latest", "; take another backup first") } else { ("next", "") };
                 return Err(Error::not_found(format!(
-                    "no backup covers {}: the {side} moment that can be restored is {}",
+                    "no backup covers {}: the {side} moment that can be restored is {}{advice}",
                     format_time(at),
                     format_time(last.upto)
                 )));

@@ -21,7 +21,7 @@ use trandb_api::boxed;
 use trandb_memory::{Account, Charge};
 use trandb_sql_catalog::advisor::Hypotheticals;
 use trandb_sql_catalog::counters::Counts;
-use trandb_sql_catalog::definitions::{Catalog, RetainedTypes};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, RetainedTypes};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_exec::kv::UsedTokens;
@@ -66,6 +66,8 @@ pub struct Session {
     pub(crate) seeded: Arc<SeededRandom>,
     /// The current database. `None` for the built-in one.
     pub(crate) database: Option<String>,
+    /// The OID of that database when the client was admitted. Another one may take its name.
+    pub(crate) admitted_to: Option<ObjectId>,
     /// The channels that it listens to.
     pub(crate) channels: BTreeSet<String>,
     pub(crate) settings: Settings,
@@ -125,6 +127,7 @@ impl Session {
             query: None,
             seeded: Arc::default(),
             database: None,
+            admitted_to: None,
             channels: BTreeSet::new(),
             settings,
             open: None,
@@ -303,8 +306,9 @@ impl Session {
 
     /// The catalog without its transaction's changes.
     pub(crate) async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
-        let catalog = self.shared.catalog(now).await?;
-        Ok(self.catalog_view(catalog))
+        let catalog = self.catalog_view(self.shared.catalog(now).await?);
+        self.require_admitted(&catalog)?;
+        Ok(catalog)
     }
 
     /// The current definition of the type with this OID, if there is one.

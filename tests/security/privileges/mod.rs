@@ -1,5 +1,6 @@
 //! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover the cases that it cannot check.
 
+mod database_names;
 mod generated;
 mod history;
 mod logins;

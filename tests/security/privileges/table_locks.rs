@@ -88,14 +88,14 @@ fn a_wait_for_a_row_is_listed_on_other_nodes() {
     run(&mut other, "SET lock_timeout = '60s'");
     std::thread::scope(|scope| {
         scope.spawn(|| run(&mut other, "UPDATE t SET n = 3"));
-        wait_for_locks(&mut holder, "ExclusiveLock|f ExclusiveLock|t");
+        wait_for_locks(&mut holder, "ExclusiveLock|f\nExclusiveLock|t");
         let waits = "SELECT locktype, relation::regclass, wait_event_type FROM pg_locks JOIN pg_stat_activity USING (pid)
                      WHERE NOT granted";
         let blocks =
             "SELECT h.pid = pg_backend_pid() FROM pg_locks h JOIN pg_locks w USING (locktype, transactionid)
                       WHERE h.granted AND NOT w.granted";
         let own = "SELECT locktype, mode FROM pg_locks WHERE fastpath AND pid = pg_backend_pid() ORDER BY 1";
-        let held = "relation|RowExclusiveLock virtualxid|ExclusiveLock";
+        let held = "relation|RowExclusiveLock\nvirtualxid|ExclusiveLock";
         expect(&mut holder, &[(waits, "tuple|t|Lock"), (blocks, "t"), (own, held), ("COMMIT", "")]);
     });
     wait_for_locks(&mut holder, "");

@@ -64,6 +64,25 @@ pub(super) fn of_source(source: &mut Connection, follows: bool) -> Result<Vec<Pr
                 false,
             ),
             (
+                // Managed services grant the attribute through a role.
+                "SELECT 'role ' || rolname FROM pg_roles WHERE rolname = session_user AND NOT rolsuper AND NOT rolreplication
+                 AND NOT EXISTS (SELECT FROM pg_roles WHERE rolname = 'rds_replication' AND pg_has_role(session_user, oid, 'USAGE'))"
+                    .to_owned(),
+                "it needs the attribute REPLICATION",
+                false,
+            ),
+            (
+                "SELECT 'database ' || current_database() WHERE NOT has_database_privilege(current_database(), 'CREATE')".to_owned(),
+                "the user needs CREATE on it, for the publication",
+                false,
+            ),
+            (
+                format!("SELECT 'max_replication_slots' FROM pg_replication_slots
+                 HAVING count(*) FILTER (WHERE slot_name !~ '^{NAME_PREFIX}') >= current_setting('max_replication_slots')::int"),
+                "no replication slot is free",
+                false,
+            ),
+            (
                 relations("relkind IN ('r', 'p') AND NOT pg_has_role(relowner, 'USAGE')"),
                 "only its owner can publish it",
                 false,

@@ -263,6 +263,10 @@ impl Lowering<'_> {
             .child(SELECT_CLAUSE)
             .filter(|head| head.has(SELECT_KW))
             .ok_or_else(|| node.syntax_error())?;
+        // The grammar also takes `FROM` before `SELECT`.
+        if let Some(second) = node.nodes().filter(|part| part.kind() == FROM_CLAUSE).nth(1) {
+            return Err(second.syntax_error());
+        }
         for part in head.nodes().chain(node.nodes()) {
             match part.kind() {
                 SELECT_CLAUSE | INTO_CLAUSE | ALL => {}

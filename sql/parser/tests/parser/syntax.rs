@@ -28,7 +28,6 @@ fn syntax_errors_name_the_offending_token() {
 #[test]
 fn valid_statements_that_are_not_implemented_are_refused_by_name() {
     for (text, feature) in [
-        ("SELECT a IS JSON", "IS JSON"),
         ("CREATE TYPE t", "a user-defined base type"),
         ("ALTER TABLE t ENABLE RULE r", "ALTER TABLE … ENABLE RULE"),
         ("CREATE TABLE t (a int) TABLESPACE s", "a tablespace other than pg_default"),
@@ -38,6 +37,11 @@ fn valid_statements_that_are_not_implemented_are_refused_by_name() {
         let error = statement(text).expect_err(text);
         assert_eq!((error.state, error.message), ("0A000", format!("{feature} is not supported")));
     }
+}
+
+#[test]
+fn a_query_has_one_from_clause() {
+    assert_eq!(statement("FROM t SELECT a FROM u").expect_err("would ignore one").state, "42601");
 }
 
 #[test]

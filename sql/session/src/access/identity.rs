@@ -5,7 +5,7 @@ use crate::jobs::advisor::refuse_database_setting;
 use crate::settings::is_for_superusers;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC_ROLE};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC, PUBLIC_ROLE};
 use trandb_sql_catalog::privileges::{Authority, Privileges, Rights};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -100,6 +100,17 @@ impl Session {
         }
     }
 
+    /// A session follows the name of its database, so it needs `CONNECT` on another one that has taken the name.
+    pub(crate) fn require_admitted(&self, catalog: &Catalog) -> Result<()> {
+        let is_replaced =
+            self.admitted_to.is_some_and(|admitted| ![admitted, PUBLIC].contains(&catalog.placement_id()));
+        if !is_replaced {
+            return Ok(());
+        }
+        let login = self.shared.database.authority().for_session(&self.user, &self.user, &self.user);
+        login.require_on_database(Privileges::CONNECT, catalog)
+    }
+
     /// Checks that the user may connect to its database, and applies the settings of both.
     ///
     /// # Errors
@@ -107,6 +118,7 @@ impl Session {
     pub fn admit(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let (catalog, authority) = (self.catalog(false).await?, self.authority());
+            self.admitted_to = self.database.is_some().then(|| catalog.placement_id());
             if catalog.access.shared.is_empty() {
                 return Ok(());
             }

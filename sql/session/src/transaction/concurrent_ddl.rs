@@ -20,7 +20,7 @@ use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Begin, Lease, Mutation};
 use trandb_sql_exec::kv::{Database, repeat_if_unknown, replaced};
 use trandb_sql_exec::operators::dml::catch_up;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// The indexes of a table that a later definition lacks, or has in another keyspace.
@@ -97,11 +97,16 @@ impl Session {
     /// Brings the transaction's rows up to a catalog that others have committed.
     ///
     /// # Errors
-    /// Violations of new constraints. `40001` if a table that it has written to was truncated or rewritten.
+    /// Violations of new constraints. `40001` if a table that it has written to was truncated or rewritten, or if its database has lost its name.
     pub(super) async fn follow(&mut self, now: &Arc<Catalog>) -> Result<()> {
         let Some(open) = self.open.as_mut().filter(|open| open.written_by.version < now.version) else {
             return Ok(());
         };
+        if open.has_run && open.written_by.placement_id() != now.placement_id() {
+            let message =
+                format!("database \"{}\" was renamed or dropped during the transaction", now.database_name());
+            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+        }
         let then = std::mem::replace(&mut open.written_by, now.clone());
         // A new object gets a higher OID than those that it can refer to.
         open.ddl.oids = None;
