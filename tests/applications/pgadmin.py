@@ -133,7 +133,9 @@ def install():
         subprocess.run("apt-get update -qq && apt-get install -y -qq --no-install-recommends chromium", shell=True, check=True)
     if not marker.exists() or marker.read_text().split() != PACKAGES:
         subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", INSTALLED], check=True)
-        subprocess.run([sys.executable, "-m", "pip", "--python", INSTALLED / "bin/python", "install", "-q", "--no-compile", *PACKAGES], check=True)
+        # pip would leave out the dependencies that it finds on PYTHONPATH.
+        pip = ["env", "-u", "PYTHONPATH", sys.executable, "-m", "pip", "--python", INSTALLED / "bin/python"]
+        subprocess.run([*pip, "install", "-q", "--no-compile", *PACKAGES], check=True)
         marker.write_text(" ".join(PACKAGES))
     sys.path.append(str(SITE_PACKAGES))
 

@@ -94,8 +94,9 @@ fn a_wait_for_a_row_is_listed_on_other_nodes() {
         let blocks =
             "SELECT h.pid = pg_backend_pid() FROM pg_locks h JOIN pg_locks w USING (locktype, transactionid)
                       WHERE h.granted AND NOT w.granted";
-        let own = "SELECT locktype, mode FROM pg_locks WHERE fastpath AND pid = pg_backend_pid() ORDER BY 1";
-        let held = "relation|RowExclusiveLock\nvirtualxid|ExclusiveLock";
+        let own =
+            "SELECT locktype, mode FROM pg_locks WHERE fastpath AND pid = pg_backend_pid() ORDER BY 1, 2";
+        let held = "relation|AccessShareLock\nrelation|RowExclusiveLock\nvirtualxid|ExclusiveLock";
         expect(&mut holder, &[(waits, "tuple|t|Lock"), (blocks, "t"), (own, held), ("COMMIT", "")]);
     });
     wait_for_locks(&mut holder, "");

@@ -14,7 +14,7 @@ use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, from_text};
 
 const ID: u32 = 12_007;
-const LOCKS_ID: u32 = 12_704;
+pub(super) const LOCKS_ID: u32 = 12_704;
 
 pub(super) const TABLES: &[Definition] = &[
     table(

@@ -1,6 +1,6 @@
 //! The rows of `pg_locks`.
 
-use super::activity::database_id;
+use super::activity::{LOCKS_ID, database_id};
 use super::rows::{flag, int};
 use super::{id, text};
 use trandb_sql_catalog::store::{Activity, LockTarget, SessionState, TransactionId};
@@ -53,6 +53,10 @@ fn fast_path_rows(session: &Activity, environment: &Environment) -> Vec<Row> {
     let mut targets: Vec<LockTarget> = weak
         .filter_map(|(table, mode)| Some(LockTarget::table(table, *WEAK_MODES.get(usize::from(mode))?)))
         .collect();
+    // Monitoring tools rely on finding at least the lock of their own query.
+    if session.pid == environment.connection {
+        targets.push(LockTarget::table(LOCKS_ID, LockMode::AccessShare));
+    }
     let requested = session.locks.entries().clone();
     targets.retain(|target| requested.iter().all(|(other, _)| other != target));
 
