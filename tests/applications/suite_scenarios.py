@@ -4,6 +4,7 @@ DJANGO_MODULES and ASYNCPG_MODULES select other tests, and DJANGO_WORKERS=1 runs
 """
 
 import os
+import tempfile
 
 from servers import PROGRAMS
 
@@ -17,7 +18,9 @@ DJANGO_MODULES = """
 
 
 def run_suite(app, *arguments):
-    app.variables |= {"PYTHONPATH": str(PROGRAMS), "TMPDIR": str(app.folder)}
+    # Some of Django's tests fail if temporary files are below the working directory.
+    scratch = app.stack.enter_context(tempfile.TemporaryDirectory())
+    app.variables |= {"PYTHONPATH": str(PROGRAMS), "TMPDIR": scratch}
     print(app.run("python", *arguments).splitlines()[-1], flush=True)
 
 
