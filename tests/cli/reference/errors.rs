@@ -90,6 +90,7 @@ fn sqlstates() -> String {
     let meanings: BTreeMap<_, _> = lines
         .windows(2)
         .filter_map(|pair| Some((pair[1].split('"').nth(1)?, pair[0].strip_prefix("/// ")?)))
+        .chain(include_str!("sqlstates.txt").lines().filter_map(|line| line.split_once(' ')))
         .collect();
     assert!(
         meanings.keys().all(|state| names.contains_key(state)),
@@ -97,7 +98,8 @@ fn sqlstates() -> String {
     );
 
     let rows = names.iter().filter(|(state, _)| literals.contains(**state)).map(|(state, name)| {
-        let meaning = meanings.get(state).and_then(|meaning| meaning.split(" [`").next()).unwrap_or_default();
+        let meaning = meanings.get(state).and_then(|meaning| meaning.split(" [`").next());
+        let meaning = meaning.unwrap_or_else(|| panic!("describe {state} in state.rs or in sqlstates.txt"));
         [(*state).to_owned(), code_list([name]), code_list([ErrorCode::of_sqlstate(state)]), prose(meaning)]
     });
     table(["SQLSTATE", "condition", "error code", "meaning"], rows)

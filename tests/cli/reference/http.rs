@@ -43,6 +43,10 @@ fn describe(document: &Value, route: &str, item: &Value, operation: &Value) -> S
         let described = if field["description"].is_null() { resolve(document, field) } else { field };
         [code_list([name]), "body".to_owned(), text(&described["description"])]
     }));
+    assert!(
+        rows.iter().all(|[.., meaning]| !meaning.is_empty()),
+        "a parameter of {route} has no description"
+    );
     section += &table(["parameter", "in", "meaning"], rows);
     section
 }
