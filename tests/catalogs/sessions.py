@@ -156,6 +156,31 @@ def a_restricted_setting_cannot_be_copied(lab):
         database.fails("42501", "CREATE FUNCTION f() RETURNS int LANGUAGE sql SET data_directory FROM CURRENT AS 'SELECT 1'")
 
 
+def a_user_cannot_reset_a_default_that_needs_a_superuser(lab):
+    for server, database in zip((lab.postgres, lab.cluster), owned_databases(lab, "logged"), strict=True):
+        for target in "ROLE logged", "DATABASE logged", "ROLE logged IN DATABASE logged":
+            server.admin.sql(f"ALTER {target} SET session_replication_role = local", f"ALTER {target} SET lock_timeout = 1000")
+            database.fails("42501", f"ALTER {target} RESET session_replication_role")
+            database.sql(f"ALTER {target} RESET ALL")
+            assert database.sql("SELECT current_setting('session_replication_role'), current_setting('lock_timeout')") == [("local", "0")]
+            server.admin.sql(f"ALTER {target} RESET ALL")
+            assert database.sql("SHOW session_replication_role") == [("origin",)]
+
+
+def copy_rejects_options_that_it_would_ignore_or_confuse(lab):
+    rejected = {
+        "42601": ["FORMAT binary, DELIMITER ','", "FORMAT binary, NULL 'x'"],
+        "0A000": ["QUOTE '\"'", "ESCAPE '!'", "FORMAT binary, HEADER", "DELIMITER ',', NULL 'a,b'", "FORMAT csv, NULL '\"'"],
+        "22023": [r"DELIMITER E'\n'", r"NULL E'\r'", "DELIMITER 'n'", r"DELIMITER '\'", "FORMAT csv, DELIMITER '\"'"],
+    }
+    for database in owned_databases(lab, "copier"):
+        database.sql("CREATE TABLE t (a text)")
+        for state, lists in rejected.items():
+            for options in lists:
+                database.fails(state, f"COPY t TO STDOUT ({options})")
+                database.fails(state, f"COPY t FROM STDIN ({options})")
+
+
 def an_idle_session_ends(lab):
     for database in owned_databases(lab, "idle"):
         with database.connect() as connection:
@@ -237,6 +262,8 @@ if __name__ == "__main__":
         [
             messages_equal_those_of_postgres,
             a_restricted_setting_cannot_be_copied,
+            a_user_cannot_reset_a_default_that_needs_a_superuser,
+            copy_rejects_options_that_it_would_ignore_or_confuse,
             an_idle_session_ends,
             keepalives_follow_their_settings,
             settings_have_the_same_rules,

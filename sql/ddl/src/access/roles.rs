@@ -296,8 +296,13 @@ impl Editor<'_> {
         database: Option<&Ident>,
         change: &SettingChange,
     ) -> Result<()> {
-        if let SettingChange::FromCurrent(name) = change {
-            self.environment.check_setting_access(name)?;
+        match change {
+            SettingChange::FromCurrent(name) => self.environment.check_setting_access(name)?,
+            SettingChange::Reset(Some(name)) if !self.environment.may_change_setting(name) => {
+                let message = format!("permission denied to set parameter \"{name}\"");
+                return Err(self.environment.authority.refusal(message));
+            }
+            _ => {}
         }
         let entry = role.map(|role| self.entry(&role.name)).transpose()?;
         if let Some(entry) = entry.as_ref().filter(|entry| entry.id != self.rights().id) {
@@ -327,7 +332,9 @@ impl Editor<'_> {
             }
             SettingChange::FromCurrent(name) => (name, self.environment.setting(name)),
             SettingChange::Reset(Some(name)) => (name, None),
-            SettingChange::Reset(None) => return settings.clear(),
+            SettingChange::Reset(None) => {
+                return settings.retain(|(name, _)| !self.environment.may_change_setting(name));
+            }
         };
         match (settings.iter_mut().find(|(known, _)| known.eq_ignore_ascii_case(name)), value) {
             (Some((_, old)), Some(value)) => *old = value,

@@ -114,6 +114,9 @@ pub trait SettingRules: std::fmt::Debug + Sync {
     /// `42501`.
     fn check_read(&self, name: &str, environment: &Environment) -> Result<()>;
 
+    /// Whether the current role may change a setting.
+    fn may_change(&self, name: &str, environment: &Environment) -> bool;
+
     /// The text that is stored for a value. None if it is invalid.
     fn stored_form(&self, name: &str, value: &str, environment: &Environment) -> Option<String>;
 
@@ -252,6 +255,11 @@ impl Environment {
     /// `42501`.
     pub fn check_setting_access(&self, name: &str) -> Result<()> {
         self.calls.setting_rules.map_or(Ok(()), |rules| rules.check_read(&name.to_lowercase(), self))
+    }
+
+    /// Whether the current role may change a setting, or remove its stored default.
+    pub fn may_change_setting(&self, name: &str) -> bool {
+        self.calls.setting_rules.is_none_or(|rules| rules.may_change(&name.to_lowercase(), self))
     }
 
     /// Returns a setting, including changes by this statement.

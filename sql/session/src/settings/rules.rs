@@ -130,6 +130,10 @@ impl SettingRules for Rules {
         check_read(name, &environment.authority, &environment.catalog)
     }
 
+    fn may_change(&self, name: &str, environment: &Environment) -> bool {
+        !is_for_superusers(name) || environment.authority.owns_everything(&environment.catalog)
+    }
+
     fn stored_form(&self, name: &str, value: &str, environment: &Environment) -> Option<String> {
         parse(definitions::find(name)?, value, &environment.settings).ok()
     }

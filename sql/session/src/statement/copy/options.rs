@@ -138,7 +138,47 @@ impl Format {
             let message = "COPY quote and escape must be single one-byte characters";
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
         }
+        format.validate(options)?;
         Ok(format)
+    }
+
+    /// Rejects options that the format would ignore, and separators that would make the data ambiguous.
+    fn validate(&self, options: &[NamedOption]) -> Result<()> {
+        let given = |names: [&'static str; 2]| {
+            names.into_iter().find(|name| options.iter().any(|option| option.name == *name))
+        };
+        if let Some(name) = given(["delimiter", "null"]).filter(|_| self.is_binary) {
+            let message = format!("cannot specify {} in BINARY mode", name.to_uppercase());
+            return Err(SqlError::new(state::SYNTAX_ERROR, message));
+        }
+        if let Some(name) = given(["quote", "escape"]).filter(|_| !self.is_csv) {
+            let message = format!("COPY {name} available only in CSV mode");
+            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+        }
+
+        let (invalid, unsupported) = (state::INVALID_PARAMETER_VALUE, state::FEATURE_NOT_SUPPORTED);
+        let is_in_escapes = matches!(self.delimiter, '\\' | '.' | 'a'..='z' | '0'..='9');
+        let (state, message) = if self.is_binary && self.has_header {
+            (unsupported, "cannot specify HEADER in BINARY mode")
+        } else if matches!(self.delimiter, '\r' | '\n') {
+            (invalid, "COPY delimiter cannot be newline or carriage return")
+        } else if self.null.contains(['\r', '\n']) {
+            (invalid, "COPY null representation cannot use newline or carriage return")
+        } else if !self.is_csv && is_in_escapes {
+            (
+                invalid,
+                "COPY delimiter cannot be a backslash, a period, a lowercase letter or a digit in text mode",
+            )
+        } else if self.is_csv && self.delimiter == self.quote {
+            (invalid, "COPY delimiter and quote must be different")
+        } else if self.null.contains(self.delimiter) {
+            (unsupported, "COPY delimiter must not appear in the NULL specification")
+        } else if self.is_csv && self.null.contains(self.quote) {
+            (unsupported, "CSV quote character must not appear in the NULL specification")
+        } else {
+            return Ok(());
+        };
+        Err(SqlError::new(state, message))
     }
 
     /// Finds the columns of the `FORCE_` options among those that are copied.
