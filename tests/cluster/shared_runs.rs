@@ -4,6 +4,9 @@ use super::elastic::{partitions, report};
 use super::storage::checkpoint;
 use crate::backups::{cli, entries, fill, try_cli};
 use crate::harness::{Cluster, Node, eventually, within};
+use crate::sql::row_locks::{ask, run};
+use crate::sql::statements::connect;
+use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 use trandb_client::Client;
@@ -94,6 +97,34 @@ fn a_split_and_a_merge_write_little() {
 #[ignore = "long/scale-out: takes minutes"]
 fn a_split_and_a_merge_of_a_gigabyte_write_little() {
     split_and_merge_write_little(3, 1 << 16);
+}
+
+#[test]
+#[ignore = "long/scale-out: takes minutes"]
+fn splits_keep_up_with_a_bulk_load() {
+    const ROWS: usize = 900_000;
+    let cluster = Cluster::start(3, &[]);
+    cli(&cluster, "setting set split.size 128MiB");
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    run(&mut client, "CREATE TABLE t (k int PRIMARY KEY, v text)");
+
+    let mut writer = client.copy_in("COPY t FROM STDIN").expect("begins");
+    let mut state = 1_u64;
+    for key in 0..ROWS {
+        let random = |_| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            format!("{state:016x}")
+        };
+        writeln!(writer, "{key}\t{}", (0..60).map(random).collect::<String>()).expect("is sent");
+    }
+    let total = |name| cluster.nodes.iter().map(|node| node.metric(name, &[])).sum::<f64>();
+    let splits = total("trandb_reshape_pause_seconds_count");
+    let paused = total("trandb_reshape_pause_seconds_sum");
+    writer.finish().expect("is loaded");
+
+    println!("{splits} splits paused the writes for {paused:.2} s");
+    assert!(splits >= 3.0 && paused / splits < 1.0);
+    assert_eq!(ask(&mut client, "SELECT count(*) FROM t"), ROWS.to_string());
 }
 
 #[test]

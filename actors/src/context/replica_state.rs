@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::raft::MembershipAt;
+use trandb_controller::Backpressure;
 use trandb_replica::Replica;
 use trandb_runtime::raft::Journal;
 
@@ -34,6 +35,8 @@ impl Drop for LongUse<'_> {
 pub(crate) struct ReplicaState {
     /// The leader's last read index, and when it was requested.
     pub(crate) read_index: ArcSwapOption<(tokio::time::Instant, u64)>,
+    /// Set while a split or merge copies a backlog of this partition's writes.
+    pub(crate) backpressure: ArcSwapOption<Backpressure>,
     /// The group's log.
     pub(crate) journal: Journal,
     core: RwLock<Option<Replica<WaitingCaller>>>,
@@ -59,6 +62,7 @@ impl ReplicaState {
     pub(crate) fn new(journal: Journal) -> Self {
         Self {
             read_index: Default::default(),
+            backpressure: ArcSwapOption::empty(),
             journal,
             core: RwLock::new(None),
             long_uses: AtomicU32::new(0),

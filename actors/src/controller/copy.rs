@@ -21,6 +21,7 @@ use trandb_cluster::reshape::{ReshapeStatus, ReshapeStep, is_moved};
 use trandb_cluster::settings::COPY_RATE;
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
+use trandb_controller::Backpressure;
 
 /// The size of a page, and of a log entry unless one version is larger.
 const PAGE_BYTES: usize = 256 << 10;
@@ -136,7 +137,7 @@ impl Copier<'_> {
         };
         let start = first_wanted(start);
 
-        let end = HistoryScan::all_keys().1;
+        let (began, end) = (Instant::now(), HistoryScan::all_keys().1);
         let mut page = self.read(source, ScanPosition::at(start.clone()), &end, window).await?;
         // Pages list a key's versions newest first, and targets need the oldest first. So a key is never copied in part.
         let mut next = page.next.map(|next| next.key);
@@ -145,8 +146,23 @@ impl Copier<'_> {
             self.copy_long_history(source, &start, window, is_throttled).await?;
             next = Some(start.successor());
         }
-        self.write(source, page.versions, is_throttled).await?;
+        let bytes = self.write(source, page.versions, is_throttled).await?;
+
+        let context = &self.kv.context;
+        let has_backlog = window.0.is_some() && bytes >= PAGE_BYTES / 2;
+        if let Some(replica) = context.replicas.get(source).filter(|_| has_backlog) {
+            let limit = Backpressure::after_page(bytes, began.elapsed(), context.time.now());
+            replica.backpressure.store(Some(Arc::new(limit)));
+        }
+        self.keep_to_rate(began, bytes, is_throttled).await;
         Ok(next)
+    }
+
+    async fn keep_to_rate(&self, began: Instant, bytes: usize, is_throttled: bool) {
+        if is_throttled {
+            let rate = self.kv.context.system().layout.settings.get(COPY_RATE);
+            sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64)).await;
+        }
     }
 
     /// Copies a key whose versions fill more than a page: finds windows of about one page, and copies the oldest first.
@@ -172,7 +188,9 @@ impl Copier<'_> {
                 versions.extend(page.versions);
                 next = page.next.filter(|next| next.key == *key);
             }
-            self.write(source, versions, is_throttled).await?;
+            let began = Instant::now();
+            let bytes = self.write(source, versions, is_throttled).await?;
+            self.keep_to_rate(began, bytes, is_throttled).await;
             since = since.max(Some(upto));
         }
         Ok(())
@@ -197,13 +215,14 @@ impl Copier<'_> {
         }
     }
 
+    /// Returns the bytes that were written.
     async fn write(
         &self,
         source: PartitionId,
         mut versions: Vec<KeyVersion>,
         is_throttled: bool,
-    ) -> Result<(), Error> {
-        let (began, bytes) = (Instant::now(), versions.iter().map(KeyVersion::weight).sum::<usize>());
+    ) -> Result<usize, Error> {
+        let bytes = versions.iter().map(KeyVersion::weight).sum::<usize>();
         versions.sort_by(|one, other| (&one.key, one.timestamp).cmp(&(&other.key, other.timestamp)));
         let mut parts: BTreeMap<PartitionId, Vec<KeyVersion>> = BTreeMap::new();
         for version in versions {
@@ -214,11 +233,7 @@ impl Copier<'_> {
         let writes = parts.into_iter().map(|(target, part)| self.write_to(target, part, is_throttled));
         try_join_all(writes.collect::<Vec<_>>()).await?;
         metrics::counter!("trandb_reshape_copied_bytes_total").increment(bytes as u64);
-        if is_throttled {
-            let rate = self.kv.context.system().layout.settings.get(COPY_RATE);
-            sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64)).await;
-        }
-        Ok(())
+        Ok(bytes)
     }
 
     async fn write_to(

@@ -17,8 +17,11 @@ use trandb_runtime::fault::{Planted, is_planted, reach};
 /// A pass that copies the newest writes in this time is short enough to be repeated while writes wait.
 const PASS_MAX: Duration = Duration::from_millis(20);
 
-/// Passes before the sources are closed regardless.
-const PASSES_MAX: u32 = 8;
+/// The passes of one attempt. They end early once they stop getting shorter.
+const PASSES_MAX: u32 = 12;
+
+/// After a longer pass the attempt is given up, because requests would time out while they wait.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long the first attempt waits for prepared transactions. Each further one waits twice as long.
 const DRAIN: Duration = Duration::from_millis(100);
@@ -107,7 +110,8 @@ impl Driver<'_> {
         Ok(true)
     }
 
-    /// Returns the timestamp up to which all sources are copied, or none if prepared transactions did not drain.
+    /// Returns the timestamp up to which all sources are copied, or none if the copy did not catch up, or prepared
+    /// transactions did not drain.
     async fn copy_and_fence_first(&self, pinned: &[ReshapeStatus]) -> Result<Option<Timestamp>, Error> {
         let Reshape { sources, targets, sharing, .. } = self.reshape;
         let floor = pinned.iter().map(|status| status.gc_floor).max().unwrap_or_default();
@@ -130,12 +134,18 @@ impl Driver<'_> {
                 let (began, upto) = (Instant::now(), self.copier.kv.timestamp(&request()).await?);
                 self.copy_all(Some(copied), upto, copied == filled).await?;
                 copied = upto;
-                let took = began.elapsed();
-                if took < PASS_MAX + commit_time * PASS_COMMITS
-                    || took >= std::mem::replace(&mut last_pass, took)
-                {
+                let previous = std::mem::replace(&mut last_pass, began.elapsed());
+                if last_pass < PASS_MAX + commit_time * PASS_COMMITS || last_pass >= previous {
                     break;
                 }
+            }
+            if last_pass > PAUSE_MAX + commit_time * PASS_COMMITS {
+                tracing::info!(
+                    reshape = self.copier.id,
+                    ?last_pass,
+                    "a split or merge lags behind the writes"
+                );
+                continue;
             }
 
             let wait_max =

@@ -47,7 +47,12 @@ fn waiting_groups(context: &NodeContext) -> Vec<(PartitionId, u64)> {
         });
         Some((id, applied??))
     };
-    let awake = local.iter().filter(|(_, replica)| !replica.sleeps()).map(|(&id, _)| id);
+    // The target of a split commits nothing until a majority has built its base.
+    let state = context.system();
+    let awake = local
+        .iter()
+        .filter(|(id, replica)| !replica.sleeps() && state.layout.is_active(**id))
+        .map(|(&id, _)| id);
     std::iter::once(PartitionId::SYSTEM).chain(awake).filter_map(waiting).collect()
 }
 

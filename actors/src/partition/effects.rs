@@ -64,8 +64,11 @@ impl Partition {
                 reach(ends_at(step).0);
             }
         }
-        let write_rate = write_rate(self.context.write_pressure(self.merges.runs));
-        let mut now = Now { write_rate, ..self.context.turn_now(self.id) };
+        let mut now: Now = self.context.turn_now(self.id);
+        let for_memory = write_rate(self.context.write_pressure(self.merges.runs));
+        let for_copy =
+            self.replica.backpressure.load().as_deref().and_then(|limit| limit.write_rate(now.time));
+        now.write_rate = for_memory.into_iter().chain(for_copy).min();
         now.oldest_snapshot =
             now.oldest_snapshot.map(|oldest| oldest.max(self.merges.garbage.oldest_snapshot_kept));
         let (due, lead, is_cut_off, sleeps, batching_policy) = loop {

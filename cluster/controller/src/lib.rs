@@ -5,7 +5,9 @@
 //! Read `planner.rs` first: [`Planner`] chooses replica moves. [`ResizePolicy`] chooses splits and merges,
 //! [`policy_steps`] enforces placement policies, and [`removal`] decides whether a member can be removed.
 //! [`Fitness`] and [`Handover`] move leadership off a node, and [`catch_up`] paces snapshot transfers.
+//! [`Backpressure`] lets the copy of a split keep up with the writes.
 
+mod backpressure;
 pub mod catch_up;
 mod fitness;
 mod handover;
@@ -18,6 +20,7 @@ mod policies;
 pub mod removal;
 mod resize;
 
+pub use backpressure::Backpressure;
 pub use fitness::{Fitness, Sample, is_majority, outranks};
 pub use handover::{AGAIN_MS, Handover, TRANSFERS_MAX};
 pub use leaders::balance_by_load;
