@@ -70,7 +70,8 @@ impl KvClient {
         context: &RequestContext,
     ) -> Result<TxnApplied, Error> {
         let weight = step.weight();
-        let _turn = if weight > LARGE_BYTES {
+        // The copy of a split has a rate of its own, and must not wait behind the writers that it slows down.
+        let _turn = if weight > LARGE_BYTES && !matches!(**step, TxnStep::Reshape(..)) {
             Some(self.context.budgets.large_writes.turn(weight, context.deadline).await?)
         } else {
             None
