@@ -83,10 +83,11 @@ pub(crate) fn verify(
         (found.value.to_vec(), found.version)
     });
     let found: Vec<_> = found.collect();
-    if outcome == TxnOutcome::Open && found.iter().any(|(value, _)| value != b"old") {
-        // It has committed between the outcome request and the reads.
+    // Other clients can resolve a decided commit while the test still pauses its coordinator, which reports it as in progress.
+    while outcome == TxnOutcome::Open && found.iter().any(|(value, _)| value != b"old") {
+        assert!(died.elapsed() < limits.held, "{at}: it stays open with {found:?}");
+        std::thread::sleep(Duration::from_millis(50));
         outcome = ask();
-        assert_ne!(outcome, TxnOutcome::Open, "{at}: {found:?}");
     }
     match &outcome {
         TxnOutcome::Committed(when) => {
