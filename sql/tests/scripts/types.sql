@@ -72,3 +72,5 @@ CREATE VIEW constant AS SELECT 'open'::status;
 DROP TYPE status CASCADE;
 SELECT * FROM constant;
 SELECT * FROM job ORDER BY k;
+CREATE TABLE _underscored (n int);
+SELECT '_underscored[]'::regtype, '_underscored'::regtype, to_regtype('public._underscored[]');

@@ -210,7 +210,7 @@ impl Catalog {
     }
 
     fn type_in(&self, schema: ObjectId, name: &str) -> Option<u32> {
-        let array = || self.types_named(schema, name.strip_prefix('_').or_else(|| name.strip_suffix("[]"))?);
+        let array = || self.types_named(schema, name.strip_suffix("[]").or_else(|| name.strip_prefix('_'))?);
         self.types_named(schema, name).map(|[own, _]| own).or_else(|| array().map(|[_, array]| array))
     }
 
