@@ -92,6 +92,13 @@ fn partitions_that_keep_their_majority_answer_reads_without_the_system_group() {
 fn a_missing_node_is_reported_and_is_ready_only_after_catching_up() {
     let mut cluster = Cluster::start(3, &["--partitions", "2"]);
     let id = cluster.nodes[2].view().answered_by;
+    // A node's replicas also count as missing until the others learn that it has caught up after its start.
+    eventually("a complete cluster", || {
+        let health: Health =
+            serde_json::from_value(cluster.nodes[0].http("GET", "/readyz", &[], b"").json()).expect("is one");
+        if health.details.is_empty() { Ok(()) } else { Err(health.details.join("; ")) }
+    });
+    wait_metric(&cluster.nodes[0], "trandb_partitions_under_replicated", 0.0);
     stop(&mut cluster.nodes[2]);
     let first = &cluster.nodes[0];
     wait_metric(first, "trandb_partitions_under_replicated", 3.0);

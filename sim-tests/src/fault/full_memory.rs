@@ -16,6 +16,7 @@ pub(super) const FAULT: Fault = Fault {
 async fn inflict(cluster: Cluster, injection: Injection) {
     let memory = cluster.host(injection.node).memory();
     memory.fill(true);
-    sleep(injection.lasts).await;
+    // Puts wait for eviction for three seconds before they are rejected.
+    sleep(2 * injection.lasts).await;
     memory.fill(false);
 }
