@@ -257,7 +257,7 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_continue() {
                 }
             });
         }
-        nodes[0].wait_logged("the log is waiting for free disk space");
+        nodes[0].wait_logged("the node is unfit to lead reason=its disk is full");
         is_full.store(true, Ordering::Relaxed);
         let since = Instant::now();
         eventually("a full node that leads nothing", || match leads(&nodes[1]).get(&small) {
@@ -279,16 +279,13 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_continue() {
     let gap = *gap.lock().expect("no panic");
     println!("a write took {gap:?} at most");
     assert!(gap < GAP_MAX);
+    // Its replicas lag before its log runs out of space, so it stays ready and forwards requests.
     let readiness = nodes[0].http_once("GET", "/readyz", &[], b"");
-    assert!(
-        readiness.status == 503 && readiness.text().contains("the disk is full"),
-        "{}\n{}",
-        readiness.text(),
-        nodes[0].log()
-    );
+    assert!(readiness.status == 200 && readiness.text().contains("its disk is full"), "{}", readiness.text());
+    assert_eq!(nodes[0].http_once("PUT", "/keys/forwarded", &[], b"v").status, 200);
+    assert_eq!(nodes[0].http_once("GET", "/keys/forwarded", &[], b"").body, b"v");
 
     mount.resize(2000);
-    nodes[0].wait_ready();
     eventually("leaders on the node that has room again", || match leads(&nodes[1]).get(&small) {
         Some(count) if *count >= 3 => Ok(()),
         leads => Err(format!("{leads:?}")),

@@ -92,7 +92,7 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
         refusal(&node, &mut keys, &value);
         let ready = node.http("GET", "/readyz", &[], b"");
         assert_eq!(ready.status, 200, "reads continue: {}", ready.text());
-        let said = ready.json()["details"][0].as_str().is_some_and(|text| text.contains("rejects puts"));
+        let said = ready.json()["details"].to_string().contains("n1 is out of memory and rejects puts");
         if said && node.metric("trandb_memory_full", &[]) == 1.0 { Ok(()) } else { Err(ready.text()) }
     });
     assert!(node.metric("trandb_memory_refused_writes_total", &[]) >= 2.0);
