@@ -24,9 +24,8 @@ VARIABLE += r"|(cardinality=)\S+(?=.*filter_condition=\()"
 # An array type and a view have this name. The driver's choice depends on the order of pg_type.
 VARIABLE += r"|(type_name=_pg_user_mappings\tdata_type=)\d+"
 
-# TranDB lacks these types, and does not list the constructors of a user's range type.
-ABSENT_TYPES = r"box|cid|circle|gtsvector|line|lseg|macaddr8|path|polygon|xml|\w+_handler|pg_brin_\w+|pg_ddl_command"
-ONLY_POSTGRES = rf"^getTypeInfo.*\ttype_name=_?({ABSENT_TYPES})\t|\tspecific_name=weights_"
+# TranDB does not list the constructors of a user's range type.
+ONLY_POSTGRES = r"\tspecific_name=weights_"
 
 # It has `citext` without the extension, and further system relations, each with an array type.
 FURTHER_TYPES = r"citext|trandb_\w+|pg_stat_statements|property_graphs|pg_(edge|element|label|property)\w+"
