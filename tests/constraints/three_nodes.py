@@ -121,6 +121,9 @@ def test_add_beside_writers(cluster, sessions, pool):
     first, second, third = sessions
     first.execute("CREATE TABLE filled AS SELECT 1 AS room, int4range(n, n + 1) AS during FROM generate_series(1, 200) n")
     second.execute("BEGIN; INSERT INTO filled VALUES (1, '[5,7)')")
+    assert after_waiting(pool, second, "COMMIT", first, f"ALTER TABLE filled ADD {EXCLUDE}") == "23P01"
+    second.execute("DELETE FROM filled WHERE during = '[5,7)'")
+
     is_writing, is_added = threading.Event(), threading.Event()
     writer = pool.submit(write, third)
     try:
@@ -128,7 +131,6 @@ def test_add_beside_writers(cluster, sessions, pool):
         first.execute(f"ALTER TABLE filled ADD {EXCLUDE}")
     finally:
         is_added.set()
-    expect(second, "COMMIT", "40001")
 
     # Every acknowledged row is in the index.
     again = "INSERT INTO filled SELECT 0, int4range(n, n + 1) FROM unnest(%s::int[]) n ON CONFLICT DO NOTHING"
