@@ -21,7 +21,7 @@ from workloads import positive
 
 from . import pages, provenance, results
 from .context import PORTS, ROOT, Run, wait_until_idle
-from .sections import SECTIONS
+from .sections import PROFILE_GUIDED, SECTIONS
 
 SECONDS_MIN = 10
 
@@ -33,7 +33,7 @@ def absolute(text: str) -> Path:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="just benchmarks", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--programs", type=absolute, help="a directory with release builds of trandb-node, trandb and etcd-load")
-    parser.add_argument("--profile-guided", type=absolute, help="a directory with the programs of deploy/packaging/build")
+    parser.add_argument("--profile-guided", type=absolute, help="also measure the programs of deploy/packaging/build in this directory")
     parser.add_argument("--rounds", type=positive, default=3, help="turns of each system")
     parser.add_argument("--seconds", type=positive, default=SECONDS_MIN, help="the duration of a turn; shorter only with --trial")
     parser.add_argument("--trial", action="store_true", help="test the sections with little data, and write the pages to --results")
@@ -49,6 +49,8 @@ def parse_arguments() -> argparse.Namespace:
     options = parser.parse_args()
     if options.seconds < SECONDS_MIN and not options.trial:
         parser.error(f"turns of less than {SECONDS_MIN} s are too noisy to publish")
+    if PROFILE_GUIDED in (options.only or []) and not options.profile_guided:
+        parser.error(f"{PROFILE_GUIDED} needs --profile-guided")
     options.results = options.results or ROOT / "target" / ("benchmarks-trial" if options.trial else "benchmarks")
     return options
 
@@ -87,8 +89,7 @@ def measure(options: argparse.Namespace) -> None:
     provenance.require_tools(options.postgres)
     require_free_ports(options.port)
     programs = options.programs or provenance.build()
-    needs_profile = not options.trial and "sql_profile_guided" in (options.only or SECTIONS)
-    profile_guided = options.profile_guided or (provenance.build_profile_guided() if needs_profile else programs)
+    profile_guided = options.profile_guided or programs
 
     with tempfile.TemporaryDirectory(dir=options.data) as scratch:
         # All servers keep their data here, and PostgreSQL may run as another user.
@@ -105,6 +106,7 @@ def measure(options: argparse.Namespace) -> None:
         if not options.only:
             for section in chosen:
                 results.result_file(options.results, section).unlink(missing_ok=True)
+        chosen = [section for section in chosen if section != PROFILE_GUIDED or options.profile_guided]
         failed = [section for section in chosen if not measure_section(section, run, described, options.results)]
     if failed:
         sys.exit(f"failed sections: {', '.join(failed)}; repeat them with --resume")
@@ -119,7 +121,9 @@ def main() -> None:
 
     if not options.render:
         measure(options)
-    pages.write(results.load_run(options.results, SECTIONS), options.results)
+    has_profile_guided = options.profile_guided or results.result_file(options.results, PROFILE_GUIDED).exists()
+    sections = [section for section in SECTIONS if section != PROFILE_GUIDED or has_profile_guided]
+    pages.write(results.load_run(options.results, sections), options.results)
 
 
 try:

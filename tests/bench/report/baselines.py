@@ -32,6 +32,8 @@ def disagreements(results: dict[str, Result]) -> Iterator[str]:
                 yield f"{section}: {row.baseline}'s rounds of '{row.name}' are {', '.join(f'{figure:.4g}' for figure in row.theirs)}"
 
     for first, second, prefix in REPEATED:
+        if second not in results:
+            continue
         repeated = {row.name: statistics.median(row.theirs) for row in results[second].rows}
         for row in results[first].rows:
             one, other = statistics.median(row.theirs), repeated.get(prefix + row.name)

@@ -40,15 +40,6 @@ def build() -> Path:
     return ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "release"
 
 
-def build_profile_guided() -> Path:
-    """Reuses the programs of an earlier build of this commit."""
-    directory = ROOT / "target" / "shipped"
-    node, commit = directory / "trandb-node", output("git", "-C", ROOT, "rev-parse", "--short=12", "HEAD").strip()
-    if not (node.exists() and commit in output(node, "--version")) and subprocess.run([ROOT / "deploy/packaging/build"]).returncode:
-        sys.exit("the profile-guided build failed")
-    return directory
-
-
 def extract(pattern: str, text: str) -> str:
     found = re.search(pattern, text)
     if not found:
