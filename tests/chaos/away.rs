@@ -4,9 +4,11 @@ use super::figures::{Figures, Spread};
 use super::restart::{SETTLED, client, fill};
 use super::{process, settings};
 use crate::harness::{Cluster, Node};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use trandb_client::Client;
@@ -27,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CATCH_UP_MAX: Duration = Duration::from_secs(300);
 
 #[test]
-#[ignore = "long/chaos: takes four minutes"]
+#[ignore = "long/chaos: takes two minutes"]
 fn away() {
     let keys = settings::number("TRANDB_CHAOS_KEYS", 1_000_000);
     let runtime = Runtime::new().expect("a runtime");
@@ -42,6 +44,7 @@ fn away() {
     figures.spread("put, all three there", &before, None);
 
     cluster.nodes[2].kill9();
+    let _own_disk = move_to_tmpfs(&cluster.nodes[2]);
     runtime.block_on(fill(&addrs[..2], keys));
     // The cost of the third node must exclude both the background work after the load and the effect of running on two nodes.
     std::thread::sleep(SETTLED);
@@ -75,6 +78,16 @@ fn away() {
     figures.at_most("p99 while it catches up, in times of that before", p99(&during) / p99(&before), 2.0);
     cluster.wait_identical(3);
     figures.finish();
+}
+
+/// Moves a stopped node's data off the disk of its peers. On one file system, the syncs of its snapshots would delay those of their logs,
+/// which does not happen between machines.
+fn move_to_tmpfs(node: &Node) -> TempDir {
+    let tmpfs = tempfile::tempdir_in("/dev/shm").expect("a directory in memory");
+    let moved = tmpfs.path().join("data");
+    assert!(Command::new("mv").arg(node.data_dir()).arg(&moved).status().expect("mv runs").success());
+    std::os::unix::fs::symlink(moved, node.data_dir()).expect("the link is created");
+    tmpfs
 }
 
 /// The sum of the applied indexes of a node's replicas.
