@@ -147,8 +147,7 @@ impl StatusReader<'_> {
         }
     }
 
-    /// The health of this node. The node is ready if it is not stopping, its replicas have caught up, and clients can read
-    /// and write every partition through it.
+    /// The health of this node. [`Health::ready`] says when it is ready.
     pub(crate) fn health(self) -> Health {
         let mut reasons = Vec::new();
         if self.context.lifecycle.is_stopping() {

@@ -395,7 +395,19 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get).
     pub async fn cluster_status(&self) -> Result<ClusterView, Error> {
-        match self.run(Request::ClusterStatus, Target::Any).await? {
+        self.cluster_status_from(Target::Any).await
+    }
+
+    /// Returns the nodes and partitions as the first address that the client was given sees them, or another node if that one fails.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub async fn cluster_status_nearby(&self) -> Result<ClusterView, Error> {
+        self.cluster_status_from(Target::FirstSeed).await
+    }
+
+    async fn cluster_status_from(&self, target: Target) -> Result<ClusterView, Error> {
+        match self.run(Request::ClusterStatus, target).await? {
             Response::Cluster(view) => Ok(view),
             other => Err(mismatch(&other)),
         }

@@ -35,7 +35,14 @@ fn stop(node: &mut Node) {
 fn the_last_node_of_three_that_were_stopped_in_order_is_not_ready() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     for node in &cluster.nodes {
-        assert_eq!(trandb(&node.ports.native, &["health"]).0, 0, "followers are ready, too");
+        let (code, out, error) = trandb(&node.ports.native, &["health", "--output", "json"]);
+        assert_eq!(code, 0, "followers are ready, too: {error}");
+        let report: serde_json::Value = serde_json::from_slice(&out).expect("is JSON");
+        assert_eq!(
+            report["answered_by"],
+            serde_json::json!(node.view().answered_by),
+            "the given node answers"
+        );
     }
     stop(&mut cluster.nodes[1]);
     stop(&mut cluster.nodes[2]);

@@ -206,12 +206,17 @@ pub(crate) async fn health(
     client: &Client,
     out: &mut dyn Write,
 ) -> Result<ExitCode, Failure> {
-    let view = client.cluster_status().await?;
+    let view = client.cluster_status_nearby().await?;
     let unfit = view.health.unfit_nodes();
     let Health { ready, mut reasons, details, partitions } = view.health;
     if !ready && reasons.is_empty() {
         reasons.push(format!("{} does not report its health: it runs an older version", view.answered_by));
     }
+    // A node stays ready beside a partition that no other node could serve either.
+    if ready && partitions.reads_and_writes < partitions.total {
+        reasons.push(format!("partitions: {}", served(&partitions)));
+    }
+    let is_healthy = ready && reasons.is_empty();
     // A missing node is reported, but does not by itself make the cluster unhealthy.
     let missing: Vec<_> = view
         .nodes
@@ -222,7 +227,7 @@ pub(crate) async fn health(
     match global.output {
         Format::Table => {
             let serving = if unfit.is_empty() { "healthy" } else { "degraded" };
-            writeln!(out, "{}", if ready { serving } else { "unhealthy" })?;
+            writeln!(out, "{}", if is_healthy { serving } else { "unhealthy" })?;
             unfit.into_iter().try_for_each(|line| writeln!(out, "{line}"))?;
             writeln!(out, "partitions: {}", served(&partitions))?;
             for (what, reads) in [("only reads", true), ("nothing", false)] {
@@ -245,7 +250,7 @@ pub(crate) async fn health(
                 "affected",
             ];
             let fields = vec![
-                json!(ready),
+                json!(is_healthy),
                 json!(view.answered_by),
                 json!(reasons),
                 json!(details),
@@ -263,7 +268,7 @@ pub(crate) async fn health(
     for line in missing.iter().chain(&details) {
         eprintln!("trandb: {line}");
     }
-    match ready {
+    match is_healthy {
         true => Ok(ExitCode::SUCCESS),
         false => Err(Failure::new(UNAVAILABLE, reasons.join("; "))),
     }

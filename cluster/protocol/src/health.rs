@@ -79,6 +79,7 @@ impl std::fmt::Display for Unfit {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
     /// The node is not stopping, its replicas have caught up since it started, and every partition takes reads and writes through it.
+    /// While some partition does, those with a replica on an unfit node are exempt.
     pub ready: bool,
     /// Why it is not ready; empty if it is.
     pub reasons: Vec<String>,
