@@ -73,45 +73,47 @@ fn export(context: &NodeContext, kv: &KvClient) {
 
 #[cfg(test)]
 mod tests {
+    use crate::context::propose;
     use crate::node::{DiskWork, StorageSource};
     use crate::status::StatusReader;
     use crate::testing;
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::{Arc, OnceLock};
     use std::time::Duration;
     use tokio::time::{Instant, sleep};
-    use trandb_backend::RequestContext;
     use trandb_cluster::health::STALL_MS;
+    use trandb_cluster::system::SystemCommand;
     use trandb_runtime::disk::SimDisk;
 
+    /// The system group must be the one that stalls. A stalled partition of an unfit node is listed under `details` while others serve.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_node_whose_log_hangs_is_not_ready_until_it_commits_again() {
-        let hangs = Arc::new(AtomicBool::new(false));
+        let hangs_until = Arc::new(OnceLock::<Instant>::new());
         let mut options = testing::options(&SimDisk::new(), |_| ());
         let StorageSource::Injected { work, .. } = &mut options.storage else {
             panic!("the disk is simulated")
         };
-        let hangs_once = hangs.clone();
-        *work = DiskWork::Slow(Arc::new(move || match hangs_once.swap(false, Ordering::Relaxed) {
-            true => Duration::from_millis(2 * STALL_MS),
-            false => Duration::ZERO,
+        let until = hangs_until.clone();
+        *work = DiskWork::Slow(Arc::new(move || {
+            until.get().map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
         }));
         let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
         testing::wait_ready(&node).await;
 
-        hangs.store(true, Ordering::Relaxed);
-        let soon = RequestContext::until(Instant::now() + Duration::from_millis(100));
-        node.kv().execute(vec![testing::write("key", 1)], &soon).await;
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while !StatusReader::of(node.kv())
-            .health()
-            .reasons
-            .iter()
-            .any(|reason| reason.starts_with("replication is stalled"))
-        {
-            assert!(Instant::now() < deadline, "{:?}", StatusReader::of(node.kv()).health());
-            sleep(Duration::from_millis(50)).await;
-        }
+        let until = *hangs_until.get_or_init(|| Instant::now() + Duration::from_millis(2 * STALL_MS));
+        let context = &node.kv().context;
+        let command = SystemCommand::Finalize { version: context.cluster_version() };
+        let reports_stall = async {
+            loop {
+                let health = StatusReader::of(node.kv()).health();
+                if health.reasons.iter().any(|reason| reason.starts_with("replication is stalled in p0")) {
+                    break assert!(!health.ready);
+                }
+                assert!(Instant::now() < until, "{health:?}");
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let (committed, ()) = tokio::join!(propose(context, command), reports_stall);
+        committed.expect("commits once the disk responds");
 
         testing::wait_ready(&node).await;
         node.shutdown().await;
