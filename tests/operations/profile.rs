@@ -34,6 +34,19 @@ fn folded_stacks_name_the_busy_code() {
 }
 
 #[test]
+#[ignore = "ci"]
+fn the_given_address_is_sampled_by_default() {
+    let (cluster, file) =
+        (Cluster::start(3, &["--partitions", "1"]), tempfile::NamedTempFile::new().expect("a file"));
+    let path = file.path().display().to_string();
+    for node in &cluster.nodes {
+        let (_, _, messages) =
+            trandb(&node.ports.native, &["debug", "profile", "--seconds", "1", "--file", &path]);
+        assert!(messages.starts_with(&format!("sampling {} ", node.view().answered_by)), "{messages}");
+    }
+}
+
+#[test]
 #[ignore = "long/components: needs Go, which first compiles pprof"]
 fn pprof_reads_the_profile() {
     let file = profile_of_busy_node(&[]);

@@ -36,7 +36,7 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
     check_writable(&file).map_err(unwritable)?;
     let node = match node {
         Some(node) => node,
-        None => client.cluster_status().await?.answered_by,
+        None => client.cluster_status_nearby().await?.answered_by,
     };
 
     eprintln!("sampling {node} for {seconds} s");
