@@ -5,7 +5,6 @@ full   all of WordNet, with the time limit for a distinct {1,40} pattern
 race   the time of shortest paths
 """
 
-import base64
 import itertools
 import random
 import re
@@ -13,12 +12,11 @@ import statistics
 import time
 from collections import Counter
 from pathlib import Path
-from urllib.request import Request
 
 import ladybug
 import networkx
 import psycopg
-from harness import HTTP, PASSWORD, USER, Cluster, Postgres, argument_parser
+from harness import Cluster, Postgres, argument_parser
 
 PARTS = {"n": 1, "v": 2, "a": 3, "s": 3, "r": 4}
 HYPERNYM = "@"
@@ -134,15 +132,16 @@ def check_requests(cluster, db, graph, start):
     """Each level takes one request to each other node, however many vertices it has."""
 
     def requests():
-        headers = {"Authorization": "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()}
-        pages = (HTTP.open(Request(f"http://127.0.0.1:{port}/metrics", headers=headers)).read().decode() for port in cluster.http)
+        pages = (cluster.get(node, "/metrics") for node in cluster.nodes)
         return sum(int(count) for page in pages for count in re.findall(r"^trandb_sql_errands_total\S* (\d+)", page, re.MULTILINE))
 
+    # While one node leads all partitions, it runs the whole statement.
+    cluster.wait_spread()
     before, end = requests(), min(networkx.descendants_at_distance(graph, start, 3))
     assert value(db, f"SELECT max(hops) FROM {ENDS.format('-[e]->{0,3}')} WHERE id = %s", start, end) == 3
     sent, expanded = requests() - before, len(networkx.single_source_shortest_path_length(graph, start, 2))
     print(f"3 levels with {expanded} vertices: {sent} requests to other nodes")
-    assert 0 < sent <= 3 * 2 < expanded
+    assert 0 < sent <= 3 * 2 < expanded, (sent, expanded)
 
 
 def fails_with(db, query, *parameters):

@@ -1,7 +1,9 @@
 """Private TranDB clusters and PostgreSQL servers for the tests of the data models. All listen on loopback only."""
 
 import argparse
+import base64
 import contextlib
+import json
 import os
 import random
 import shutil
@@ -128,6 +130,22 @@ class Cluster(Server):
     def is_ready(self, node):
         assert self.nodes[node].poll() is None, f"node {node} has exited"
         return responds(f"http://127.0.0.1:{self.http[node]}/readyz")
+
+    def get(self, node, path):
+        """Returns the body of an HTTP route, as the superuser."""
+        headers = {"Authorization": "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()}
+        with HTTP.open(urllib.request.Request(f"http://127.0.0.1:{self.http[node]}{path}", headers=headers), timeout=30) as response:
+            return response.read().decode()
+
+    def wait_spread(self):
+        """Waits until every node knows all leaders, and they are evenly spread. A cluster is ready before that."""
+
+        def is_spread(node):
+            view = json.loads(self.get(node, "/admin/cluster"))
+            leads = [member["leads"] for member in view["nodes"]]
+            return sum(leads) == len(view["partitions"]) and max(leads) - min(leads) <= 1
+
+        eventually("leaders that are spread", lambda: all(map(is_spread, self.nodes)))
 
     def kill(self, node):
         stop(self.nodes[node])
