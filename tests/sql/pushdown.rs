@@ -25,6 +25,7 @@ fn ask(client: &mut Client) -> (Vec<(i32, i64, i64)>, Vec<i32>) {
 #[ignore = "ci"]
 fn leaders_run_query_fragments_and_survive_a_node_crash() {
     let mut cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     client
         .batch_execute(&format!(
