@@ -130,10 +130,13 @@ fn holds_and_expires(value_bytes: usize, strategies: [&str; 2]) {
     configure(strategies[1]);
     cluster.nodes[0].restart();
     let client = cluster.client();
-    let counts = [cluster.wait_identical(1) as usize, count(&client)];
-    let least = if began.elapsed() < ttl { keys } else { lasting };
-    println!("{counts:?} of {keys} keys after the restart; at least {least} cannot have expired");
-    assert!(counts.iter().all(|count| (least..=keys).contains(count)));
+    let check_count = |count: usize| {
+        let least = if began.elapsed() < ttl { keys } else { lasting };
+        (least..=keys).contains(&count).then_some(()).ok_or(format!("{count} keys, not {least} to {keys}"))
+    };
+    // The kill can precede the resolution of the last batch's intents. Reads see their values, but the counters do so only afterwards.
+    check_count(count(&client)).expect("a scan finds every key");
+    eventually("the key count", || check_count(cluster.wait_identical(1) as usize));
 
     std::thread::sleep((ttl + filled).saturating_sub(began.elapsed()));
     assert_eq!(count(&client), lasting);
