@@ -12,6 +12,7 @@ use crate::leaders::{GATHER, Leaders};
 use crate::mailboxes::{Lead, RouterMessage};
 use bytes::Bytes;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,9 +112,10 @@ impl Actor for RouterActor {
     }
 }
 
-/// Whether a peer says that it leads the group in this term. It lists its groups in order.
-fn reports_term(gossip: &Gossip, group: PartitionId, term: u64) -> bool {
-    gossip.leads.binary_search_by_key(&(group, term), |&(group, term, ..)| (group, term)).is_ok()
+/// The term in which a peer says that it leads the group. It lists its groups in order.
+fn reported_term(gossip: &Gossip, group: PartitionId) -> Option<u64> {
+    let at = gossip.leads.binary_search_by_key(&group, |&(group, ..)| group).ok()?;
+    Some(gossip.leads[at].1)
 }
 
 impl RouterState {
@@ -151,7 +153,7 @@ impl RouterState {
     fn seen(&mut self, group: PartitionId, lead: Lead) {
         // A follower's view may be older than its leader's gossip, which an idle leader does not send again.
         let gossip = lead.leader.and_then(|leader| self.peer_gossip.get(&leader));
-        if !gossip.is_some_and(|(_, gossip)| reports_term(gossip, group, lead.term)) {
+        if gossip.and_then(|(_, gossip)| reported_term(gossip, group)) != Some(lead.term) {
             self.learn([(group, lead)]);
         }
     }
@@ -256,11 +258,7 @@ impl RouterState {
         }
 
         if has_other_loads {
-            let loads = self.peer_gossip.values().flat_map(|(_, gossip)| &gossip.loads);
-            let loads = loads.map(|&(id, [keys, bytes, reads, writes])| {
-                (id, PartitionLoad { keys, bytes, reads, writes })
-            });
-            self.routes.loads = Arc::new(loads.collect());
+            self.routes.loads = Arc::new(self.newest_loads());
             self.publish_quietly();
         }
         self.context.transactions.record_peer_snapshots(snapshots, self.context.time.now());
@@ -278,6 +276,24 @@ impl RouterState {
         }
         self.learn(news);
         self.sum_usage();
+    }
+
+    /// Each partition's load as reported in the highest term. The last gossip of a lost node still lists the partitions that it led.
+    fn newest_loads(&self) -> BTreeMap<PartitionId, (NodeId, PartitionLoad)> {
+        let mut reports = Vec::new();
+        for (&node, (_, gossip)) in &self.peer_gossip {
+            for &(id, [keys, bytes, reads, writes]) in &gossip.loads {
+                reports.push((
+                    id,
+                    reported_term(gossip, id),
+                    node,
+                    PartitionLoad { keys, bytes, reads, writes },
+                ));
+            }
+        }
+        reports.sort_unstable_by_key(|&(id, term, ..)| (id, Reverse(term)));
+        reports.dedup_by_key(|&mut (id, ..)| id);
+        reports.into_iter().map(|(id, _, node, load)| (id, (node, load))).collect()
     }
 
     fn note_cpu(&mut self, node: NodeId, report: CpuReport) {

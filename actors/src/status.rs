@@ -118,7 +118,7 @@ impl StatusReader<'_> {
                 let lead = routes.leads.get(&id).cloned().unwrap_or_default();
                 let load = match lead.leader == Some(me) {
                     true => self.context.replicas.get(id).map(|replica| replica.load().now()),
-                    false => routes.loads.get(&id).copied(),
+                    false => routes.loads.get(&id).map(|&(_, load)| load),
                 };
                 PartitionView {
                     id,

@@ -41,9 +41,14 @@ impl<'a> Survey<'a> {
 
     /// A partition's size and counters, as its leader last reported them.
     pub(crate) fn load(&self, id: PartitionId) -> Option<PartitionLoad> {
-        let own = || self.context.replicas.get(id).map(|replica| replica.load().now());
-        if self.groups.routes.leader(id) == Some(self.context.node) {
-            own()
+        self.reported_load(id).map(|(_, load)| load)
+    }
+
+    /// The same, with the node that counted it. Just after a change of leader, that may still be the previous one.
+    pub(crate) fn reported_load(&self, id: PartitionId) -> Option<(NodeId, PartitionLoad)> {
+        let me = self.context.node;
+        if self.groups.routes.leader(id) == Some(me) {
+            self.context.replicas.get(id).map(|replica| (me, replica.load().now()))
         } else {
             self.groups.routes.loads.get(&id).copied()
         }

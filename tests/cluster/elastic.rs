@@ -313,6 +313,32 @@ fn a_hot_range_splits_by_load_and_merges_when_it_is_idle() {
 
 #[test]
 #[ignore = "ci"]
+fn the_load_of_a_partition_is_that_of_its_new_leader_while_the_old_one_is_down() {
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
+    let client = cluster.client();
+    let wait_keys = |nodes: &[Node], expected: u64| {
+        for node in nodes {
+            eventually("the size of every partition", || {
+                let loads =
+                    Vec::from_iter(node.view().partitions.iter().filter_map(|partition| partition.load));
+                let keys: u64 = loads.iter().map(|load| load.keys).sum();
+                (keys == expected).then_some(()).ok_or(format!("{loads:?}"))
+            });
+        }
+    };
+    cluster.wait_spread();
+    fill(&client, "before", 30);
+    wait_keys(&cluster.nodes, 30);
+
+    cluster.nodes[2].kill9();
+    for nth in 0..30 {
+        eventually("a write", || client.put(format!("after{nth}"), ""));
+    }
+    wait_keys(&cluster.nodes[..2], 60);
+}
+
+#[test]
+#[ignore = "ci"]
 fn reads_stay_in_their_zone_and_the_loss_of_a_zone_stops_nothing() {
     let zones = ["a", "a", "b", "c"].map(|zone| vec!["env".to_owned(), format!("TRANDB_NODE__ZONE={zone}")]);
     let mut cluster =

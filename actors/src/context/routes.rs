@@ -22,8 +22,8 @@ pub(crate) struct Routes {
     pub stopping: Arc<BTreeSet<NodeId>>,
     /// Other nodes that have no memory for more values.
     pub full: Arc<BTreeSet<NodeId>>,
-    /// The last reported loads of the partitions that other nodes lead.
-    pub loads: Arc<BTreeMap<PartitionId, PartitionLoad>>,
+    /// The last reported loads of the partitions that other nodes lead, each with the node that counted it.
+    pub loads: Arc<BTreeMap<PartitionId, (NodeId, PartitionLoad)>>,
     /// The usage of keyspaces that have limits, as of the last heartbeats.
     pub usage: Arc<BTreeMap<KeyspaceId, Usage>>,
     /// The epochs of the partition maps that other nodes know.

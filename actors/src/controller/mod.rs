@@ -299,8 +299,7 @@ impl Controller {
 
 fn observe(stats: &NodeStats, survey: &Survey<'_>) {
     let down = survey.state.members().map(|(node, _)| node).filter(|node| !survey.groups.is_up(*node));
-    let counter =
-        |id| Some((survey.groups.routes.leader(id)?, survey.load(id).map(|load| load.reads + load.writes)?));
+    let counter = |id| survey.reported_load(id).map(|(node, load)| (node, load.reads + load.writes));
     let counters = survey.state.active_partitions().map(|(id, _)| (id, counter(id)));
     let peak_window_ms = survey.state.layout.settings.get(MERGE_AFTER);
     stats.observed.store(Arc::new(survey.observed.updated(down, counters, peak_window_ms)));
