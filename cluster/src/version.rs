@@ -41,6 +41,8 @@ pub enum ClusterVersion {
     V11 = 11,
     /// Locks that commits validate, schema changes that lock and commit atomically, corrected SQL functions, and wide keyspace IDs.
     V12 = 12,
+    /// Schema changes that wait for readers, and roles that commit with their transaction.
+    V13 = 13,
 }
 
 /// A feature that the previous release lacks. Delete a variant with its gates once [`ClusterVersion::PREVIOUS`] has it.
@@ -81,10 +83,10 @@ impl Feature {
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V12;
+    pub const CURRENT: Self = Self::V13;
 
     /// That of the previous release, from which a rolling upgrade starts. An older cluster is finalized before it serves clients.
-    pub const PREVIOUS: Self = Self::V11;
+    pub const PREVIOUS: Self = Self::V12;
 
     /// Whether the nodes may use a feature.
     pub fn has(self, feature: Feature) -> bool {
@@ -130,6 +132,7 @@ impl TryFrom<u32> for ClusterVersion {
             10 => Ok(Self::V10),
             11 => Ok(Self::V11),
             12 => Ok(Self::V12),
+            13 => Ok(Self::V13),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT

@@ -286,12 +286,17 @@ pub enum Feature {
     TokenPlans,
     /// Any database can be a template.
     DatabaseTemplates,
+    /// Schema changes wait for readers, and commit roles with their transaction.
+    SchemaLocks,
 }
 
 impl Feature {
     /// The first cluster version that has it.
     pub const fn since(self) -> u32 {
-        12
+        match self {
+            Self::SchemaLocks => 13,
+            _ => 12,
+        }
     }
 }
 
