@@ -141,7 +141,7 @@ power-cuts *ARGS:
     TRANDB_POWER_CUTS=1000 TRANDB_POWER_CUT_MS=12000 cargo test --workspace --test processes -- --nocapture --include-ignored --test-threads=1 no_cut {{ARGS}}
 
 # A rolling upgrade under load from an earlier commit, which is built in target/previous, then back and forward again
-upgrade-test FROM="b65120c":
+upgrade-test FROM="1219198b":
     .ci/run upgrade {{FROM}}
 
 # Whether the dependencies' licences, sources and versions are as deny.toml says

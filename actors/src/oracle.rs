@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::calls::{GrantAnswer, GrantWithRevocations};
+use trandb_cluster::calls::GrantWithRevocations;
 use trandb_cluster::oracle::{GRANT_MAX, Grant};
 use trandb_cluster::pacer::Pacer;
 use trandb_cluster::system::SystemApplied;
@@ -294,17 +294,11 @@ async fn request_grant(
     waiters: Vec<Waiter>,
 ) -> Result<(), Vec<Waiter>> {
     let count = waiters.iter().map(|waiter| waiter.count).sum();
-    let revocations = context.active_revocations().map(|known| known.index);
+    let revocations = Some(context.revocations().index);
     let call = GrantCall { count, fence: context.fence_index(), revocations };
     let deadline = REMOTE_DEADLINE + context.hub.round_trip() * ROUND_TRIPS;
-    let answer = if revocations.is_some() {
-        let make = |reply| OracleMessage::GrantWithRevocations(call, reply);
-        context.hub.call(leader, "oracle", deadline, 64, make).await
-    } else {
-        let answer =
-            context.hub.call(leader, "oracle", deadline, 64, |reply| OracleMessage::Grant(call, reply)).await;
-        answer.map(|answer: GrantAnswer| answer.map(|first| (first, None)))
-    };
+    let make = |reply| OracleMessage::GrantWithRevocations(call, reply);
+    let answer = context.hub.call::<_, GrantWithRevocations>(leader, "oracle", deadline, 64, make).await;
 
     match answer.unwrap_or_else(|error| Err(format!("{leader}: {error}"))) {
         Ok((mut next, unknown)) => {

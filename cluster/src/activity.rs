@@ -12,7 +12,7 @@ pub enum SessionRequest {
     Find(i32),
     /// The same, which also receives a signal. The asking node has checked the privilege.
     Signal(i32, Signal),
-    /// All of them, once this process no longer has this weak table lock, or after a second. Requires cluster version 12.
+    /// All of them, once this process no longer has this weak table lock, or after a second.
     ListAfterRelease(i32, (u32, u8)),
 }
 
@@ -51,7 +51,7 @@ pub struct Activity {
     state_changed: i64,
     query: Option<String>,
     locks: Vec<(LockTarget, bool)>,
-    /// The timestamp and the node of each of its open transactions. Since cluster version 8, like the following fields.
+    /// The timestamp and the node of each of its open transactions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     transactions: Vec<(u64, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -79,6 +79,5 @@ enum LockTarget {
     Advisory(Vec<i64>),
     Table(u32, String),
     Row(u32, String),
-    /// Since cluster version 8.
     SharedAdvisory(Vec<i64>),
 }

@@ -19,7 +19,7 @@
 //! whose coordinators are dead. After the idea of TSO in Percolator ("Large-scale Incremental Processing Using Distributed
 //! Transactions and Notifications", 2010, section 2.1).
 //!
-//! From cluster version 8 on, a leader's first reservation starts a [timeline](crate::timeline), and its timestamps have that timeline's tag.
+//! A leader's first reservation starts a [timeline](crate::timeline), and its timestamps have that timeline's tag.
 //!
 //! **Caveat:** a majority of clocks that is far in the future drags timestamps there. After the clocks are corrected, history and
 //! TTLs last up to a third longer, for four times as long as the clocks were ahead.

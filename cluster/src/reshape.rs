@@ -28,7 +28,7 @@ pub fn is_moved(error: &Error) -> bool {
     error.is(Reason::Moved)
 }
 
-/// See the [module](self). Needs cluster version 5.
+/// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReshapeStep {
     /// A source stops its GC floor.

@@ -45,39 +45,22 @@ pub enum ClusterVersion {
     V13 = 13,
 }
 
-/// A feature that the previous release lacks. Delete a variant with its gates once [`ClusterVersion::PREVIOUS`] has it.
+/// A feature that an earlier release lacks. Delete a variant with its gates once [`ClusterVersion::PREVIOUS`]
+/// has it, unless the system group needs it to replay old logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
-    /// A leader continues without a follower that lacks memory or disk space.
-    UnfitFollowers,
-    /// Locks have no leases. They are revoked, and commits validate them.
-    LockRevocation,
-    /// A session can wait for the release of another node's weak table locks.
-    ReleaseWaits,
-    /// A transaction has no maximum age.
-    TransactionLeases,
-    /// A forwarded statement names the partition that decides it.
-    ForwardedAnchors,
-    /// A commit gives way to a split or a merge.
-    ReshapePrecedence,
-    /// `VACUUM` reaches the replicas of other nodes.
-    RemoteCompaction,
     /// Keyspace numbers have 32 bits.
     WideKeyspaceIds,
     /// Slots record what their consumers have confirmed, and are lost with the cluster's history.
     SlotLineage,
-    /// A scan reads all partitions of a node with one request.
-    NodeScans,
-    /// A lock may come with the value of a commit that is not applied yet.
-    EarlyLockRelease,
-    /// The name of a user or role may be any SQL identifier.
-    AnyRoleName,
 }
 
 impl Feature {
-    /// The first version that has it.
+    /// The first version that has the feature.
     pub const fn since(self) -> ClusterVersion {
-        ClusterVersion::V12
+        match self {
+            Self::WideKeyspaceIds | Self::SlotLineage => ClusterVersion::V12,
+        }
     }
 }
 

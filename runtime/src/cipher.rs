@@ -11,7 +11,7 @@
 //! When `storage.key` changes, `storage.old_key` unwraps the data keys one last time. They are wrapped with the new key, and later writes
 //! use a new data key. Each data key has one algorithm, so a change of `storage.cipher` adds a data key too.
 //!
-//! A wrapped key of format 1 is 32 bytes for AES-256-GCM. Format 2 appends the format's number and the algorithm's. It needs cluster version 5.
+//! A wrapped key of format 1 is 32 bytes for AES-256-GCM. Format 2 appends the format's number and the algorithm's.
 
 use crate::datadir::replace;
 use crate::mac::mac;

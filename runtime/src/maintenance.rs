@@ -8,7 +8,7 @@
 //! | 21 to 27 | the weekdays on which it opens, from Monday; zero for all |
 //! | 28 to 52 | a hash of the time zone's name; zero for UTC |
 //!
-//! Nodes below cluster version 11 know only the first part. The number is exact in JSON.
+//! The number is exact in JSON.
 
 use crate::config::MemorySize;
 use jiff::SignedDuration;

@@ -85,3 +85,12 @@ fn a_program_can_wait_for_each_answer() {
     drop(input);
     assert!(child.wait().expect("ends").success());
 }
+
+#[test]
+#[ignore = "ci"]
+fn yes_before_the_command_confirms_it() {
+    let cluster = Cluster::single(&["--partitions", "1"]);
+    let addr = &cluster.nodes[0].ports.native;
+    assert_eq!(trandb(addr, &["keyspace", "create", "old"]).0, 0);
+    assert_eq!(trandb(addr, &["--yes", "keyspace", "drop", "old"]).0, 0);
+}

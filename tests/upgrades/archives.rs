@@ -237,8 +237,8 @@ fn an_encrypted_node_of_7e9e899_opens() {
 }
 
 #[test]
-fn three_nodes_of_b65120c_open_and_are_finalized_only_by_an_administrator() {
-    let mut release = Release::start("b65120c-three");
+fn three_nodes_of_1219198_open_and_are_finalized_only_by_an_administrator() {
+    let mut release = Release::start("1219198-three");
     release.wait_ready();
     release.check();
     let password = release.folder.path().join("password");
@@ -263,7 +263,7 @@ fn three_nodes_of_b65120c_open_and_are_finalized_only_by_an_administrator() {
     release.nodes[2].kill9();
     status_says("is down");
     assert_eq!(release.http(0, "ada", "POST", "/admin/upgrade/finalize").0, 412);
-    assert_eq!(release.formats(), ["trandb 11\n"; 3], "the previous release still opens them");
+    assert_eq!(release.formats(), ["trandb 12\n"; 3], "the previous release still opens them");
 
     release.nodes[2].restart();
     eventually("finalizing", || match upgrade(&["finalize", "--yes"]) {
@@ -341,6 +341,18 @@ fn a_majority_of_1595379_or_7ea5f26_opens() {
 fn single_nodes_of_b65120c_open_and_its_backups_restore() {
     ["b65120c-one", "b65120c-sled", "b65120c-encrypted"].into_iter().for_each(opens_alone);
     ["b65120c-one", "b65120c-encrypted"].into_iter().for_each(restores);
+}
+
+#[test]
+fn a_majority_of_b65120c_opens() {
+    a_majority_opens("b65120c-three");
+}
+
+#[test]
+#[ignore = "ci"]
+fn single_nodes_of_1219198_open_and_its_backups_restore() {
+    ["1219198-one", "1219198-sled", "1219198-encrypted"].into_iter().for_each(opens_alone);
+    ["1219198-one", "1219198-encrypted", "1219198-three"].into_iter().for_each(restores);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A cluster of the previous release with many tables is upgraded, and then grows beyond that release's limit of keyspaces.
+//! A cluster of the previous release with many tables is upgraded, and then grows.
 
 use super::rolling_upgrade::{point, programs, stop_in_order, through};
 use crate::harness::{Cluster, Ports, eventually, trandb};

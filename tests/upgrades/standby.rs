@@ -2,7 +2,7 @@
 
 use super::rolling_upgrade::{point, programs, stop_in_order, through};
 use crate::backups::{cli, try_cli};
-use crate::cluster::standby::{catch_up, status};
+use crate::cluster::standby::catch_up;
 use crate::harness::{Cluster, Ports, eventually};
 use crate::sql::row_locks::{ask, run};
 use crate::sql::statements::connect;
@@ -79,7 +79,7 @@ fn a_standby_that_is_upgraded_first_keeps_following() {
 
 #[test]
 #[ignore = "long/upgrade: needs the previous release's program"]
-fn a_standby_waits_for_its_own_upgrade_only_at_a_definition_that_it_cannot_hold() {
+fn a_standby_that_is_upgraded_last_keeps_following() {
     let (mut primary, mut standby) = (Site::start(), Site::start());
     standby.follow(&primary);
     check_follows(&primary, &standby, "before");
@@ -92,14 +92,8 @@ fn a_standby_waits_for_its_own_upgrade_only_at_a_definition_that_it_cannot_hold(
         &mut primary.sql(),
         "CREATE VIEW doubled AS SELECT twice(n) FROM during WHERE trandb_log_bytes('0/0', '0/0') = 0",
     );
-    eventually("the standby to wait", || match status(&standby.cluster)["message"].to_string() {
-        message if message.contains("trandb cluster upgrade finalize") => Ok(()),
-        message => Err(message),
-    });
-    assert_eq!(
-        [ask(&mut standby.sql(), "SELECT twice(2)"), ask(&mut standby.sql(), "TABLE doubled")],
-        ["4", "42P01"]
-    );
+    catch_up(&primary.cluster, &standby.cluster);
+    assert_eq!(ask(&mut standby.sql(), "SELECT * FROM doubled ORDER BY 1"), "20 40");
 
     standby.upgrade();
     check_follows(&primary, &standby, "after");

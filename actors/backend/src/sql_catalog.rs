@@ -45,9 +45,6 @@ pub trait CatalogSnapshot: Any + Send + Sync {
     /// The users whose `NOLOGIN` or `VALID UNTIL` is only in the catalog, because it was set below cluster version 8.
     fn logins_restricted_only_in_sql(&self, rules: &Rules) -> Vec<String>;
 
-    /// A feature that the previous cluster version lacks, among the object records with these keys.
-    fn new_feature(&self, keys: &[Bytes]) -> Option<String>;
-
     /// The keys of the counters that make nodes discard their cached values of each sequence.
     fn sequence_generations(&self) -> Vec<Bytes>;
 

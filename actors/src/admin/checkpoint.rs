@@ -7,7 +7,6 @@ use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
-use trandb_cluster::version::Feature;
 use trandb_cluster::wire::CheckpointReport;
 use trandb_cluster::{Error, NodeId, PartitionId};
 
@@ -47,12 +46,9 @@ impl ClusterAdmin<'_> {
         let partitions: BTreeSet<PartitionId> =
             keyspaces.flat_map(|id| table.map().partitions_of(id)).collect();
         let places = partitions.iter().flat_map(|&id| table.replicas(id).iter().map(move |&node| (id, node)));
-        let understands =
-            |node: NodeId| node == context.node || context.cluster_version().has(Feature::RemoteCompaction);
         let within = request.deadline.saturating_duration_since(Instant::now());
         let compact = |(id, node)| context.call_control(node, ControlCall::Compact(id), within, CALL_BYTES);
-        join_all(places.filter(|(_, node)| understands(*node) && context.is_node_up(*node)).map(compact))
-            .await;
+        join_all(places.filter(|(_, node)| context.is_node_up(*node)).map(compact)).await;
         Ok(())
     }
 

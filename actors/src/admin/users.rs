@@ -11,7 +11,6 @@ use trandb_cluster::access::{
 };
 use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::version::Feature;
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
 
@@ -157,9 +156,7 @@ impl UserAdmin<'_> {
     /// Applies an access command, and returns the index of its log entry.
     async fn change_access(self, mut command: AccessCommand, context: &RequestContext) -> Result<u64, Error> {
         self.kv.rules().check_writable()?;
-        if self.context.cluster_version().has(Feature::AnyRoleName)
-            && self.context.system().access.check_new_name(&command).is_err()
-        {
+        if self.context.system().access.check_new_name(&command).is_err() {
             command = AccessCommand::AnyName(Box::new(command));
         }
         match SystemClient::of(self.kv).propose(SystemCommand::Access(command), context).await? {

@@ -8,7 +8,6 @@
 
 use super::{NodeContext, Routes};
 use trandb_cluster::health::Unfit;
-use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId, PartitionId};
 use trandb_controller::{is_majority, outranks};
 
@@ -59,15 +58,14 @@ impl NodeContext {
         of_disk.or(is_full.then_some(Unfit::OutOfMemory)).filter(|_| self.is_node_up(node))
     }
 
-    /// Whether a partition commits puts without its replicas that lack memory or disk space. Those of earlier releases never lag.
+    /// Whether a partition commits puts without its replicas that lack memory or disk space.
     pub(super) fn can_do_without_full(&self, routes: &Routes, partition: PartitionId) -> bool {
         let takes_puts = |node| {
             self.is_node_up(node)
                 && self.shortage_at(routes, node).is_none()
                 && self.unfit_at(routes, node) != Some(Unfit::DiskStalled)
         };
-        self.cluster_version().has(Feature::UnfitFollowers)
-            && routes.leader(partition).is_some_and(takes_puts)
+        routes.leader(partition).is_some_and(takes_puts)
             && is_majority(routes.voters(partition).unwrap_or_default(), takes_puts)
     }
 
@@ -83,7 +81,6 @@ impl NodeContext {
         let rejects = format!("{partition} rejects puts: {node}, which holds a replica, has no");
         match shortage {
             Unfit::OutOfMemory => Some(Error::out_of_memory(format!("{rejects} memory left"))),
-            _ if !self.cluster_version().has(Feature::UnfitFollowers) => None,
             _ => Some(Error::unavailable(format!("{rejects} disk space left"))),
         }
     }

@@ -80,8 +80,7 @@ pub(crate) use time::NodeTime;
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
     Anchored, CoordinatorRef, GATHER_MAX, Handle, IDLE_TICK, Idle, IdleTimeout, OpenSnapshot, PendingCall,
-    RunningCommit, Transactions, TxnStatus, find_deadlocks, follow_map, gather_locks, own_claims,
-    watch_exits,
+    RunningCommit, Transactions, TxnStatus, find_deadlocks, follow_map, watch_exits,
 };
 pub(crate) use version::VersionFence;
 
@@ -92,7 +91,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::broadcast;
 use trandb_cluster::health::Unfit;
-use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::system::SystemState;
@@ -164,8 +162,6 @@ impl NodeContext {
     /// The state of this node, as a replica needs it in one turn.
     pub(crate) fn turn_now(&self, partition: PartitionId) -> Now {
         let (time, exits) = (self.time.now(), self.hub.exits());
-        let catalog =
-            exits.down().next().and_then(|_| self.routes.borrow().table.keyspace(Some(SQL_CATALOG)).ok());
         Now {
             time,
             clock_ms: self.time.cluster_clock.at(time).unwrap_or_else(|| self.time.clock.now_ms()),
@@ -180,9 +176,8 @@ impl NodeContext {
             oldest_snapshot: self.oldest_snapshot(),
             history_hold: self.history_hold(),
             fence: self.write_fence(),
-            revocations: self.active_revocations(),
+            revocations: self.revocations(),
             exits,
-            catalog,
         }
     }
 

@@ -1,4 +1,4 @@
-//! The controller's work from cluster version 5 on: moves, splits and merges, drains, and the removal of decommissioned nodes.
+//! The controller's moves, splits and merges, drains, and the removal of decommissioned nodes.
 
 use super::copy::request;
 use super::reshape;

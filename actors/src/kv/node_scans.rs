@@ -9,7 +9,6 @@ use trandb_backend::RequestContext;
 use trandb_cluster::calls::{NodeScanCall, NodeScanPages};
 use trandb_cluster::limits::SCAN_PAGE_BYTES_MAX;
 use trandb_cluster::partition::PartitionState;
-use trandb_cluster::version::Feature;
 use trandb_cluster::wire::{RangePage, RangeScan};
 use trandb_cluster::{Epoch, Error, NodeId, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
@@ -23,11 +22,10 @@ impl KvClient {
         scan: &RangeScan,
         context: &RequestContext,
     ) -> Result<Vec<RangePage>, Error> {
-        let is_supported = self.context.system().version().has(Feature::NodeScans);
         let mut by_node: BTreeMap<Option<NodeId>, Vec<PartitionId>> = BTreeMap::new();
         for partition in partitions {
             let reader = self.stale_reader(partition, scan.at).or_else(|| self.context.leader(partition));
-            let remote = reader.filter(|node| is_supported && *node != self.context.node);
+            let remote = reader.filter(|node| *node != self.context.node);
             by_node.entry(remote).or_default().push(partition);
         }
         // The other nodes work while this one reads its own partitions.

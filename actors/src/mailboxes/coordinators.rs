@@ -7,9 +7,9 @@ use trandb_cluster::calls::{
     ClaimsAnswer, ClaimsCall, DeadlockCall, ForwardCall, Forwarded, ForwardedTxnRequest, HoldersAnswer,
     HoldersCall, LockAndReadCall, NodeScanCall, NodeScanPages, ProgressCall, SnapshotRead, SnapshotReadCall,
 };
-use trandb_cluster::txn::{Claim, LockReply, TxnOp, TxnOutcome, TxnResponse};
+use trandb_cluster::txn::{LockReply, TxnOp, TxnOutcome, TxnResponse};
 use trandb_cluster::wire::KeyResult;
-use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
+use trandb_cluster::{EncodedKey, Error, TxnId};
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::telemetry::WaitMeter;
 
@@ -21,35 +21,33 @@ pub(crate) const COORDINATORS: &str = "txn";
 pub(crate) enum CoordinatorsMessage {
     /// A request about a transaction that began on this node.
     Ask(ForwardedTxnRequest, Reply<Result<TxnResponse, Error>>),
-    /// Locks keys that this node leads, and reads them. Needs cluster version 9.
+    /// Locks keys that this node leads, and reads them.
     LockAndRead(LockAndReadCall, Reply<Result<LockReply, Error>>),
-    /// Takes a snapshot, and reads keys that this node leads. Needs cluster version 9.
+    /// Takes a snapshot, and reads keys that this node leads.
     SnapshotRead(SnapshotReadCall, Reply<Result<SnapshotRead, Error>>),
-    /// Scans several partitions of this node. Needs cluster version 12.
+    /// Scans several partitions of this node.
     NodeScan(NodeScanCall, Reply<Result<NodeScanPages, Error>>),
     /// Another node reports that the client of these transactions has disconnected.
     Left((Vec<TxnId>, Option<UserId>), Reply<()>),
     /// A deadlock detection message from another node.
     Deadlock(DeadlockCall, Reply<()>),
-    /// A partition's leader asks, in its new term, which locks this node's transactions hold there. Sent at cluster version 11.
-    LockClaims((PartitionId, u64), Reply<Vec<Claim>>),
-    /// The same in pages. Needs cluster version 12.
+    /// A partition's leader asks, in its new term, for a page of the locks that this node's transactions hold there.
     ClaimPage(ClaimsCall, Reply<ClaimsAnswer>),
-    /// A leader asks which holders of its locks have ended. Needs cluster version 12.
+    /// A leader asks which holders of its locks have ended.
     EndedHolders(HoldersCall, Reply<HoldersAnswer>),
-    /// A leader asks whether this process is committing a prepared transaction. Needs cluster version 9.
+    /// A leader asks whether this process is committing a prepared transaction.
     IsCommitting(TxnId, Reply<bool>),
     /// A schema change asks for how many milliseconds this node's oldest SQL commit has been running.
     OldestCommit((), Reply<Option<u64>>),
-    /// A schema change expires this node's copy of the catalog; true if it is still to commit. Sent from cluster version 2 on.
+    /// A schema change expires this node's copy of the catalog; true if it is still to commit.
     ExpireCatalog(bool, Reply<()>),
-    /// A node without a replica asks for a follower read with a staleness in milliseconds. None: ask the leader. Needs cluster version 5.
+    /// A node without a replica asks for a follower read with a staleness in milliseconds. None: ask the leader.
     FollowerGet((EncodedKey, u64), Reply<Option<Result<KeyResult, Error>>>),
-    /// Another node forwards a statement or a batch whose partitions this node leads. Needs cluster version 9.
+    /// Another node forwards a statement or a batch whose partitions this node leads.
     Forward(Box<ForwardCall>, Reply<Result<Forwarded, Error>>),
-    /// A leader is still running work that this node has forwarded. Needs cluster version 9.
+    /// A leader is still running work that this node has forwarded.
     Progress(ProgressCall, Reply<bool>),
-    /// Checks for idle transactions, renews the locks of the others, and reports their snapshots to other nodes.
+    /// Checks for idle transactions, repeats the escalated locks of the others, and reports their snapshots to other nodes.
     Tick,
 }
 
@@ -61,7 +59,6 @@ trandb_runtime::wire_message! {
         call NodeScan(NodeScanCall) as forwarded;
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
-        call LockClaims((PartitionId, u64));
         call ClaimPage(ClaimsCall);
         call EndedHolders(HoldersCall);
         call IsCommitting(TxnId);

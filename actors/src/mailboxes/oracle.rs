@@ -21,9 +21,9 @@ pub(crate) struct Waiter {
 
 /// A message to the oracle. The first two variants may come from a peer.
 pub(crate) enum OracleMessage {
-    /// Another node's oracle wants timestamps. Sent below cluster version 12.
+    /// Timestamps for a node of release 0.1.4 that joins or restarts, and does not know the cluster version yet.
     Grant(GrantCall, Reply<GrantAnswer>),
-    /// The same from that version on.
+    /// Another node's oracle wants timestamps.
     GrantWithRevocations(GrantCall, Reply<GrantWithRevocations>),
     /// From this node only.
     Local(LocalOracle),

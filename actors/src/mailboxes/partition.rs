@@ -27,9 +27,9 @@ pub(crate) enum PartitionMessage {
     Execute(Execute, Reply<LeaderResponse<Vec<Result<KeyResult, Error>>>>),
     /// This partition's part of a scan.
     Scan(ScanCall, Reply<LeaderResponse<RangePage>>),
-    /// A page of this partition's history. Needs cluster version 4.
+    /// A page of this partition's history.
     History(HistoryScan, Reply<LeaderResponse<HistoryPage>>),
-    /// The leader's applied index and timestamp, if it holds a lease. Needs cluster version 5.
+    /// The leader's applied index and timestamp, if it holds a lease.
     ReadIndex((), Reply<Option<(u64, Timestamp)>>),
     /// A step of a transaction; answered when it is applied.
     Txn(TxnCall, Reply<LeaderResponse<TxnApplied>>),

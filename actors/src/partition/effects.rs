@@ -97,8 +97,7 @@ impl Partition {
             self.execute_effects(effects);
             match first {
                 Some((batch, first)) => {
-                    (now.fence, now.revocations) =
-                        (self.context.write_fence(), self.context.active_revocations());
+                    (now.fence, now.revocations) = (self.context.write_fence(), self.context.revocations());
                     inputs = vec![Input::Stamped(batch, Ok(first))];
                 }
                 None => break then,
@@ -146,10 +145,6 @@ impl Partition {
         }
         for orphan in effects.orphans {
             tokio::spawn(self.context.resolver.end_orphan(self.context.clone(), self.id, orphan));
-        }
-        if effects.orphans_unlocked > 0 {
-            metrics::counter!("trandb_txn_orphans_total", "held" => "locks")
-                .increment(effects.orphans_unlocked as u64);
         }
         for (txn, at, participants) in effects.unfinished {
             self.finish(txn, at, participants);

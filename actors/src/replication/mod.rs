@@ -1,7 +1,6 @@
 //! The primary's side of a standby, and the position that a standby stores. `jobs/standby/` has the other side.
 
 mod baseline;
-mod standby_version;
 mod switchover;
 
 use crate::feeds::{ChangeFeeds, FEED_PAGE_BYTES, POLL};
@@ -16,6 +15,7 @@ use trandb_cluster::history::HistoryScan;
 use trandb_cluster::jobs::{HOLD_MS_DEFAULT, JobCommand, standby_keyspace};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::timeline::Origin;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, Error, Timestamp, wire};
 
 /// How long a request waits for a change. An idle standby advances at this interval.
@@ -26,6 +26,17 @@ const POLL_PER_PARTITION: Duration = Duration::from_micros(250);
 
 /// The key of the [`StandbyPosition`] in the standby's hidden keyspace.
 pub(crate) const STANDBY_POSITION: &[u8] = b"position";
+
+/// Refuses a standby below the previous cluster version, which could misread the data.
+fn check_standby_version(version: u32) -> Result<(), Error> {
+    let needed = ClusterVersion::PREVIOUS;
+    if version < needed.number() {
+        return Err(Error::with_remedy(format!(
+            "following this primary needs cluster version {needed}, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
+        )));
+    }
+    Ok(())
+}
 
 /// A standby writes this in each transaction that applies changes.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,8 +89,8 @@ impl Replication<'_> {
                 Err(Error::invalid(format!("{at} is in the future")))
             }
             ReplicationRequest::Copy { partition, at, start, version } => {
+                check_standby_version(version)?;
                 let page = self.kv.partition_page(partition, start, (None, at), context).await?;
-                Box::pin(self.check_copy_version((&page.versions, at), version, context)).await?;
                 Ok(ReplicationResponse::Copy(page))
             }
             ReplicationRequest::Changes { primary, .. } if Some(primary) != self.kv.cluster_id() => {
@@ -87,8 +98,8 @@ impl Replication<'_> {
             }
             ReplicationRequest::Changes { from, origin, journal_next, version, .. } => {
                 SystemClient::of(self.kv).check_standby_position(from.at, origin, context).await?;
-                let mut response = self.next_changes(from, journal_next, context).await?;
-                Box::pin(self.limit_to_version(&mut response, version, context)).await?;
+                check_standby_version(version)?;
+                let response = self.next_changes(from, journal_next, context).await?;
                 Ok(if origin.is_some() {
                     ReplicationResponse::Verified(Box::new(response))
                 } else {

@@ -93,7 +93,7 @@ impl SystemClient<'_> {
         }
     }
 
-    /// A state that includes every change of keyspaces and users that was applied anywhere before this call. Needs cluster version 4.
+    /// A state that includes every change of keyspaces and users that was applied anywhere before this call.
     pub(crate) async fn current_state(self, context: &RequestContext) -> Result<Arc<SystemState>, Error> {
         /// After this the log is used instead, which also works without a lease.
         const REQUEST_MAX: Duration = Duration::from_millis(500);

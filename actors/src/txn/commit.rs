@@ -17,7 +17,6 @@ use tracing::Span;
 use trandb_backend::RequestContext;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
 use trandb_cluster::txn::{AbortCause, Commit, Conflict, Coordinator, Plan, Prepare, TxnApplied, TxnStep};
-use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, dies, is_planted, reach};
@@ -404,8 +403,7 @@ impl Run {
             sources.iter().any(|(id, _)| *id == partition)
                 && sources.iter().any(|(id, _)| self.prepared.contains(id))
         };
-        state.version().has(Feature::ReshapePrecedence)
-            && state.layout.reshapes.values().any(|reshape| blocks(&reshape.sources))
+        state.layout.reshapes.values().any(|reshape| blocks(&reshape.sources))
     }
 
     /// Ends the last phase's span and begins the next one's.

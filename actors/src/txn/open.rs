@@ -10,9 +10,7 @@ use crate::kv::KvClient;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_backend::RequestContext;
-use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::txn::{Coordinator, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
-use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
 use trandb_coordinator::native;
 use trandb_memory::{Charge, Exhausted};
@@ -32,8 +30,6 @@ pub(super) struct OpenTransaction {
     /// The lock request that timed out last, unless another request has followed it.
     queued: Option<QueuedLock>,
     idle: Arc<Idle>,
-    /// The uptime after which it cannot commit, if it began below cluster version 12.
-    expires_ms: Option<u64>,
     /// An operation is running, or was cancelled. Its lock request may still be on its way.
     is_running: bool,
     /// The last operation was one of SQL, which releases locks by itself after a deadlock and may go on from a savepoint.
@@ -60,12 +56,9 @@ impl OpenTransaction {
         memory: Option<Charge>,
         snapshot: Option<OpenSnapshot>,
     ) -> Self {
-        let context = &kv.context;
         Self {
             keyspaces: SnapshotKeyspaces::new(&kv, &core),
             queued: None,
-            expires_ms: (!context.cluster_version().has(Feature::TransactionLeases))
-                .then(|| context.time.uptime_ms() + TXN_LIFE_MS_MAX),
             is_running: false,
             survives_deadlock: false,
             lost: None,
@@ -247,9 +240,6 @@ impl OpenTransaction {
     /// Ends a wait for a lock, and moves the rest of a spilled transaction to its files.
     async fn prepare_commit(&mut self) -> Result<Origin, Error> {
         self.stop_queued().await?;
-        if self.has_expired() && self.core.needs_commit() {
-            return Err(Error::too_old());
-        }
         match self.spiller.as_mut().filter(|_| self.core.has_spilled() && self.core.needs_commit()) {
             Some(spiller) => {
                 Box::pin(spiller.finish(&self.kv, &mut self.core)).await?;
@@ -310,21 +300,13 @@ impl OpenTransaction {
         }
     }
 
-    fn has_expired(&self) -> bool {
-        self.expires_ms.is_some_and(|expires_ms| self.context().time.uptime_ms() > expires_ms)
-    }
-
-    /// Why it must be aborted, if it has been open or idle for too long.
+    /// Why it must be aborted, if it has been idle for too long.
     pub(super) fn timed_out(&self) -> Option<String> {
         let now_ms = self.context().time.uptime_ms();
-        let (cause, why) = if self.has_expired() {
-            ("too_old", format!("it was open for longer than {} s", TXN_LIFE_MS_MAX / 1000))
-        } else {
-            match self.idle.expired(now_ms)? {
-                IdleTimeout::Idle(limit) => ("idle", format!("it was idle for longer than {limit:?}")),
-                IdleTimeout::Disconnected(limit) => {
-                    ("left", format!("its client's connection ended, and it was idle for {limit:?}"))
-                }
+        let (cause, why) = match self.idle.expired(now_ms)? {
+            IdleTimeout::Idle(limit) => ("idle", format!("it was idle for longer than {limit:?}")),
+            IdleTimeout::Disconnected(limit) => {
+                ("left", format!("its client's connection ended, and it was idle for {limit:?}"))
             }
         };
         metrics::counter!("trandb_txn_aborts_total", "cause" => cause).increment(1);

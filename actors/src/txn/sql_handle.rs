@@ -21,7 +21,6 @@ use trandb_api::txn::{
 };
 use trandb_backend::{REQUEST_MAX, RETRY_PAUSE, RequestContext};
 use trandb_cluster::txn::{TxnOutcome, TxnRequest};
-use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 use trandb_coordinator::sql;
 use trandb_runtime::telemetry::current_trace_context;
@@ -275,7 +274,7 @@ impl Transaction for SqlHandle {
         siblings: &'a [TxnId],
     ) -> Pending<'a, Result<LockResult, Error>> {
         run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
-            core.is_pipelined = self.is_pipelined && self.kv.context.cluster_version().has(Feature::EarlyLockRelease);
+            core.is_pipelined = self.is_pipelined;
             let _siblings = Siblings::of(&self.kv.context, self.txn, siblings);
             tokio::select! {
                 biased;

@@ -1,7 +1,7 @@
 //! The supervisor of a node's coordinators. Other nodes reach their transactions through it.
 
 use super::forward::serve;
-use super::locks::{Locks, keep_locks};
+use super::locks::{Locks, repeat_escalated_locks};
 use super::peers::peer_request;
 use super::peers::{Start, lock_and_read, read_snapshot, scan_partitions, serve_peer};
 use super::{TxnIds, Txns};
@@ -59,12 +59,6 @@ impl Actor for CoordinatorsActor {
                 find_deadlocks(context, call);
                 reply.send(());
             }
-            CoordinatorsMessage::LockClaims((partition, term), reply) => {
-                let context = context.clone();
-                tokio::spawn(async move {
-                    reply.send(crate::context::own_claims(&context, partition, term).await)
-                });
-            }
             CoordinatorsMessage::ClaimPage(call, reply) => {
                 let kv = KvClient::new(context.clone());
                 tokio::spawn(async move { reply.send(Locks::of(&kv).local_claim_page(&call).await) });
@@ -95,7 +89,7 @@ impl Actor for CoordinatorsActor {
             }
             CoordinatorsMessage::Tick => {
                 end_orphans(context);
-                keep_locks(context);
+                repeat_escalated_locks(context);
                 context.review_snapshot_leases();
                 if context.transactions.has_snapshot_news() {
                     context.actors.notify_router(RouterMessage::Publish);

@@ -83,10 +83,10 @@ pub async fn lock(
         predecessors::wait(storage, core).await?;
     }
     match request {
-        LockRequest::Keys { keyspace, keys, lock, wait, verifies } => {
+        LockRequest::Keys { keyspace, keys, lock, wait } => {
             let wanted = encode_locks_in(storage, keyspace, keys, lock)?;
             core.check_limits(keys.len().max(1), 0, 0)?;
-            let values = locks::lock(storage, core, wanted, waiting(core, wait), !verifies).await?;
+            let values = locks::lock(storage, core, wanted, waiting(core, wait), true).await?;
             if values.is_none() {
                 core.uncount_ops(keys.len().saturating_sub(1));
             }

@@ -1,4 +1,4 @@
-//! The keys of change records, which logical decoding reads. They need cluster version 12.
+//! The keys of change records, which logical decoding reads.
 //!
 //! ```text
 //! KeyspaceId::CHANGES │ transaction ID │ number in the transaction │ home

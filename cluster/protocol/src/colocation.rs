@@ -1,4 +1,4 @@
-//! Colocation groups, which keep the tables and indexes of an SQL database in one partition. Needs cluster version 9.
+//! Colocation groups, which keep the tables and indexes of an SQL database in one partition.
 //!
 //! A group is a ring of tokens like the shared one, but it starts as a single partition. It splits and merges like any ring, and is
 //! not removed unless it has a [policy](crate::regions): a group without members is given to the next new database.
@@ -45,7 +45,7 @@ pub struct Relocation {
     pub to: KeyspaceId,
     /// The database that the group is given to.
     pub database: Option<u32>,
-    /// The policy of the destination once it is published. Until then, and without one, a new ring has that of the first source. Needs cluster version 11.
+    /// The policy of the destination once it is published. Until then, and without one, a new ring has that of the first source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
 }
@@ -66,7 +66,7 @@ pub struct TableHome {
     pub database: u32,
     /// The keyspace of one of its tables, if it has any.
     pub neighbor: Option<String>,
-    /// The table's placement policy. Needs cluster version 11.
+    /// The table's placement policy.
     #[serde(default, skip_serializing_if = "Policy::is_empty")]
     pub policy: Policy,
 }

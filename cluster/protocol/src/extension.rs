@@ -35,9 +35,9 @@ pub enum Extension {
     ImportClock,
     /// Returns the number of existing values that were kept, as a `u32`.
     Import(Import),
-    /// An encoded `NodeRequest` of the runtime crate, for this node. Needs cluster version 11.
+    /// An encoded `NodeRequest` of the runtime crate, for this node.
     Node(NodeId, Bytes),
-    /// See [`PolicyRequest`]. Needs cluster version 11.
+    /// See [`PolicyRequest`].
     Policies(PolicyRequest),
     /// A scan whose snapshot may be so many milliseconds old, so that the nearest replicas can serve it. Returns a [`Page`](crate::wire::Page).
     StaleScan(ScanRequest, u64),

@@ -67,7 +67,7 @@ impl ScanPosition {
     }
 }
 
-/// A request for one page of a partition's history. Needs cluster version 4.
+/// A request for one page of a partition's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryScan {
     /// The first position.

@@ -66,7 +66,7 @@ pub enum Placement {
 
 impl Placement {
     /// Each key ends with another key and that key's length in two big-endian bytes, and has the token that [`Self::Column`] gives
-    /// the other key. Needs cluster version 12. It is no variant, because clients match them exhaustively.
+    /// the other key. It is no variant, because clients match them exhaustively.
     #[doc(hidden)]
     pub const LOCAL: Self = Self::Prefix(LOCAL_CODE);
 

@@ -96,7 +96,7 @@ pub const TXN_OPS_MAX: usize = 10_000;
 /// read, unless `txn.bytes_max` says otherwise: its coordinator and then its partitions hold them in memory. At the limit: `too_large`.
 pub const TXN_BYTES_MAX: usize = 64 << 20;
 
-/// How long after its begin a transaction may commit without a lease on its snapshot, in milliseconds. Below cluster version 12 none has one.
+/// How long after its begin a transaction may commit without a lease on its snapshot, in milliseconds.
 pub const TXN_LIFE_MS_MAX: u64 = 3_600_000;
 
 /// How long a committing transaction may hold keys without a message from its coordinator, in milliseconds.

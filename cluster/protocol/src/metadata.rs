@@ -28,9 +28,9 @@ pub enum MetadataChange {
     Access(u64, AccessCommand),
     /// A restore added these users.
     MergeAccess(Access),
-    /// A standby replaced all users with these. Needs cluster version 8.
+    /// A standby replaced all users with these.
     SetAccess(Access),
-    /// The placement policy of a key-value keyspace, or that of the cluster, was replaced. Needs cluster version 11.
+    /// The placement policy of a key-value keyspace, or that of the cluster, was replaced.
     Policy(Option<KeyspaceId>, Policy),
 }
 

@@ -85,7 +85,7 @@ pub struct RangeScan {
     pub bytes_max: u32,
     /// Leave the values out.
     pub keys_only: bool,
-    /// Begin with the last key. Needs cluster version 2: earlier releases ignore it.
+    /// Begin with the last key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_reverse: bool,
 }

@@ -38,7 +38,7 @@ pub(crate) struct CommitConditions {
 impl CommitConditions {
     pub(crate) fn of(now: &Now) -> Option<Self> {
         let is_healthy = !now.is_log_stuck() && !now.steps_aside && now.write_rate.is_none();
-        let revocations = now.revocations.as_ref().filter(|_| is_healthy && now.fence.is_none())?.clone();
+        let revocations = (is_healthy && now.fence.is_none()).then(|| now.revocations.clone())?;
         Some(Self { time: now.time, clock_ms: now.clock_ms, revocations })
     }
 

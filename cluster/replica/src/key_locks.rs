@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_cluster::command::Write;
 use trandb_cluster::error::Error;
-use trandb_cluster::ids::{KeyspaceId, NodeId};
 use trandb_cluster::key::EncodedKey;
 use trandb_cluster::timestamp::Timestamp;
 use trandb_cluster::txn::{
@@ -84,10 +83,8 @@ impl<C> KeyLocks<C> {
         if self.waiting.is_empty() {
             return None;
         }
-        let expiry_ms =
-            if self.checks.due.is_some() { self.core.next_timeout_ms() } else { self.core.next_due_ms() };
-        let expiry = expiry_ms.map(|ms| Duration::from_millis(ms + 1));
-        [expiry, self.checks.due, self.reports.next_due()].into_iter().flatten().min()
+        let timeout = self.core.next_timeout_ms().map(|ms| Duration::from_millis(ms + 1));
+        [timeout, Some(self.checks.due), self.reports.next_due()].into_iter().flatten().min()
     }
 
     pub(crate) fn awaits_majority(&self) -> bool {
@@ -114,7 +111,7 @@ impl<C: Caller> Replica<C> {
             && self.locks.gathering.is_none()
     }
 
-    /// Whether locks may be granted without a turn. A sleeping replica needs one, to resume the ticks that end their leases.
+    /// Whether locks may be granted without a turn. A sleeping replica needs one, to resume the ticks that check their holders.
     fn may_lock_inline(&self) -> bool {
         self.knows_locks() && !self.group.sleeps()
     }
@@ -137,7 +134,7 @@ impl<C: Caller> Replica<C> {
         if self.locks.term.is_none() {
             self.locks.term = Some(self.group.term());
             self.locks.gathering = Some(Vec::new());
-            self.locks.checks.due = now.revocations.is_some().then_some(now.time);
+            self.locks.checks.due = now.time;
             effects.gather_locks = self.locks.term;
         }
         match &mut self.locks.gathering {
@@ -213,7 +210,6 @@ impl<C: Caller> Replica<C> {
                 end_wait(self.locks.waiting.remove(&(key, txn)), effects);
             }
             LockOperation::Release => self.release_locks(txn, effects),
-            LockOperation::Keep => self.locks.core.keep(txn, now_ms),
             LockOperation::Spans(spans) => events = self.locks.core.set_spans(txn, spans, now_ms),
         }
         self.lock_events(events, effects);
@@ -235,7 +231,7 @@ impl<C: Caller> Replica<C> {
         let count = keys.iter().take_while(take).count();
 
         // The resolution of a commit may arrive after a request that its client has sent later.
-        if let Some(busy) = keys.first().filter(|_| count == 0 && self.locks.checks.due.is_some())
+        if let Some(busy) = keys.first().filter(|_| count == 0)
             && self.locks.core.blockers(busy, txn, mode).any(|holder| self.state.holds(holder))
         {
             let prepared = self.state.held().map(|held| held.txn);
@@ -423,33 +419,10 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`.
-    pub(crate) fn release_locks_of(
-        &mut self,
-        node: NodeId,
-        kept: Option<KeyspaceId>,
-        effects: &mut Effects<C>,
-    ) {
-        self.forget_old_locks(effects);
-        let is_ended = |(key, txn): &(EncodedKey, TxnId)| txn.node == node && Some(key.keyspace()) != kept;
-        for (_, waiter) in self.locks.waiting.extract_if(.., |waiter, _| is_ended(waiter)) {
-            end_wait(Some(waiter), effects);
-        }
-        let (count, events) = self.locks.core.release_node(node, kept);
-        effects.orphans_unlocked += count;
-        self.lock_events(events, effects);
-    }
-
-    /// Times out overdue waits, and checks the holders. Below cluster version 12, it expires their leases instead.
+    /// Times out overdue waits, and checks the holders.
     pub(crate) fn expire_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
-        self.forget_old_locks(effects);
-        let now_ms = now.time.as_millis() as u64;
-        let events = if now.revocations.is_some() {
-            self.check_holders(None, now, effects);
-            self.locks.core.end_waits(now_ms)
-        } else {
-            self.locks.core.expire(now_ms)
-        };
+        self.check_holders(None, now, effects);
+        let events = self.locks.core.end_waits(now.time.as_millis() as u64);
         self.lock_events(events, effects);
 
         let KeyLocks { reports, core, .. } = &mut self.locks;

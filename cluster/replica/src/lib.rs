@@ -200,7 +200,7 @@ impl<C: Caller> Replica<C> {
             Input::LocksGathered { term, locks, spans } => {
                 self.locks_gathered(term, locks, spans, now, effects);
                 // A node may have exited after it answered.
-                self.release_orphaned_locks(now, effects);
+                self.check_holders(None, now, effects);
             }
             Input::LocksChecked(check) => self.locks_checked(check, effects),
             Input::Stamped(batch, first) => self.stamped(batch, first, now, effects),
@@ -219,7 +219,7 @@ impl<C: Caller> Replica<C> {
                     Some(((place + candidates.len() - turn % candidates.len()) % candidates.len()) as u32)
                 });
             }
-            Input::PeerExited => self.release_orphaned_locks(now, effects),
+            Input::PeerExited => self.check_holders(None, now, effects),
             Input::PeerFound(node) => self.group.peer_reconnected(now.time, node),
             Input::HandOver { to, caller } => self.begin_hand_over(to, caller, now, effects),
             Input::ChangeMembers { members, caller } => match self.group.change_members(&members) {

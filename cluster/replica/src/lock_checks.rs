@@ -1,4 +1,4 @@
-//! Finds the locks that no transaction will release. Needs cluster version 12.
+//! Finds the locks that no transaction will release.
 //!
 //! The leader asks each node about its holders and waiters, with one message per node and none for short-lived locks. The response lists
 //! those that have ended. If the node is silent, it lists all of them, once the system group has revoked their locks.
@@ -17,8 +17,8 @@ const SILENCE_MS_MIN: u64 = 250;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct LockChecks {
-    /// None while locks have leases.
-    pub(crate) due: Option<Duration>,
+    /// The time of the next periodic check.
+    pub(crate) due: Duration,
     /// The nodes that are being asked.
     running: BTreeSet<NodeId>,
 }
@@ -29,9 +29,9 @@ impl<C: Caller> Replica<C> {
         self.forget_old_locks(effects);
         let Some(term) = self.locks.term else { return };
         let LockChecks { due, running } = &mut self.locks.checks;
-        let is_due = due.is_none_or(|due| due <= now.time);
+        let is_due = *due <= now.time;
         if is_due {
-            *due = Some(now.time + INTERVAL);
+            *due = now.time + INTERVAL;
         }
 
         let mut by_node = BTreeMap::<NodeId, Vec<_>>::new();

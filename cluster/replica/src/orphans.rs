@@ -5,8 +5,7 @@
 //! | refusal | the anchor is asked to abort the transaction |
 //! | restart | the same, unless the new process is committing it |
 //!
-//! Their locks are [checked](super::lock_checks) at once. Below cluster version 12 they are released instead. No commit notices that, so
-//! a refusal then spares the catalog's keyspace, which holds advisory and table locks.
+//! Their locks are [checked](super::lock_checks) at once.
 //!
 //! A restart is recorded before the first message of the new process is delivered, and a turn handles it before its inputs. So it
 //! never releases a lock of the new process.
@@ -66,23 +65,9 @@ impl<C: Caller> Replica<C> {
             let search = Search { until: now.time + SEARCH_MAX, exited_ms: now.clock_ms + SKEW_MS_MAX };
             self.orphans.searches.insert(node, search);
             self.orphans.reported.retain(|txn| txn.node != node);
-            match evidence {
-                Evidence::Restart if now.revocations.is_some() => {
-                    self.check_holders(Some(node), now, effects)
-                }
-                Evidence::Restart => self.release_locks_of(node, None, effects),
-                Evidence::Refusal => {}
+            if matches!(evidence, Evidence::Restart) {
+                self.check_holders(Some(node), now, effects);
             }
-        }
-    }
-
-    /// Ends the locks of all nodes that are down.
-    pub(crate) fn release_orphaned_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
-        if now.revocations.is_some() {
-            return self.check_holders(None, now, effects);
-        }
-        for node in now.exits.down() {
-            self.release_locks_of(node, now.catalog, effects);
         }
     }
 

@@ -26,7 +26,7 @@ impl<C: Caller> Replica<C> {
                     let time = begins.fold(Timestamp::from_millis(now.clock_ms), Timestamp::max);
                     // The floor follows issued timestamps only: a clock that is ahead would shorten the history.
                     let floor = now.gc_floor(self.state.last_timestamp(), self.history_ms);
-                    let command = Command::Unstamped(entry_of(&steps, time, floor, now));
+                    let command = Command::Unstamped(entry_of(&steps, time, floor));
                     self.propose(sequence, Batch::Steps(steps), command, now, effects);
                 }
             }
@@ -52,14 +52,12 @@ impl<C: Caller> Replica<C> {
                 }
             };
             batch.refuse_late(timestamp, effects);
-            if let Some(revocations) = &now.revocations {
-                batch.abort_revoked(revocations);
-            }
+            batch.abort_revoked(&now.revocations);
             if let Some(fence) = now.fence.filter(|_| !is_planted(Planted::PartitionsIgnoreFence)) {
                 batch.apply_fence(fence, &self.state, effects);
             }
 
-            let command = command_of(&batch, timestamp, now.gc_floor(timestamp, self.history_ms), now);
+            let command = command_of(&batch, timestamp, now.gc_floor(timestamp, self.history_ms));
             self.propose(sequence, batch, command, now, effects);
         }
     }
@@ -94,28 +92,21 @@ impl<C: Caller> Replica<C> {
     }
 }
 
-fn command_of<C>(batch: &Batch<C>, timestamp: Timestamp, gc_floor: Timestamp, now: &Now) -> Command {
+fn command_of<C>(batch: &Batch<C>, timestamp: Timestamp, gc_floor: Timestamp) -> Command {
     match batch {
         Batch::Writes(callers) => {
             let mut writes = Vec::with_capacity(batch.count());
             callers.iter().for_each(|caller| writes.extend_from_slice(&caller.writes));
             Command::Write(WriteBatch { timestamp, gc_floor, writes })
         }
-        Batch::Steps(steps) => Command::Txn(entry_of(steps, timestamp, gc_floor, now)),
+        Batch::Steps(steps) => Command::Txn(entry_of(steps, timestamp, gc_floor)),
         Batch::Floor => Command::Write(WriteBatch { timestamp, gc_floor, writes: Vec::new() }),
     }
 }
 
-fn entry_of<C>(steps: &[CallerStep<C>], timestamp: Timestamp, gc_floor: Timestamp, now: &Now) -> TxnEntry {
+fn entry_of<C>(steps: &[CallerStep<C>], timestamp: Timestamp, gc_floor: Timestamp) -> TxnEntry {
     let steps = steps.iter().map(|step| step.step.clone()).collect();
-    TxnEntry {
-        timestamp,
-        gc_floor,
-        steps,
-        packs_outcomes: true,
-        in_steps: true,
-        has_leases: now.revocations.is_some(),
-    }
+    TxnEntry { timestamp, gc_floor, steps, packs_outcomes: true, in_steps: true, has_leases: true }
 }
 
 /// An estimate that avoids reallocation.

@@ -8,7 +8,7 @@ use trandb_cluster::error::Error;
 use trandb_cluster::exits::Exits;
 use trandb_cluster::forgotten::Forgotten;
 use trandb_cluster::history::HistoryScan;
-use trandb_cluster::ids::{KeyspaceId, NodeId, PartitionId};
+use trandb_cluster::ids::{NodeId, PartitionId};
 use trandb_cluster::partition::{Load, Loaded, gc_floor};
 use trandb_cluster::placement::Members;
 use trandb_cluster::raft::{GroupMessage, LogId, Record, SnapshotOffer};
@@ -55,12 +55,10 @@ pub struct Now {
     pub history_hold: Option<Timestamp>,
     /// The fence of a switchover. It must have been read after the timestamps of this turn were issued.
     pub fence: Option<WriteFence>,
-    /// None below cluster version 12, where locks have leases instead. They must have been read as late as the fence.
-    pub revocations: Option<Arc<Revocations>>,
+    /// The revoked locks. They must have been read as late as the fence.
+    pub revocations: Arc<Revocations>,
     /// The exits of other nodes' processes. They must have been read after the inputs of this turn were collected.
     pub exits: Exits,
-    /// The keyspace of the SQL catalog. It is needed only while a node is down, and below cluster version 12.
-    pub catalog: Option<KeyspaceId>,
 }
 
 impl Now {
@@ -239,8 +237,6 @@ pub struct Effects<C> {
     pub pushes: Vec<Push>,
     /// Prepared transactions whose process has probably exited. Their anchors are to decide them.
     pub orphans: Vec<Blocker>,
-    /// The number of transactions whose locks were released because their process has exited.
-    pub orphans_unlocked: usize,
     /// Commits whose participants must be notified, with their timestamps.
     pub unfinished: Vec<(TxnId, Timestamp, Vec<PartitionId>)>,
     /// Changes of the wait-for graph, in order. They precede the answers, after which a transaction may begin another wait.
@@ -288,7 +284,6 @@ impl<C> Default for Effects<C> {
             stamps: None,
             pushes: Vec::new(),
             orphans: Vec::new(),
-            orphans_unlocked: 0,
             unfinished: Vec::new(),
             lock_waits: Vec::new(),
             gather_locks: None,

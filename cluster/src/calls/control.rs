@@ -41,7 +41,7 @@ pub enum ControlCall {
     /// Execute a plan fragment of a query.
     #[serde(rename = "Errand")]
     Fragment(FragmentCall),
-    /// List or signal this node's SQL sessions. Needs cluster version 2.
+    /// List or signal this node's SQL sessions.
     Sessions(crate::activity::SessionRequest),
     /// Deliver these announcements to this node's clients.
     Announce(Vec<Announcement>),
@@ -54,13 +54,13 @@ pub enum ControlCall {
     },
     /// To every member, before an upgrade is finalized: refuse releases that do not support this version.
     RaiseFence(ClusterVersion),
-    /// To the system leader: return its epoch, if it holds a lease. Needs cluster version 4.
+    /// To the system leader: return its epoch, if it holds a lease.
     Epoch,
-    /// Check that this directory has this probe file. Needs cluster version 4.
+    /// Check that this directory has this probe file.
     FindProbe(String, String),
-    /// To a partition's leader: return a bound that divides its data, or its requests if true. Needs cluster version 5.
+    /// To a partition's leader: return a bound that divides its data, or its requests if true.
     SplitPoint(PartitionId, bool),
-    /// To a decommissioned node: shut down. Needs cluster version 5.
+    /// To a decommissioned node: shut down.
     Leave,
     /// To the system leader: remove a member.
     Remove {
@@ -69,21 +69,21 @@ pub enum ControlCall {
         /// The timeout.
         within_ms: u64,
     },
-    /// Return this node's statements for the index advisor. Needs cluster version 7.
+    /// Return this node's statements for the index advisor.
     Workload,
-    /// An encoded Raft message of the system group from this node, too large to be posted. Needs cluster version 8.
+    /// An encoded Raft message of the system group from this node, too large to be posted.
     SystemRaft(NodeId, Bytes),
-    /// To a node with a replica of a split's or merge's target: report the progress of its base. Needs cluster version 10.
+    /// To a node with a replica of a split's or merge's target: report the progress of its base.
     BaseProgress(PartitionId),
-    /// To the leader of a split's or merge's source: copy a page of its versions to the targets. Needs cluster version 10.
+    /// To the leader of a split's or merge's source: copy a page of its versions to the targets.
     CopyPage(CopyPage),
-    /// An encoded `NodeRequest` of the runtime crate, whose rights the caller has checked. Needs cluster version 11.
+    /// An encoded `NodeRequest` of the runtime crate, whose rights the caller has checked.
     Node(Bytes),
-    /// From this leader of partitions to every node. Needs cluster version 11.
+    /// From this leader of partitions to every node.
     Closed(NodeId, Vec<ClosedPartitions>),
-    /// The sender serves stale reads, so leaders should close timestamps. Needs cluster version 11.
+    /// The sender serves stale reads, so leaders should close timestamps.
     WantClosed,
-    /// To a node with a replica of this partition: compact it to remove garbage. Needs cluster version 12.
+    /// To a node with a replica of this partition: compact it to remove garbage.
     Compact(PartitionId),
 }
 

@@ -1,4 +1,4 @@
-//! Calls between a node that forwards a client's work and the leader that runs it. They require cluster version 9.
+//! Calls between a node that forwards a client's work and the leader that runs it.
 
 use crate::access::SignedIn;
 use crate::txn::{TxnBatch, TxnResponse};
@@ -25,7 +25,7 @@ pub struct ForwardCall {
     pub epoch: Epoch,
     /// The only transaction that the work may commit. None if it must not write.
     pub txn: Option<TxnId>,
-    /// The only partition that may decide it, unless the origin acknowledges another. Requires cluster version 12.
+    /// The only partition that may decide it, unless the origin acknowledges another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor: Option<PartitionId>,
     /// The work to run.

@@ -45,7 +45,7 @@ pub struct Gossip {
     /// Its replicas have not caught up since it started.
     #[serde(default)]
     pub catching_up: bool,
-    /// The load of its processors. Sent from cluster version 9 on.
+    /// The load of its processors.
     #[serde(default, skip_serializing_if = "CpuReport::is_empty")]
     pub cpu: CpuReport,
     /// Its verdict on its own fitness.

@@ -1,4 +1,4 @@
-//! Operations of an open transaction that the leader of its keys executes in one round trip. Sent from cluster version 9 on.
+//! Operations of an open transaction that the leader of its keys executes in one round trip.
 
 use crate::txn::{KeyLockRequest, LockReply};
 use crate::wire::{Page, RangePage, RangeScan, TraceContext, Versioned};
@@ -65,7 +65,7 @@ pub enum SnapshotRead {
     Page(Page),
 }
 
-/// Reads a page from each of several partitions of one node. Needs cluster version 12.
+/// Reads a page from each of several partitions of one node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeScanCall {
     /// The partitions.

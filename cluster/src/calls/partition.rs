@@ -135,7 +135,7 @@ pub enum TransferCall {
         /// The first block.
         from: u32,
     },
-    /// The next versions of a shared run, whose blocks also hold the keys of other partitions. Needs cluster version 10.
+    /// The next versions of a shared run, whose blocks also hold the keys of other partitions.
     Versions {
         /// The transfer's ID.
         loan: u64,

@@ -39,7 +39,7 @@ pub enum LockOperation {
         /// How much longer the transaction keeps its place in the queue, so that it can ask again.
         #[serde(default)]
         keep_ms: u64,
-        /// The response may be [`LockResponse::Early`]. Requires cluster version 12.
+        /// The response may be [`LockResponse::Early`].
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         accepts_pending: bool,
     },
@@ -59,9 +59,7 @@ pub enum LockOperation {
     },
     /// Release all locks of the transaction.
     Release,
-    /// The transaction's coordinator is alive. Sent below cluster version 12.
-    Keep,
-    /// The same, and these are its escalated locks.
+    /// Replace the transaction's escalated locks.
     Spans(LockSpans),
 }
 
@@ -85,7 +83,7 @@ pub enum LockResponse {
     },
     /// Done. To a waiter: its transaction has given up the wait.
     Done,
-    /// The first key is locked by a prepared transaction, which may have ended. These are all such holders. Requires cluster version 12.
+    /// The first key is locked by a prepared transaction, which may have ended. These are all such holders.
     Committing(Vec<TxnId>),
     /// The key is locked before the commit of its previous holder is applied.
     Early {

@@ -27,9 +27,9 @@ pub enum LossReason {
     Limit,
     /// It needed a partition of a dropped keyspace whose replicas are lost or leaving.
     Replicas,
-    /// It is a slot's, and the cluster has become a standby, which merges transactions. Needs cluster version 12.
+    /// It is a slot's, and the cluster has become a standby, which merges transactions.
     Standby,
-    /// It is a slot's, and the cluster was restored or recovered from a minority, so it may lack transactions. Needs cluster version 12.
+    /// It is a slot's, and the cluster was restored or recovered from a minority, so it may lack transactions.
     Recovery,
 }
 

@@ -204,15 +204,15 @@ pub enum JobCommand {
     Release(Option<String>),
     /// Changes nothing. Before cluster version 8 it releases the holds that have expired, as every command then does.
     Tick,
-    /// Ends the hold with this name and records it as lost, unless it has changed. Needs cluster version 8.
+    /// Ends the hold with this name and records it as lost, unless it has changed.
     EndHold(String, Hold, LossReason),
-    /// Restarts the standby with these parameters. With a token and a cluster, it copies that cluster again. Needs cluster version 8.
+    /// Restarts the standby with these parameters. With a token and a cluster, it copies that cluster again.
     ChangeStandby(Box<Primary>, Option<(u128, ClusterId)>),
-    /// [`Self::Submit`] with options. Needs cluster version 8.
+    /// [`Self::Submit`] with options.
     SubmitWith(u128, Box<JobSpec>, NodeId, JobOptions),
-    /// A step of the promotion or switchover with this token. Needs cluster version 8.
+    /// A step of the promotion or switchover with this token.
     Role(u128, RoleCommand),
-    /// A session changes the replication slot with this name. Needs cluster version 11.
+    /// A session changes the replication slot with this name.
     Slot(String, SlotOwner, SlotCommand),
 }
 
@@ -231,11 +231,11 @@ pub enum JobStep {
     BackedUp(String, Timestamp),
     /// Ends the job with a result or an error.
     Finish(Result<String, String>),
-    /// A standby mirrors these users, which its primary has before the journal entry with this number. Needs cluster version 8.
+    /// A standby mirrors these users, which its primary has before the journal entry with this number.
     AdoptAccess(u64, Box<Access>),
-    /// A standby discards an incomplete copy, and starts a new attempt. Needs cluster version 8.
+    /// A standby discards an incomplete copy, and starts a new attempt.
     Restart,
-    /// Stores or removes the checkpoint for a destination. Needs cluster version 8.
+    /// Stores or removes the checkpoint for a destination.
     Checkpoint(String, Option<Box<Checkpoint>>),
 }
 
@@ -248,10 +248,10 @@ pub struct Publication {
     pub access: Option<Access>,
     /// Set for a standby.
     pub following: Option<Following>,
-    /// Replaces the cluster settings. Needs cluster version 8.
+    /// Replaces the cluster settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
-    /// The placement policies of staged keyspaces, and that of the cluster under `None`. Needs cluster version 11.
+    /// The placement policies of staged keyspaces, and that of the cluster under `None`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<Option<KeyspaceId>, Policy>,
 }

@@ -181,7 +181,8 @@ impl Jobs {
         self.slots.by_name.keys().filter(|name| self.is_slot_held(name)).cloned().collect()
     }
 
-    /// The commands that invalidate those slots. Below cluster version 12, a standby and a recovery do not do so by themselves.
+    /// The commands that invalidate those slots. In a state from before cluster version 12, becoming a standby and
+    /// recovering have not done so.
     pub fn slot_invalidations(&self) -> Vec<JobCommand> {
         let release = |slot: String| JobCommand::Hold { name: slot_hold(&slot), from: None, lasts_ms: 0 };
         self.held_slots().into_iter().map(release).collect()

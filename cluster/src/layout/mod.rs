@@ -1,4 +1,4 @@
-//! The system group's record of splits, merges, zones, drains and settings. Needs cluster version 5.
+//! The system group's record of splits, merges, zones, drains and settings.
 
 mod sharing;
 
@@ -61,7 +61,7 @@ pub struct Reshape {
     pub targets: Vec<(PartitionId, Span)>,
     /// The targets are in the partition map, and the sources have yet to delete their data.
     pub is_published: bool,
-    /// The keyspaces that change their ring. Needs cluster version 9.
+    /// The keyspaces that change their ring.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relocation: Option<Relocation>,
     /// None if all data is copied, as before cluster version 10.
@@ -108,17 +108,17 @@ pub enum LayoutCommand {
     Set(String, Option<u64>),
     /// Sets or removes a node's gRPC address.
     SetGrpc(NodeId, Option<String>),
-    /// Sets [`Colocation::by_default`], unless it is set. Needs cluster version 9.
+    /// Sets [`Colocation::by_default`], unless it is set.
     DefaultColocation(bool),
-    /// Starts to move the keyspaces of the database with this OID into one partition. Needs cluster version 9.
+    /// Starts to move the keyspaces of the database with this OID into one partition.
     Gather(u32, BTreeSet<KeyspaceId>),
-    /// Sets [`Colocation::spread`]. Needs cluster version 9.
+    /// Sets [`Colocation::spread`].
     SpreadLeaders(Spread),
-    /// Sets [`Sharing::base`] of a reshape, unless it is set. Needs cluster version 10.
+    /// Sets [`Sharing::base`] of a reshape, unless it is set.
     SetBase(u64, Base),
-    /// Sets [`Sharing::has_started`] of a reshape. Needs cluster version 10.
+    /// Sets [`Sharing::has_started`] of a reshape.
     Started(u64),
-    /// Needs cluster version 11.
+    /// Changes regions or placement policies.
     Regions(RegionCommand),
 }
 

@@ -1,4 +1,4 @@
-//! The record of a split or merge whose targets share the runs of its sources. Needs cluster version 10.
+//! The record of a split or merge whose targets share the runs of its sources.
 
 use super::{Layout, Reshape};
 use crate::forgotten::Forgotten;

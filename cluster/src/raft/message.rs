@@ -46,9 +46,9 @@ pub(super) enum Kind {
     PreVoteAnswer,
     Snapshot,
     TakeOver,
-    /// A heartbeat after which no further ones are due. Needs cluster version 10.
+    /// A heartbeat after which no further ones are due.
     Sleep,
-    /// Ends the sleep. Needs cluster version 10.
+    /// Ends the sleep.
     Wake,
 }
 
@@ -87,7 +87,7 @@ pub struct SnapshotOffer {
 }
 
 impl GroupMessage {
-    /// Wakes a sleeping replica, so that it finds its leader or elects another. Any node may send it, from cluster version 10 on.
+    /// Wakes a sleeping replica, so that it finds its leader or elects another. Any node may send it.
     pub fn wake() -> Self {
         Self {
             kind: Kind::Wake,

@@ -69,7 +69,7 @@ pub struct RunInfo {
     pub until: Timestamp,
     /// The size to which they can then be compacted, before compression.
     pub live_bytes: u64,
-    /// Set if it is a [`Slice`] of a file. The sizes above are those of the slice. Needs cluster version 10.
+    /// Set if it is a [`Slice`] of a file. The sizes above are those of the slice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared: Option<SharedFile>,
 }

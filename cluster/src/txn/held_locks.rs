@@ -15,10 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// Below cluster version 12, the locks of one transaction that a new leader learns. Further ones end with the old leader.
-const REPORTED_MAX: usize = 4096;
-
-/// Bytes of one answer to a new leader. From cluster version 12 on, further pages follow.
+/// Bytes of one answer to a new leader. Further pages follow.
 const REPORT_BYTES_MAX: usize = 1 << 20;
 
 /// The term recorded for a retired partition, whose grants are no longer valid.
@@ -32,7 +29,7 @@ pub type HeldLock = (TxnId, EncodedKey, LockMode);
 pub struct Grant {
     /// The leader's term.
     pub term: u64,
-    /// Increases within the term. Zero from a release that does not number its grants.
+    /// Increases within the term.
     pub serial: u64,
     /// The lock came with a pending value, so earlier holders keep theirs until their commits are decided.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -261,10 +258,11 @@ impl HeldLocks {
         holder.spans = Some(spans);
     }
 
-    /// Each transaction with each partition that it has contacted, and with its escalated locks.
-    pub fn leases(&self) -> impl Iterator<Item = (TxnId, PartitionId, Option<&LockSpans>)> {
+    /// The escalated locks of each transaction, once for each partition that it has contacted.
+    pub fn escalated(&self) -> impl Iterator<Item = (TxnId, PartitionId, &LockSpans)> {
         self.holders.iter().flat_map(|(&txn, holder)| {
-            holder.partitions.keys().map(move |&partition| (txn, partition, holder.spans.as_ref()))
+            let partitions = || holder.partitions.keys();
+            holder.spans.iter().flat_map(move |spans| partitions().map(move |&id| (txn, id, spans)))
         })
     }
 
@@ -307,23 +305,5 @@ impl HeldLocks {
         }
         page.spans = all.iter().filter_map(|(txn, holder, _)| Some((*txn, holder.spans.clone()?))).collect();
         page
-    }
-
-    /// The unpaged report below cluster version 12. Small transactions come first, so that a large one cannot crowd them out.
-    pub fn report(&mut self, partition: PartitionId, term: u64) -> Vec<Claim> {
-        let mut all = self.begin_report(partition, term);
-        all.sort_by_key(|(.., modes)| modes.len());
-        let locks = all.into_iter().flat_map(|(txn, _, modes)| {
-            modes
-                .iter()
-                .take(REPORTED_MAX)
-                .map(move |(key, &(mode, grant))| ((txn, key.clone(), mode), grant))
-        });
-        let mut bytes = 0;
-        let fits = |((_, key, _), _): &Claim| {
-            bytes += claim_bytes(key);
-            bytes <= REPORT_BYTES_MAX
-        };
-        locks.take_while(fits).collect()
     }
 }

@@ -19,7 +19,7 @@ pub struct KeyLock {
     pub keep: Keep,
     /// The mode that the transaction already holds. A lock that is not kept reverts to it.
     pub held: Option<LockMode>,
-    /// The lock may come early, with a [pending value](LockedValue::pending). Requires cluster version 12.
+    /// The lock may come early, with a [pending value](LockedValue::pending).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_pending: bool,
     /// The transaction has the lock, and waits only for commits. So it is in no deadlock. Known only to the coordinator's node.

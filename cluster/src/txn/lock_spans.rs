@@ -41,7 +41,7 @@ impl KeySpan {
     }
 }
 
-/// All escalated locks of a transaction. Needs cluster version 10.
+/// All escalated locks of a transaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSpans {
     /// Increases with each change, so that a leader can ignore a late message.

@@ -2,8 +2,7 @@
 //!
 //! A request is granted as soon as no holder's [mode](LockMode) conflicts with it. Waiters are served in arrival order.
 //!
-//! Locks are not replicated. They end at their holder's request, or after a [revocation](super::Revocations). Below cluster version 12
-//! they end with a lease instead, which the holder's node renews.
+//! Locks are not replicated. They end at their holder's request, or after a [revocation](super::Revocations).
 //!
 //! A transaction's [spans](LockSpans) stand for a lock on each of their keys. It becomes the holder of such a key when another transaction
 //! waits for that, so queues and deadlock detection know only keys. Spans may overlap, and only their coordinators know which of them has
@@ -15,13 +14,12 @@
 
 use super::{LockMode, LockSpans, Tickets, TxnId};
 use crate::error::Error;
-use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
 use crate::key_map::KeyMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a node may be silent before it loses its locks, in milliseconds.
-pub const LOCK_LEASE_MS: u64 = 3_000;
+pub const LOCK_SILENCE_MS_MAX: u64 = 3_000;
 
 /// Maximum number of lock waiters in one partition. Further requests fail with `overloaded`.
 pub const LOCK_WAITERS_MAX: usize = 8_192;
@@ -114,7 +112,7 @@ impl Holders {
 pub struct Locks {
     holders: KeyMap<Holders>,
     queues: BTreeMap<EncodedKey, Vec<Waiter>>,
-    /// By transaction, the end of its lease and the keys that it holds or waits for.
+    /// By transaction, the time of its last request and the keys that it holds or waits for.
     keys: BTreeMap<TxnId, (u64, KeyMap<()>)>,
     spans: BTreeMap<TxnId, LockSpans>,
     waiting: usize,
@@ -242,21 +240,19 @@ impl Locks {
         self.keys.contains_key(&txn)
     }
 
-    /// Each transaction that holds or has requested a lock, with the time since its lease was last renewed.
+    /// Each transaction that holds or has requested a lock, with the time since its last request.
     pub fn silences_ms(&self, now_ms: u64) -> impl Iterator<Item = (TxnId, u64)> {
-        self.keys
-            .iter()
-            .map(move |(&txn, (alive_ms, _))| (txn, (now_ms + LOCK_LEASE_MS).saturating_sub(*alive_ms)))
+        self.keys.iter().map(move |(&txn, (requested_ms, _))| (txn, now_ms.saturating_sub(*requested_ms)))
     }
 
     fn mode_of(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
         self.holders.get(key)?.0.iter().find(|(holder, _)| *holder == txn).map(|&(_, mode)| mode)
     }
 
-    /// Replaces a transaction's spans, and renews its lease. Its key locks end where the new spans cover them, and where only the old ones did.
+    /// Replaces a transaction's spans. Its key locks end where the new spans cover them, and where only the old ones did.
     pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans, now_ms: u64) -> Vec<LockEvent> {
-        let (alive_ms, keys) = self.keys.entry(txn).or_default();
-        *alive_ms = now_ms + LOCK_LEASE_MS;
+        let (requested_ms, keys) = self.keys.entry(txn).or_default();
+        *requested_ms = now_ms;
         let old = self.spans.entry(txn).or_default();
         if spans.revision <= old.revision {
             return Vec::new();
@@ -287,8 +283,8 @@ impl Locks {
     }
 
     fn remember(&mut self, key: &EncodedKey, txn: TxnId, now_ms: u64) {
-        let (alive_ms, keys) = self.keys.entry(txn).or_default();
-        *alive_ms = (*alive_ms).max(now_ms + LOCK_LEASE_MS);
+        let (requested_ms, keys) = self.keys.entry(txn).or_default();
+        *requested_ms = (*requested_ms).max(now_ms);
         keys.get_or_default(key);
     }
 
@@ -300,13 +296,6 @@ impl Locks {
     /// Whether a transaction has a place in the queue of a key.
     pub fn is_waiting(&self, txn: TxnId) -> bool {
         self.queues.values().flatten().any(|waiter| waiter.txn == txn)
-    }
-
-    /// Renews a transaction's lease.
-    pub fn keep(&mut self, txn: TxnId, now_ms: u64) {
-        if let Some((alive_ms, _)) = self.keys.get_mut(&txn) {
-            *alive_ms = now_ms + LOCK_LEASE_MS;
-        }
     }
 
     /// Releases all locks and queue positions of a transaction.
@@ -325,22 +314,6 @@ impl Locks {
             }
         }
         events
-    }
-
-    /// Releases the locks and queue positions of a node's transactions, except those in the keyspace `kept`. Also returns the number
-    /// of transactions that had any.
-    pub fn release_node(&mut self, node: NodeId, kept: Option<KeyspaceId>) -> (usize, Vec<LockEvent>) {
-        self.spans.retain(|txn, _| txn.node != node);
-        let mut released = Vec::new();
-        for (&txn, (_, keys)) in self.keys.iter().filter(|(txn, _)| txn.node == node) {
-            released
-                .extend(keys.keys().filter(|key| Some(key.keyspace()) != kept).map(|key| (txn, key.clone())));
-        }
-
-        // Waiters go first, so that no key is granted to the same node.
-        let mut events: Vec<_> = released.iter().flat_map(|(txn, key)| self.give_up(key, *txn)).collect();
-        events.extend(released.iter().flat_map(|(txn, key)| self.lower(key, *txn, None)));
-        (released.chunk_by(|one, next| one.0 == next.0).count(), events)
     }
 
     /// Cancels a transaction's wait for a key. It keeps any lock that it already holds.
@@ -404,15 +377,6 @@ impl Locks {
         events
     }
 
-    /// Releases the locks of transactions whose lease has expired, and times out overdue waits.
-    pub fn expire(&mut self, now_ms: u64) -> Vec<LockEvent> {
-        let gone: Vec<TxnId> =
-            self.keys.iter().filter(|(_, (alive_ms, _))| *alive_ms < now_ms).map(|(&txn, _)| txn).collect();
-        let mut events: Vec<LockEvent> = gone.into_iter().flat_map(|txn| self.release(txn)).collect();
-        events.extend(self.end_waits(now_ms));
-        events
-    }
-
     /// Times out overdue waits, and notifies the other waiters of holders that have overtaken them.
     pub fn end_waits(&mut self, now_ms: u64) -> Vec<LockEvent> {
         let contended: Vec<EncodedKey> = self.queues.keys().cloned().collect();
@@ -437,11 +401,6 @@ impl Locks {
         }
         events.extend(timeouts);
         events
-    }
-
-    /// The time of the next wait timeout or lease expiry.
-    pub fn next_due_ms(&self) -> Option<u64> {
-        self.keys.values().map(|(alive_ms, _)| *alive_ms).chain(self.next_timeout_ms()).min()
     }
 
     /// The time of the next wait timeout.

@@ -37,7 +37,7 @@ fn first_come_first_served() {
     assert_eq!(locks.release(txn(1)), [granted(3), behind(2, &[3], 1, None)]);
     assert_eq!(locks.release(txn(3)), [granted(2)]);
     assert_eq!(locks.release(txn(2)), []);
-    assert_eq!((locks.held(), locks.next_due_ms()), (0, None));
+    assert_eq!((locks.held(), locks.next_timeout_ms()), (0, None));
 }
 
 #[test]
@@ -54,16 +54,15 @@ fn a_holder_raises_its_lock_ahead_of_other_waiters() {
 }
 
 #[test]
-fn waits_and_leases_end() {
+fn a_wait_times_out_but_a_lock_does_not() {
     let mut locks = Locks::default();
     acquire(&mut locks, 1, Exclusive);
     acquire(&mut locks, 2, Exclusive);
     locks.acquire(&key(), txn(3), Exclusive, 0, 9_000).expect("below the limit");
-    locks.keep(txn(3), 2_000);
     let timed_out = LockEvent::TimedOut { key: key(), txn: txn(2), holder: txn(1) };
-    assert_eq!(locks.expire(100), [behind(3, &[1], 1, None), timed_out]);
-    assert_eq!(locks.expire(LOCK_LEASE_MS), []);
-    assert_eq!(locks.expire(LOCK_LEASE_MS + 1), [granted(3)], "the holder's coordinator is gone");
+    assert_eq!(locks.end_waits(100), [behind(3, &[1], 1, None), timed_out]);
+    assert_eq!(locks.end_waits(LOCK_SILENCE_MS_MAX + 1), []);
+    assert_eq!(locks.release(txn(1)), [granted(3)]);
 }
 
 #[test]
@@ -75,12 +74,12 @@ fn a_waiter_keeps_its_place_after_a_timeout() {
         locks.keep_place(&key(), txn(number), 500);
     }
     let timed_out = |number| LockEvent::TimedOut { key: key(), txn: txn(number), holder: txn(1) };
-    assert_eq!(locks.expire(100), [timed_out(2), timed_out(3)]);
-    assert_eq!((locks.expire(599), locks.next_due_ms()), (vec![], Some(600)));
+    assert_eq!(locks.end_waits(100), [timed_out(2), timed_out(3)]);
+    assert_eq!((locks.end_waits(599), locks.next_timeout_ms()), (vec![], Some(600)));
 
     let again = locks.acquire(&key(), txn(3), Exclusive, 599, 2_000);
     assert_eq!(again, Ok(vec![behind(3, &[2], 1, Some(0))]));
-    assert_eq!(locks.expire(600), [behind(3, &[1], 1, None)], "the other one did not ask again");
+    assert_eq!(locks.end_waits(600), [behind(3, &[1], 1, None)], "the other one did not ask again");
 }
 
 #[test]
@@ -99,22 +98,6 @@ fn the_number_of_waiters_is_bounded() {
         acquire(&mut locks, 1 << 20, Exclusive),
         [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]
     );
-}
-
-#[test]
-fn releasing_a_node_skips_its_waiters_and_spares_one_keyspace() {
-    let mut locks = Locks::default();
-    let survivor = TxnId { node: NodeId(2), ..txn(3) };
-    acquire(&mut locks, 1, Exclusive);
-    acquire(&mut locks, 2, Exclusive);
-    locks.acquire(&key(), survivor, Exclusive, 0, 100).expect("below the limit");
-    assert_eq!(locks.release_node(NodeId(1), Some(KeyspaceId::DEFAULT)), (0, Vec::new()));
-
-    let (count, mut events) = locks.release_node(NodeId(1), None);
-    events.retain(|event| !matches!(event, LockEvent::Behind { .. }));
-    assert_eq!((count, events), (2, vec![LockEvent::Granted { key: key(), txn: survivor }]));
-    assert_eq!(locks.release(survivor), []);
-    assert_eq!(locks.held(), 0);
 }
 
 #[test]

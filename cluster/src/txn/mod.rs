@@ -22,7 +22,7 @@ pub use lock_request::{
     KeyLock, KeyLockRequest, KeyOutcome, LockReply, LockedValue, RowCondition, SeenRows, WhenBusy,
 };
 pub use lock_spans::{KeySpan, LockSpans};
-pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
+pub use locks::{LOCK_SILENCE_MS_MAX, LOCK_WAITERS_MAX, LockEvent, Locks};
 pub use revocations::{LOCKS_REVOKED, REVOCATION_DELAY, Revocation, Revocations};
 pub use step::{
     Blocker, Checksum, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry,

@@ -1,4 +1,4 @@
-//! Revoked locks. Needs cluster version 12.
+//! Revoked locks.
 //!
 //! ```text
 //! leader of the lock   ── holder's node is silent ──▶ Revocation ──▶ releases the locks

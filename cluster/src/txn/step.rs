@@ -54,7 +54,8 @@ pub struct TxnEntry {
     /// Whether a large transaction is resolved in several steps. A compatibility flag, like `packs_outcomes`.
     #[serde(default)]
     pub in_steps: bool,
-    /// A transaction of any age can commit while the GC floor has not passed its start. Requires cluster version 12.
+    /// A transaction of any age can commit while the GC floor has not passed its start. Entries from before
+    /// cluster version 12 lack it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_leases: bool,
 }
@@ -82,7 +83,7 @@ pub enum TxnStep {
         /// The result of forwarded work, which is retained with the outcome.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         result: Option<Bytes>,
-        /// It relies on locks since then. The leader aborts it if they are [revoked](super::Revocations). Requires cluster version 12.
+        /// It relies on locks since then. The leader aborts it if they are [revoked](super::Revocations).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         locked_since: Option<Timestamp>,
     },
@@ -233,7 +234,7 @@ pub struct Prepare {
     /// and have no ranges.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_staged: bool,
-    /// The transaction is prepared in another source of the same merge, which drains only if this one admits it. Requires cluster version 12.
+    /// The transaction is prepared in another source of the same merge, which drains only if this one admits it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_draining: bool,
 }
@@ -280,7 +281,7 @@ pub struct ReadKey {
     /// Its role in a foreign key, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<Reference>,
-    /// The key must have the value with this checksum, which was pending when it came with the lock. Requires cluster version 12.
+    /// The key must have the value with this checksum, which was pending when it came with the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<Checksum>,
     /// The transaction holds the key's lock. Known only to the coordinator.

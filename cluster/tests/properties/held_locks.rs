@@ -1,11 +1,8 @@
 //! A node's record of its transactions' locks, and its reports to new leaders.
 
 use trandb_cluster::key::EncodedKey;
-use trandb_cluster::txn::{Grant, HeldLocks, KeySpan, LockMode, LockSpans, by_precedence};
+use trandb_cluster::txn::{Claim, Grant, HeldLocks, KeySpan, LockMode, LockSpans, by_precedence};
 use trandb_cluster::{KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
-
-/// The locks of one transaction that a report has below cluster version 12.
-const REPORTED_MAX: usize = 4096;
 
 const HERE: PartitionId = PartitionId(1);
 
@@ -21,6 +18,10 @@ fn grant(term: u64, serial: u64) -> Grant {
     Grant::new(term, serial)
 }
 
+fn report(held: &mut HeldLocks, term: u64) -> Vec<Claim> {
+    held.report_page((HERE, term), None, Timestamp::default()).claims
+}
+
 #[test]
 fn the_latest_grant_of_a_key_has_precedence() {
     for (earlier, later) in [(grant(3, 5), grant(3, 6)), (grant(3, 5), grant(4, 0))] {
@@ -30,7 +31,7 @@ fn the_latest_grant_of_a_key_has_precedence() {
         // Neither another key nor a weaker mode confirms the expired lock.
         expired.granted(txn(1), HERE, grant(4, 9), &[key(2)], LockMode::Update).expect("is in time");
         expired.granted(txn(1), HERE, grant(4, 9), &[key(1)], LockMode::KeyShare).expect("is in time");
-        let (expired, valid) = (expired.report(HERE, 5), valid.report(HERE, 5));
+        let (expired, valid) = (report(&mut expired, 5), report(&mut valid, 5));
         for claims in [[&expired[..], &valid].concat(), [&valid[..], &expired].concat()] {
             let first = by_precedence(claims).into_iter().find(|lock| lock.1 == key(1));
             assert_eq!(first, Some((txn(2), key(1), LockMode::Update)));
@@ -53,7 +54,7 @@ fn a_late_grant_of_the_old_leader_is_refused() {
     let mut held = HeldLocks::default();
     held.granted(txn(1), HERE, grant(3, 0), &[key(1), key(2)], LockMode::Update).expect("is in time");
     held.lower(txn(1), &[(key(1), None), (key(2), Some(LockMode::Share))]);
-    assert_eq!(held.report(HERE, 4), [((txn(1), key(2), LockMode::Share), grant(3, 0))]);
+    assert_eq!(report(&mut held, 4), [((txn(1), key(2), LockMode::Share), grant(3, 0))]);
     held.granted(txn(1), HERE, grant(3, 0), &[key(3)], LockMode::Update).expect_err("is late");
     held.granted(txn(1), HERE, grant(4, 0), &[key(3)], LockMode::Update).expect("is the new leader's");
 }
@@ -62,7 +63,7 @@ fn a_late_grant_of_the_old_leader_is_refused() {
 fn a_commit_replaces_the_release_unless_a_new_leader_has_gathered_the_locks() {
     let (mut held, other) = (HeldLocks::default(), PartitionId(2));
     held.granted(txn(1), HERE, grant(3, 0), &[key(1)], LockMode::Update).expect("is in time");
-    held.report(HERE, 4);
+    report(&mut held, 4);
     held.granted(txn(2), HERE, grant(4, 1), &[key(2)], LockMode::Update).expect("is in time");
     held.record_request(txn(2), other, || Timestamp(1));
     let released = [1, 2].map(|number| {
@@ -104,17 +105,4 @@ fn pinned_locks_outlast_their_transaction() {
     assert!(held.end(txn(1)).is_empty() && held.has(txn(1)));
     assert!(held.unpin(txn(1)));
     assert_eq!(held.end(txn(1)), [(HERE, true)]);
-}
-
-#[test]
-fn reports_are_bounded_and_prefer_small_transactions() {
-    let mut held = HeldLocks::default();
-    let many: Vec<_> = (0..2 * REPORTED_MAX).map(key).collect();
-    for number in 0..10 {
-        let keys = if number == 9 { &many[..1] } else { &many };
-        held.granted(txn(number), HERE, grant(1, 0), keys, LockMode::Share).expect("is in time");
-    }
-    let report = held.report(HERE, 2);
-    let count = |number| report.iter().filter(|(lock, _)| lock.0 == txn(number)).count();
-    assert_eq!([0, 8, 9].map(count), [REPORTED_MAX, 0, 1]);
 }

@@ -101,13 +101,6 @@ impl Hub {
             }
             Kind::Timing(stamp) => link.timing().receive(stamp),
             Kind::CallBack { token } => (self.call_back)(self, link, token),
-            Kind::Part { offset, total } => {
-                let frame = link.assemble(offset, total, &body);
-                match frame.and_then(|mut frame| envelope::pop(&mut frame)) {
-                    None | Some((Kind::Part { .. }, _)) => {}
-                    Some((kind, body)) => self.dispatch(peer, link, path, kind, body),
-                }
-            }
             Kind::Post { group } => {
                 if let Some(posts) = self.posts.get() {
                     posts(group, peer.id, &body);

@@ -64,13 +64,6 @@ pub(super) enum Kind {
         /// The sender's number for the request.
         token: u64,
     },
-    /// A part of a large message, which is encoded as a frame of its own.
-    Part {
-        /// Where the part begins. Zero starts a new message.
-        offset: usize,
-        /// The length of the whole frame.
-        total: usize,
-    },
 }
 
 /// The outcome of a call.

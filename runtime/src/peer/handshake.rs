@@ -40,10 +40,10 @@ const MAGIC: [u8; 6] = *b"TRANDB";
 const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 
 /// The protocol version, incremented for each incompatible change to post-handshake messages. Two nodes use their newest common version.
-pub const VERSION: u16 = 16;
+pub const VERSION: u16 = 17;
 
 /// The oldest version that this release speaks: that of the previous one.
-pub(super) const VERSION_MIN: u16 = 15;
+pub(super) const VERSION_MIN: u16 = 16;
 
 /// The oldest protocol version that may take part in a cluster of this version.
 pub(super) fn protocol_of(version: ClusterVersion) -> u16 {

@@ -6,7 +6,6 @@ use super::envelope::{self, Envelope, Head, Kind};
 use super::handshake::Identity;
 use super::lock::lock;
 use super::metrics::{PeerMetrics, Route};
-use super::parts::Assembly;
 use super::reassembly::CHUNK_BYTES;
 use super::timing::Timing;
 use crate::config::Transport;
@@ -149,14 +148,13 @@ pub(super) struct Link {
     /// Version of the gossip last sent on this link.
     pub(super) gossip_sent: AtomicU64,
     port: OnceLock<ActorCell>,
-    /// Sends frames that bypass the session. A peer of an earlier release has none.
+    /// Sends frames that bypass the session.
     carrier: OnceLock<Carrier>,
     /// For each [`Path`], the messages that leave together once all runnable tasks have run.
     frames: Mutex<[Vec<u8>; 2]>,
     unflushed: Arc<Unflushed>,
     pub(super) me: NodeId,
     transport: Transport,
-    assembly: Mutex<Assembly>,
     lane: watch::Sender<Option<Arc<Lane>>>,
     pending: Mutex<Pending>,
     next_call: AtomicU64,
@@ -229,7 +227,6 @@ impl Link {
             unflushed,
             me,
             transport,
-            assembly: Mutex::default(),
             lane: watch::Sender::new(None),
             pending: Mutex::default(),
             next_call: AtomicU64::new(1),
@@ -415,11 +412,6 @@ impl Link {
         lane.send(Head { from: self.me, link: self.id, kind }, Bytes::from(body)).await?;
         self.peer.metrics.message_sent(Route::Bulk);
         Ok(Some(lane.closed.clone()))
-    }
-
-    /// See [`Assembly::add`].
-    pub(super) fn assemble(&self, offset: usize, total: usize, part: &[u8]) -> Option<Bytes> {
-        lock(&self.assembly).add(offset, total, part)
     }
 
     /// Makes `stream` the bulk lane. Incoming messages go to `receive`.

@@ -66,7 +66,6 @@ mod lock;
 mod log_deduplicator;
 mod metrics;
 mod options;
-mod parts;
 mod reassembly;
 mod registered;
 mod relay;

@@ -26,7 +26,7 @@ const NODES: usize = 3;
 
 const LEVELS: [&str; NODES] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-/// Longer than an election and the lease of a lock together.
+/// Longer than an election and the revocation of a lock together.
 const CUT_OFF: Duration = Duration::from_secs(6);
 
 /// The transactions of each contending session.

@@ -1,4 +1,4 @@
-//! The change log: a transaction's changes to published tables, in order. It needs cluster version 12.
+//! The change log: a transaction's changes to published tables, in order.
 //!
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 

@@ -2,14 +2,12 @@
 
 use super::Schema;
 use super::collation::{refresh_version, set_database_locale};
-use super::errors::needs_finalize;
 use super::placement::is_policy_option;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{
     Catalog, Correction, DatabaseAccess, Locale, Object, Schema as Named, is_bytewise,
 };
 use trandb_sql_catalog::store::PolicyOptions;
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
@@ -97,11 +95,10 @@ impl Schema<'_> {
         set_database_locale(&mut database, options)?;
         if let Some(template) = template_of(options, &self.catalog) {
             self.inherit_template(&mut database, template, options)?;
-        } else if self.database.has_feature(Feature::CorrectedFunctions) {
+        } else {
             database.corrections = Correction::ALL.into();
         }
         options.iter().try_for_each(|option| set_option(&mut database, option))?;
-        self.check_cluster_version(&database)?;
         if !database.placement.is_empty() {
             self.database.check_policy(&PolicyOptions::of(&database.placement))?;
         }
@@ -147,9 +144,6 @@ impl Schema<'_> {
         let (template, editor) = (self.catalog.database_access(key), self.editor());
         let may_copy = template.is_template || editor.rights().inherits(template.access.owner);
         editor.require(may_copy, &format!("permission denied to copy database \"{name}\""))?;
-        if !self.database.has_feature(Feature::DatabaseTemplates) {
-            return Err(needs_finalize("a template database"));
-        }
 
         let unversioned = |database: &DatabaseAccess| {
             database.collation.as_deref().map(|locale| Locale { version: None, ..locale.clone() })
@@ -167,16 +161,6 @@ impl Schema<'_> {
         let DatabaseAccess { locale, collation, placement, has_strict_sequences, corrections, .. } = template;
         *new =
             DatabaseAccess { locale, collation, placement, has_strict_sequences, corrections, ..new.clone() };
-        Ok(())
-    }
-
-    fn check_cluster_version(&self, database: &DatabaseAccess) -> Result<()> {
-        if database.is_template && !self.database.has_feature(Feature::DatabaseTemplates) {
-            return Err(needs_finalize("a template database"));
-        }
-        if database.has_strict_sequences && !self.database.has_feature(Feature::OrderedSequences) {
-            return Err(needs_finalize("sequence_order"));
-        }
         Ok(())
     }
 
@@ -233,7 +217,6 @@ impl Schema<'_> {
             PolicyOptions::of(&editor.database_access(key).placement),
             PolicyOptions::of(&database.placement),
         );
-        self.check_cluster_version(&database)?;
         self.editor().put_database(key, database);
         let Some(before) = before else { return Ok(()) };
         // Removing an option must work even where the policy cannot be met.

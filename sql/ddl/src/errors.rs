@@ -57,9 +57,3 @@ pub(super) fn invalid_value(name: &str, value: &str) -> SqlError {
 pub(super) fn invalid_placement(value: &str) -> SqlError {
     invalid_value("placement", value).hint("It can be column, range or reference.")
 }
-
-/// The error for a feature that the previous release lacks.
-pub(crate) fn needs_finalize(feature: &str) -> SqlError {
-    SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("{feature} needs cluster version 12"))
-        .hint("Upgrade all nodes, and finalize the upgrade.")
-}

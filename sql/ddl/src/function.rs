@@ -5,7 +5,6 @@ use super::function_signature::{check_replacement, invalid, set_signature};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::routines::Language;
 use trandb_sql_catalog::definitions::{Name, Object, Routine, TEMPORARY, Volatility};
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_expr::functions::routines::identity;
 use trandb_sql_planner::bind::{Binder, Stored};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -123,7 +122,7 @@ impl Schema<'_> {
             is_procedure: *is_procedure,
             returns_set: *returns_set,
             parallel: "unsafe".to_owned(),
-            has_standard_names: self.database.has_feature(Feature::CorrectedFunctions),
+            has_standard_names: true,
             ..Routine::default()
         };
         set_signature(&mut routine, create, self.environment)?;

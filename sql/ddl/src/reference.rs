@@ -1,10 +1,9 @@
 //! Makes a table a reference table, and a plain one again.
 
 use super::Schema;
-use super::errors::{invalid_placement, needs_finalize};
+use super::errors::invalid_placement;
 use trandb_sql_catalog::definitions::{REFERENCE_OPTION, TEMPORARY, Table};
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::NamedOption;
 
@@ -24,9 +23,6 @@ impl Schema<'_> {
             return Err(SqlError::unsupported(
                 "a reference table that is temporary, partitioned or a hypertable",
             ));
-        }
-        if !self.database.has_feature(Feature::TokenPlans) {
-            return Err(needs_finalize("a reference table"));
         }
         table.options.push((name.to_owned(), value.to_owned()));
         Ok(())

@@ -3,6 +3,7 @@
 use crate::harness::{now, shown};
 use crate::memory::Memory;
 use std::sync::Arc;
+use trandb_sql::catalog::{AccessData, Object};
 use trandb_sql::session::{Session, Shared};
 
 /// One result of each correction.
@@ -23,12 +24,34 @@ fn check(session: &mut Session, steps: &[(&str, &str)]) {
     }
 }
 
+/// Removes what cluster version 11 did not write from the catalog's records.
+fn age(memory: &Memory) {
+    memory.age_records(|mut object| {
+        match &mut object {
+            Object::Function(routine) => Arc::make_mut(routine).has_standard_names = false,
+            Object::Access(record) => {
+                if let AccessData::Database(database) = &mut Arc::make_mut(record).data {
+                    database.corrections.clear();
+                }
+            }
+            _ => {}
+        }
+        object
+    });
+}
+
 /// Returns a cluster whose built-in database has had these statements before the upgrade.
 fn upgraded(statements: &[&str]) -> Memory {
+    // An old table that depends on every correction keeps the old results in force while they run.
     let memory = Memory::default();
-    let mut old = session(&memory.at_version_11());
+    let dependent = "CREATE TABLE dependent (a text CHECK (a ~ 'a'), b timestamp CHECK (b::time IS NULL))";
+    check(&mut session(&memory), &[(dependent, "")]);
+    age(&memory);
+
+    let mut old = session(&memory);
     statements.iter().for_each(|statement| check(&mut old, &[(statement, "")]));
-    check(&mut old, &[OLD]);
+    check(&mut old, &[OLD, ("DROP TABLE dependent", "")]);
+    age(&memory);
     memory
 }
 
@@ -148,32 +171,12 @@ fn a_schema_change_fails_if_the_meaning_changes_before_its_commit() {
 fn plan_fragments_have_the_meaning_of_their_database() {
     let rows = "CREATE TABLE t AS SELECT '10.50' AS a FROM generate_series(1, 2100)";
     let query = r"SELECT count(*) FROM t WHERE substring(a, '\d+|\d+\.\d+') = a";
-    let memory = upgraded(&[rows]);
-    for (memory, count) in [(memory.at_version_11(), "0"), (memory, "2100")] {
+    let domain = "CREATE DOMAIN code AS text CHECK (VALUE ~ '^a')";
+    for (memory, count) in [(upgraded(&[rows, domain]), "0"), (upgraded(&[rows]), "2100")] {
         let sent = || memory.fragments.load(std::sync::atomic::Ordering::Relaxed);
         let before = sent();
         check(&mut session(&memory), &[(query, count)]);
         assert!(sent() > before);
-    }
-}
-
-#[test]
-fn an_older_standby_stops_before_values_that_it_would_compute_differently() {
-    for (statement, is_refused) in [
-        ("CREATE TABLE t (a text CHECK (a LIKE 'a%'), b timestamp)", false),
-        ("CREATE TABLE t (a text CHECK (a ~ 'a'))", true),
-        ("CREATE TABLE t (a timestamp CHECK (a::time > '08:00'))", true),
-        ("CREATE TABLE t (a tsvector)", true),
-    ] {
-        let needs = |memory: Memory| {
-            let entries = memory.catalog_entries();
-            let snapshot = trandb_sql::external::CatalogSnapshot::parse(&entries).expect("is intact");
-            snapshot.new_feature(&Vec::from_iter(entries.keys().cloned())).is_some()
-        };
-        let memory = Memory::default();
-        check(&mut session(&memory), &[(statement, "")]);
-        assert_eq!(needs(memory), is_refused, "{statement}");
-        assert!(!needs(upgraded(&[statement])), "{statement}");
     }
 }
 
@@ -189,14 +192,6 @@ fn definitions_keep_their_column_names() {
     let steps =
         [(query, new), ("SELECT f()", old), ("SELECT g()", old), (&function, ""), ("SELECT f()", new)];
     check(&mut session(&memory), &steps);
-}
-
-#[test]
-fn templates_need_the_new_cluster_version() {
-    let mut old = session(&Memory::default().at_version_11());
-    for options in ["TEMPLATE trandb", "IS_TEMPLATE true"] {
-        check(&mut old, &[(&format!("CREATE DATABASE other {options}"), "ERROR:  0A000")]);
-    }
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Data that follows from other data, where PostgreSQL cannot judge: which statements rewrite a table, and the version gate of sequences.
 
 use crate::harness::{run, shared, shown};
-use crate::memory::Memory;
 use std::sync::Arc;
-use trandb_sql::session::{Session, Shared};
+use trandb_sql::session::Session;
 
 fn session_with(statements: &[&str]) -> Session {
     let mut session = Session::new(Arc::new(shared(64 << 20)), "trandb", 1);
@@ -47,12 +46,8 @@ fn a_wider_type_recomputes_generated_columns_and_checks_their_foreign_keys() {
 }
 
 #[test]
-fn strict_sequence_order_is_an_option_of_cluster_version_12() {
+fn strict_sequence_order_is_an_option_of_the_database() {
     let strict = "ALTER DATABASE trandb WITH sequence_order = strict";
-    let old = Shared::new(Arc::new(Memory::default().at_version_11()), Arc::default(), 64 << 20);
-    let refusal = run(&mut Session::new(Arc::new(old), "trandb", 1), strict).expect_err("needs version 12");
-    assert_eq!(refusal.state(), "0A000");
-
     let (mut session, view) = (session_with(&[strict]), "SELECT setting, mode FROM trandb_sequence_order");
     assert_eq!(shown(&mut session, view), "strict|strict\n");
     let invalid = run(&mut session, "ALTER DATABASE trandb WITH sequence_order = 'loose'");

@@ -70,7 +70,6 @@ pub(crate) struct Memory {
     pub(crate) large_accesses: Arc<[AtomicU64; 2]>,
     /// The pages of the catalog that were scanned.
     pub(crate) catalog_scans: Arc<AtomicU64>,
-    version: u32,
 }
 
 impl Default for Memory {
@@ -84,7 +83,6 @@ impl Default for Memory {
             fragments: Arc::default(),
             large_accesses: Arc::default(),
             catalog_scans: Arc::default(),
-            version: 12,
         };
         let (large, scans) = (memory.large_accesses.clone(), memory.catalog_scans.clone());
         memory.cluster.limit_pages(PAGE_ENTRIES_MAX);
@@ -151,11 +149,6 @@ impl Memory {
         let mut state = self.state();
         state.numbers.retain(|key, _| !key.starts_with(b"sequence/"));
         state.counters_id += 1;
-    }
-
-    /// The same data in a cluster of version 11.
-    pub(crate) fn at_version_11(&self) -> Self {
-        Self { version: 11, ..self.clone() }
     }
 
     fn transaction(&self, read_only: bool, at: Option<Timestamp>) -> Box<dyn Transaction> {
@@ -507,8 +500,8 @@ impl CatalogInvalidation for Memory {
 }
 
 impl VersionGates for Memory {
-    fn has_feature(&self, feature: Feature) -> bool {
-        self.version >= feature.since()
+    fn has_feature(&self, _feature: Feature) -> bool {
+        true
     }
 }
 

@@ -80,8 +80,7 @@ pub trait KeyValue {
         context: RequestContext,
     ) -> BoxFuture<'_, Result<Box<dyn Transaction>, Error>>;
 
-    /// Applies batches with distinct keys, outside of any transaction. Returns whether a key that had to be new was not. Only for SQL,
-    /// from cluster version 10 on.
+    /// Applies batches with distinct keys, outside of any transaction. Returns whether a key that had to be new was not. Only for SQL.
     fn ingest(
         &self,
         batches: Vec<SortedBatch>,

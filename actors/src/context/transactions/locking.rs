@@ -3,18 +3,15 @@
 use super::Transactions;
 use crate::context::NodeContext;
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, DeadlockCall};
-use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use trandb_cluster::txn::{
-    Claim, HeldLock, HeldLocks, KeyLockRequest, LOCK_LEASE_MS, Probed, Waits, by_precedence,
-};
-use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, TxnId};
+use trandb_cluster::txn::{HeldLocks, KeyLockRequest, LOCK_SILENCE_MS_MAX, Probed, Waits};
+use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 
 /// The timeout of a probe. If one is lost, its deadlock lasts until a member of the cycle reaches its deadline.
-const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
+const PROBE_MAX: Duration = Duration::from_millis(LOCK_SILENCE_MS_MAX / 2);
 
 /// How long a new leader waits for a node's locks. A slower node loses them.
 pub(crate) const GATHER_MAX: Duration = Duration::from_secs(2);
@@ -117,21 +114,6 @@ pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
     }
 }
 
-/// Asks all nodes which locks they hold in a partition that this node has begun to lead. Only below cluster version 12.
-pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<HeldLock> {
-    let others = context.other_nodes();
-    let answers = join_all(others.map(|node| claims_of(context, node, partition, term))).await;
-    let mut claims: Vec<Claim> = answers.into_iter().flatten().collect();
-    claims.extend(own_claims(context, partition, term).await);
-    by_precedence(claims)
-}
-
-/// This node's locks in a partition.
-pub(crate) async fn own_claims(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<Claim> {
-    follow_map(context, partition).await;
-    context.transactions.locking().held.report(partition, term)
-}
-
 /// Assigns this node's locks in the predecessors of a partition to it. False if this node's map does not have the partition in time.
 pub(crate) async fn follow_map(context: &NodeContext, partition: PartitionId) -> bool {
     let mut routes = context.routes.subscribe();
@@ -144,10 +126,4 @@ pub(crate) async fn follow_map(context: &NodeContext, partition: PartitionId) ->
     let table = routes.borrow().table.clone();
     context.transactions.locking().held.follow(table.map());
     is_complete
-}
-
-/// A node that does not answer has no claims.
-async fn claims_of(context: &NodeContext, node: NodeId, partition: PartitionId, term: u64) -> Vec<Claim> {
-    let make = |reply| CoordinatorsMessage::LockClaims((partition, term), reply);
-    context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make).await.unwrap_or_default()
 }

@@ -12,7 +12,7 @@ pub(crate) use commits::RunningCommit;
 pub(crate) use exits::watch_exits;
 pub(crate) use forwarded::{Anchored, PendingCall};
 pub(crate) use idle::{IDLE_TICK, Idle, IdleTimeout};
-pub(crate) use locking::{GATHER_MAX, find_deadlocks, follow_map, gather_locks, own_claims};
+pub(crate) use locking::{GATHER_MAX, find_deadlocks, follow_map};
 pub(crate) use snapshots::OpenSnapshot;
 
 use crate::mailboxes::TxnMessage;

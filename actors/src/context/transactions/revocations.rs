@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_cluster::txn::Revocations;
-use trandb_cluster::version::Feature;
 use trandb_cluster::{NodeId, Timestamp, TxnId};
 
 /// See the [module](self).
@@ -27,11 +26,6 @@ impl NodeContext {
         } else {
             applied.revocations.clone()
         }
-    }
-
-    /// The same, if the cluster version revokes locks.
-    pub(crate) fn active_revocations(&self) -> Option<Arc<Revocations>> {
-        (self.cluster_version().has(Feature::LockRevocation)).then(|| self.revocations())
     }
 
     /// Records revocations from the system leader.

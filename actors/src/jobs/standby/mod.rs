@@ -40,6 +40,7 @@ pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Er
     let cluster = run.context.system().standby_id();
     let client = Mutex::new(run.context.primary_client(primary)?);
     let standby = Standby { run, primary, client, cluster, keyspace: standby_keyspace(cluster) };
+    // A cluster that became a standby below version 12 may still hold its slots.
     for command in run.context.system().jobs.slot_invalidations() {
         run.command(command).await?;
     }

@@ -15,7 +15,6 @@ use trandb_cluster::calls::{ForwardCall, Forwarded, Work};
 use trandb_cluster::settings::FORWARDING;
 use trandb_cluster::txn::TxnOutcome;
 use trandb_cluster::txn::commit::RETRY_MAX;
-use trandb_cluster::version::Feature;
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
@@ -141,9 +140,7 @@ impl Forwarder<'_> {
         let (call, epoch) = (context.random.next_u64(), self.context.routes.borrow().table.epoch());
         let pending = context.transactions.forwarding.register(call, is_cancelled.clone());
         let is_cancelled = || is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
-        let anchor = txn
-            .and(Some(leader.partition))
-            .filter(|_| context.cluster_version().has(Feature::ForwardedAnchors));
+        let anchor = txn.and(Some(leader.partition));
         let call = Box::new(ForwardCall { origin: self.context.node, call, epoch, txn, anchor, work, trace });
         let make = |reply| CoordinatorsMessage::Forward(call, reply);
         let reply = tokio::select! {

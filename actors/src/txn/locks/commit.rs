@@ -10,7 +10,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 use trandb_backend::RequestContext;
 use trandb_cluster::txn::{LOCKS_REVOKED, Revocation};
-use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, Timestamp, TxnId};
 
 /// Between two attempts to revoke a commit.
@@ -21,7 +20,7 @@ pub(crate) struct CommitLocks<'a> {
     kv: &'a KvClient,
     txn: TxnId,
     pinned: Vec<TxnId>,
-    /// The time since which it has relied on locks. None without any, and below cluster version 12.
+    /// The time since which it has relied on locks. None without any.
     pub(crate) since: Option<Timestamp>,
 }
 
@@ -37,7 +36,6 @@ impl<'a> CommitLocks<'a> {
                 locks.since = Some(locks.since.map_or(since, |earliest| earliest.min(since)));
             }
         }
-        locks.since = locks.since.filter(|_| kv.context.cluster_version().has(Feature::LockRevocation));
 
         if siblings.iter().any(|&sibling| !matches!(transactions.find(sibling), TxnStatus::Open(_))) {
             locks.decided();
@@ -92,8 +90,7 @@ impl Locks<'_> {
         asks_oracle: bool,
         request: &RequestContext,
     ) -> Result<(), Error> {
-        let Some(since) = since.filter(|_| self.context.cluster_version().has(Feature::LockRevocation))
-        else {
+        let Some(since) = since else {
             return Ok(());
         };
         if asks_oracle && self.kv.timestamp_now().is_none() {

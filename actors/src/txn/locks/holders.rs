@@ -3,7 +3,7 @@
 //! A node that does not answer loses all of its locks, in every partition.
 
 use super::Locks;
-use crate::context::{GATHER_MAX, Gathered, follow_map, gather_locks};
+use crate::context::{GATHER_MAX, Gathered, follow_map};
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, LockOperation};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -11,13 +11,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::RequestContext;
 use trandb_cluster::calls::{ClaimsAnswer, ClaimsCall, HoldersAnswer, HoldersCall};
-use trandb_cluster::txn::{ClaimPage, LOCK_LEASE_MS, by_precedence};
-use trandb_cluster::version::Feature;
+use trandb_cluster::txn::{ClaimPage, LOCK_SILENCE_MS_MAX, by_precedence};
 use trandb_cluster::{NodeId, PartitionId, Timestamp, TxnId};
 use trandb_replica::LockCheck;
 
 /// How long a node may be silent.
-const SILENCE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS);
+const SILENCE_MAX: Duration = Duration::from_millis(LOCK_SILENCE_MS_MAX);
 
 /// How long a new leader waits for a link to a node that is not known to be down.
 const LINK_MAX: Duration = Duration::from_millis(100);
@@ -74,9 +73,6 @@ impl Locks<'_> {
 
     /// See [`TxnResolver::gather_locks`](crate::context::TxnResolver::gather_locks).
     pub(crate) async fn gather_locks(self, partition: PartitionId, term: u64) -> Option<Gathered> {
-        if !self.context.cluster_version().has(Feature::LockRevocation) {
-            return Some((gather_locks(self.context, partition, term).await, Vec::new()));
-        }
         let others = self.context.other_nodes();
         let responses = others.chain([self.context.node]).map(|node| self.gather_from(node, partition, term));
 

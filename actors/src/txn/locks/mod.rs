@@ -29,13 +29,14 @@ use trandb_api::boxed;
 use trandb_backend::RequestContext;
 use trandb_cluster::calls::LockAndReadCall;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::txn::{KeyLock, KeyLockRequest, LOCK_LEASE_MS, LockMode, LockReply, LockSpans, WhenBusy};
-use trandb_cluster::version::Feature;
+use trandb_cluster::txn::{
+    KeyLock, KeyLockRequest, LOCK_SILENCE_MS_MAX, LockMode, LockReply, LockSpans, WhenBusy,
+};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
 use trandb_runtime::telemetry::LockWait;
 
 /// The timeout of a lock message. If a release is lost, the leader's next check frees the locks.
-const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
+const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_SILENCE_MS_MAX / 2);
 
 /// How long an interrupted request may still be on its way to a leader. If it takes longer, the leader's next check releases its lock.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
@@ -52,24 +53,21 @@ const CLEANUP_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The pause between two attempts to end a cancelled wait, and between two checks of a pinned transaction.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Follows the partition map, and renews the locks of this node's transactions.
-pub(super) fn keep_locks(context: &Arc<NodeContext>) {
-    for (txn, partition, message) in renewals(context) {
+/// Follows the partition map, and repeats the escalated locks of this node's transactions to their leaders.
+pub(super) fn repeat_escalated_locks(context: &Arc<NodeContext>) {
+    for (txn, partition, message) in span_messages(context) {
         send(context, partition, txn, message);
     }
 }
 
-/// The messages that repeat escalated locks. Below cluster version 12, also those that renew the leases of other locks.
-fn renewals(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockOperation)> {
+/// The messages that tell leaders the escalated locks.
+fn span_messages(context: &NodeContext) -> Vec<(TxnId, PartitionId, LockOperation)> {
     let table = context.routing_table();
-    let has_leases = !context.cluster_version().has(Feature::LockRevocation);
     let held = &mut context.transactions.locking().held;
     held.follow(table.map());
-    let due = held.leases().filter(|(.., spans)| has_leases || spans.is_some());
-    due.map(|(txn, partition, spans)| {
-        (txn, partition, spans.cloned().map_or(LockOperation::Keep, LockOperation::Spans))
-    })
-    .collect()
+    held.escalated()
+        .map(|(txn, partition, spans)| (txn, partition, LockOperation::Spans(spans.clone())))
+        .collect()
 }
 
 fn send(
@@ -393,10 +391,10 @@ impl Locks<'_> {
         }
     }
 
-    /// Replaces a transaction's escalated locks. A leader that misses the message receives them with the next renewal.
+    /// Replaces a transaction's escalated locks. A leader that misses the message receives them when they are repeated.
     pub(super) async fn set_lock_spans(self, txn: TxnId, spans: LockSpans, request: &RequestContext) {
         self.context.transactions.locking().held.set_spans(txn, spans);
-        let mut own = renewals(self.context);
+        let mut own = span_messages(self.context);
         own.retain(|(holder, ..)| *holder == txn);
         let request = RequestContext { deadline: Instant::now() + MESSAGE_MAX, ..*request };
         join_all(

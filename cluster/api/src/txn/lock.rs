@@ -44,8 +44,6 @@ pub enum LockRequest<'a> {
         lock: Lock,
         /// The longest wait; zero does not wait.
         wait: Duration,
-        /// It asks the leader even for a lock that the transaction holds, which it may have lost. Only below cluster version 12.
-        verifies: bool,
     },
     /// Keys of any keyspaces in this order, up to the first one that is busy. Returns [`LockResult::Values`].
     InOrder {

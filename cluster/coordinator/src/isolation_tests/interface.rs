@@ -76,7 +76,7 @@ impl Driver<'_> {
         }
         let request = match self.variant % VARIANTS {
             4 => LockRequest::InOrder { keys: &pair[..1], ends_at_unwanted: false },
-            _ => LockRequest::Keys { keyspace, keys, lock, wait, verifies: false },
+            _ => LockRequest::Keys { keyspace, keys, lock, wait },
         };
         match sql::lock(self.memory, self.core, request).await? {
             LockResult::Values(values) => Ok(versioned(values)),

@@ -56,16 +56,12 @@ impl Session {
         now(sql::lock(&mut self.memory, &mut self.core, request))
     }
 
-    fn lock_keys(&mut self, keys: &[Bytes], mode: LockMode, verifies: bool) -> Values {
+    fn lock(&mut self, keys: &[Bytes], mode: LockMode) -> Values {
         let (keyspace, lock) = (&"default".into(), Lock::Present(mode));
-        match self.request(LockRequest::Keys { keyspace, keys, lock, wait: Duration::ZERO, verifies }) {
+        match self.request(LockRequest::Keys { keyspace, keys, lock, wait: Duration::ZERO }) {
             LockResult::Values(values) => values,
             other => panic!("{other:?}"),
         }
-    }
-
-    fn lock(&mut self, keys: &[Bytes], mode: LockMode) -> Values {
-        self.lock_keys(keys, mode, false)
     }
 
     fn lock_rows(&mut self, tries_latest: bool) -> LockResult {
@@ -153,7 +149,7 @@ fn a_stronger_lock_replaces_a_value_that_was_locked_ahead() {
         [FIRST, SECOND].map(|keys| ("default".into(), keys[0].clone(), Lock::Present(LockMode::KeyShare)));
     session.request(LockRequest::Together(&keys));
     commit_other(&mut session.memory, &[(0, "new")]);
-    session.lock_keys(FIRST, LockMode::Update, true);
+    session.lock(FIRST, LockMode::Update);
     assert_eq!(session.lock(FIRST, LockMode::Update), value("new"));
 }
 

@@ -1,4 +1,4 @@
-//! Access control lists for SQL objects, from cluster version 2 on. The system group only stores them; SQL interprets them.
+//! Access control lists for SQL objects. The system group only stores them; SQL interprets them.
 
 use super::{Access, Grant, UserId};
 use serde::{Deserialize, Serialize};

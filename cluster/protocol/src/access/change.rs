@@ -79,30 +79,30 @@ pub enum AccessCommand {
         /// Its number.
         id: u64,
     },
-    /// Privileges on SQL objects change. Needs cluster version 2.
+    /// Privileges on SQL objects change.
     ChangeAcls(Vec<AclChange>),
-    /// Creates an administrator, and is refused if there is any user. Needs cluster version 5.
+    /// Creates an administrator, and is refused if there is any user.
     CreateFirstAdmin {
         /// The user's name.
         name: String,
         /// The user's password.
         password: Password,
     },
-    /// Sets whether a user may sign in. Needs cluster version 8.
+    /// Sets whether a user may sign in.
     SetLogin {
         /// The user's name.
         name: String,
         /// Its restrictions.
         login: Login,
     },
-    /// Renames the user and the role of a name, whichever exist. Needs cluster version 11.
+    /// Renames the user and the role of a name, whichever exist.
     Rename {
         /// The current name.
         name: String,
         /// The new name, which no user or role may have.
         to: String,
     },
-    /// A command whose new name may be any SQL identifier. Needs cluster version 12.
+    /// A command whose new name may be any SQL identifier.
     AnyName(Box<Self>),
 }
 

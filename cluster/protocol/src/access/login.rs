@@ -1,4 +1,4 @@
-//! `NOLOGIN` and `VALID UNTIL`, which the cluster stores from cluster version 8 on.
+//! `NOLOGIN` and `VALID UNTIL`, which the cluster stores.
 
 use crate::error::Error;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,7 @@ pub const HOLD_MS_DEFAULT: u64 = 25 * 3_600_000;
 /// The ZSTD levels that a backup accepts.
 pub const COMPRESSION_LEVELS: std::ops::RangeInclusive<u8> = 1..=22;
 
-/// The parameters of a job that need cluster version 8.
+/// The optional parameters of a job.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct JobOptions {

@@ -19,7 +19,7 @@ pub struct Baseline {
     pub cluster: ClusterId,
     /// The snapshot's timestamp.
     pub at: Timestamp,
-    /// Its origin, from cluster version 8 on.
+    /// Its origin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
     /// Keyspaces and users at that time.
@@ -66,7 +66,7 @@ pub enum ReplicationRequest {
     },
     /// Moves a standby's hold to this timestamp and journal entry, or releases it.
     Hold(ClusterId, Option<(Timestamp, u64)>),
-    /// A step of a switchover. Needs cluster version 8.
+    /// A step of a switchover.
     Switchover(Box<SwitchoverRequest>),
 }
 
@@ -83,7 +83,7 @@ pub enum ReplicationResponse {
         versions: Vec<KeyVersion>,
         /// Where the next page starts.
         position: FeedPosition,
-        /// The origin of that position, from cluster version 8 on.
+        /// The origin of that position.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         origin: Option<Origin>,
         /// A timestamp after all commits that were acknowledged before the request.

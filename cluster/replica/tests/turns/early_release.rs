@@ -2,7 +2,6 @@
 
 use crate::commit_path::{at, led, run};
 use crate::runner::{Runner, key};
-use std::sync::Arc;
 use trandb_cluster::txn::{Checksum, Effects, LockMode, ReadKey, TxnPut, TxnStep};
 use trandb_cluster::{NodeId, Timestamp, TxnId};
 use trandb_replica::{Input, LockOperation};
@@ -16,7 +15,6 @@ fn txn(number: u64) -> TxnId {
 /// The first transaction holds the key `a`.
 fn locked() -> Runner {
     let mut runner = led();
-    runner.revocations = Some(Arc::default());
     assert!(lock(&mut runner, 1, false).contains("Granted"));
     runner
 }
@@ -129,13 +127,6 @@ fn a_leadership_transfer_finishes_the_chain_first() {
         &format!("hand_over n1 n2; stamp n1 {}; settle; stamp n1 {}; settle", at(100), at(101)),
     );
     assert_eq!(output.matches("Committed").count(), 4, "{output}");
-}
-
-#[test]
-fn no_lock_is_early_below_cluster_version_12() {
-    let mut runner = chain(1);
-    runner.revocations = None;
-    assert!(!lock(&mut runner, 2, true).contains("Early"));
 }
 
 #[test]

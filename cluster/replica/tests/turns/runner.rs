@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::exits::Exits;
-use trandb_cluster::keyspace::{KeyKind, Placement};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{
     EntryLog, Group, GroupMessage, LogId, Membership, MembershipAt, NoArchive, Options, Record, Start, Vote,
@@ -17,7 +16,7 @@ use trandb_cluster::raft::{
 use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
-use trandb_replica::{Effects, Input, LeaderResponse, LockOperation, Now, Replica, Reply, Stamps};
+use trandb_replica::{Effects, Input, LeaderResponse, LockCheck, LockOperation, Now, Replica, Reply, Stamps};
 
 const LEASE: Duration = Duration::from_millis(600);
 
@@ -44,6 +43,8 @@ struct Node {
     stamping: VecDeque<u64>,
     /// The orphans that it has reported.
     orphans: Vec<TxnId>,
+    /// The checks of lock holders that wait for an answer.
+    checks: Vec<LockCheck>,
 }
 
 pub(crate) struct Runner {
@@ -55,8 +56,6 @@ pub(crate) struct Runner {
     time: Duration,
     next_caller: u64,
     exits: Exits,
-    /// None below cluster version 12.
-    pub(crate) revocations: Option<Arc<txn::Revocations>>,
 }
 
 impl Default for Runner {
@@ -87,6 +86,7 @@ impl Default for Runner {
                     inputs: Vec::new(),
                     stamping: VecDeque::new(),
                     orphans: Vec::new(),
+                    checks: Vec::new(),
                 },
             )
         });
@@ -98,7 +98,6 @@ impl Default for Runner {
             time,
             next_caller: 1,
             exits: Exits::default(),
-            revocations: None,
         }
     }
 }
@@ -111,13 +110,8 @@ fn node(text: &str) -> Result<NodeId, Box<dyn Error>> {
     Ok(NodeId(text.strip_prefix('n').ok_or_else(|| format!("{text} is no node"))?.parse()?))
 }
 
-fn catalog() -> KeyspaceId {
-    KeyspaceId::new(7, Placement::Hash, KeyKind::Text)
-}
-
 pub(crate) fn key(text: &str) -> EncodedKey {
-    let keyspace = if text.starts_with("catalog/") { catalog() } else { KeyspaceId::DEFAULT };
-    EncodedKey::from_parts(keyspace, text.as_bytes())
+    EncodedKey::from_parts(KeyspaceId::DEFAULT, text.as_bytes())
 }
 
 /// A transaction that begins at the timestamp `text`. It runs on n1, or on the node that follows a hyphen.
@@ -189,8 +183,6 @@ impl Runner {
             clock_ms: self.time.as_millis() as u64,
             lease: LEASE,
             exits: self.exits.clone(),
-            catalog: Some(catalog()),
-            revocations: self.revocations.clone(),
             ..Now::default()
         };
         let node = self.at(id);
@@ -216,6 +208,7 @@ impl Runner {
             let _ = writeln!(text, "{id} pushes {} (push {})", push.by.txn.begin, push.number);
         }
         self.at(id).orphans.extend(effects.orphans.iter().map(|orphan| orphan.txn));
+        self.at(id).checks.extend(effects.lock_checks);
         if let Some(term) = effects.gather_locks {
             self.at(id).inputs.push(Input::LocksGathered { term, locks: Vec::new(), spans: Vec::new() });
             text += &self.turn(id);
@@ -439,6 +432,16 @@ impl goldenscript::Runner for Runner {
                     _ => self.exits.refused(id, boot),
                 };
                 [1, 2, 3].map(|id| self.give(NodeId(id), Input::PeerExited)).concat()
+            }
+            // ended NODE: answers its checks of lock holders, with all of their transactions.
+            "ended" => {
+                let (id, mut text) = (node(&next(&mut args)?)?, String::new());
+                for check in std::mem::take(&mut self.at(id).checks) {
+                    let txns = Vec::from_iter(check.txns.iter().map(|txn| txn.begin.0));
+                    let _ = writeln!(text, "{id} has asked {} about {txns:?}", check.node);
+                    text += &self.give(id, Input::LocksChecked(check));
+                }
+                text
             }
             // orphans NODE: lists the orphans that it has reported so far.
             "orphans" => {

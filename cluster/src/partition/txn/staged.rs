@@ -1,4 +1,4 @@
-//! The parts of spilled transactions. Needs cluster version 10.
+//! The parts of spilled transactions.
 //!
 //! A staged part is validated like any prepare. It then goes into the next checkpoint's run, once, and leaves memory. Instead of an intent for
 //! each key, the transaction holds one span for each keyspace and kind of access.

@@ -1,4 +1,4 @@
-//! The commit of a spilled transaction. Needs cluster version 10.
+//! The commit of a spilled transaction.
 //!
 //! ```text
 //! open each partition ─▶ stage parts, in key order ─▶ prepare the rest ─▶ Commit at the anchor ─▶ each leader installs its parts

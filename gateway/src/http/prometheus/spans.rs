@@ -5,7 +5,7 @@
 //! remote write, or else by a trigger. That also holds after 12 hours without a sample, so the update locks out `drop_ended_series`, which
 //! waits for 24.
 //!
-//! `spans.sql` adds all this to the tables from cluster version 8 on, in the first request of a user who may alter them.
+//! `spans.sql` adds all this to the tables in the first request of a user who may alter them.
 
 use super::connection::{Connection, Failed, array, unexpected_type};
 use super::series::{Id, id_in, timestamp, uuid};

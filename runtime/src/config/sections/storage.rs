@@ -96,7 +96,7 @@ pub enum CompactionStrategy {
     /// Runs of similar size are merged into one. This writes least.
     #[default]
     SizeTiered,
-    /// Levels of small runs that do not overlap. This needs least disk space. Requires cluster version 10.
+    /// Levels of small runs that do not overlap. This needs least disk space.
     Leveled,
 }
 

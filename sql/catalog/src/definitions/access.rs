@@ -106,7 +106,6 @@ pub struct DatabaseAccess {
     pub default_acls: Vec<DefaultAcl>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub publications: Vec<super::publications::Publication>,
-    /// It needs cluster version 12.
     #[serde(skip_serializing_if = "super::is_default")]
     pub change_log: super::publications::ChangeLog,
     /// By role. Those of [`PUBLIC_ROLE`] apply to all.
@@ -116,7 +115,7 @@ pub struct DatabaseAccess {
     #[serde(skip_serializing_if = "super::is_default")]
     pub large_object_comments: Arc<BTreeMap<u32, String>>,
     pub refuses_connections: bool,
-    /// Any role that creates databases may copy it. It needs cluster version 12.
+    /// Any role that creates databases may copy it.
     #[serde(skip_serializing_if = "super::is_default")]
     pub is_template: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -130,10 +129,10 @@ pub struct DatabaseAccess {
     /// The options of its placement policy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub placement: Vec<(String, String)>,
-    /// `sequence_order = strict`. It needs cluster version 12.
+    /// `sequence_order = strict`.
     #[serde(skip_serializing_if = "super::is_default")]
     pub has_strict_sequences: bool,
-    /// The corrections that the database's stored values depend on. They need cluster version 12.
+    /// The corrections that the database's stored values depend on.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub corrections: super::Corrections,
 }

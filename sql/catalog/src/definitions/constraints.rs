@@ -47,7 +47,7 @@ pub struct Index {
     /// Set for a deferrable constraint. Its entries may be equal, so `is_unique` is false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deferral: Deferral,
-    /// It is a deferrable primary key. Rows may share its values for a time, so they are stored by a row ID. Needs cluster version 11.
+    /// It is a deferrable primary key. Rows may share its values for a time, so they are stored by a row ID.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_deferrable_primary: bool,
 }

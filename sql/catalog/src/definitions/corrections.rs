@@ -69,7 +69,7 @@ impl Catalog {
         self.in_force.as_ref().is_some_and(|in_force| in_force.version == self.version)
     }
 
-    /// Adds the implied corrections to a committed catalog, from cluster version 12 on.
+    /// Adds the implied corrections to a committed catalog.
     pub fn imply_corrections(&mut self) {
         let mut by_database = BTreeMap::new();
         for (key, name) in std::iter::once((PUBLIC, None))
@@ -171,25 +171,6 @@ impl Catalog {
     pub fn has_temporary_dependents(&self) -> bool {
         let marks = [Mark::ComputedWithRegex, Mark::ComputedWithCasts, Mark::ComputedWithObjects];
         marks.into_iter().any(|mark| self.marked(mark).any(Object::is_temporary))
-    }
-
-    /// The recorded correction on which a standby of cluster version 11 would misread an object of any database.
-    pub fn needed_correction(&self, object: &Object) -> Option<Correction> {
-        let own = self.of_database(
-            self.schema_records.get(&object.schema()).and_then(|schema| schema.database.clone()),
-        );
-        let has_mark = |mark| marks(object).contains(&(mark, true));
-        let is_needed = |correction: &Correction| match correction {
-            Correction::RegularExpressions => own
-                .depending_on(*correction)
-                .any(|other| other.id() == object.id() || has_mark(Mark::RegexInCode)),
-            Correction::Casts => has_mark(Mark::ComputedWithCasts),
-            Correction::Stemmers => object.as_table().is_some_and(|table| {
-                let has_stems = |ty: Type| ty.contains(&|ty| matches!(ty, Type::Tsvector | Type::Tsquery));
-                table.columns.iter().any(|column| !column.is_dropped && has_stems(column.ty()))
-            }),
-        };
-        own.recorded_corrections(own.own_database_key())?.iter().copied().find(is_needed)
     }
 }
 

@@ -17,10 +17,10 @@ pub struct IndexOptions {
     pub nulls_not_distinct: bool,
     /// The storage parameters of `WITH`. Except for `placement`, they are performance hints, which are only shown.
     pub parameters: Vec<(String, String)>,
-    /// For an exclusion constraint, the operator of each key column. Needs cluster version 11.
+    /// For an exclusion constraint, the operator of each key column.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exclusion: Vec<ExclusionOperator>,
-    /// Its entries are stored beside their rows, and end with the length of the row's key. Needs cluster version 12.
+    /// Its entries are stored beside their rows, and end with the length of the row's key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_local: bool,
 }
@@ -172,7 +172,7 @@ pub enum OperatorClass {
     Tsvector,
     /// The trigrams of a text.
     Trigram,
-    /// The cells of a range or multirange. Needs cluster version 11.
+    /// The cells of a range or multirange.
     Range,
     /// The bounding box of a `geometry`.
     Geometry,

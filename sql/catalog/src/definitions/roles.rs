@@ -177,7 +177,7 @@ pub enum RoleChange {
         /// Whether it is a member afterwards.
         is_member: bool,
     },
-    /// Makes `NOLOGIN` or `VALID UNTIL` apply to all protocols. Needs cluster version 8.
+    /// Makes `NOLOGIN` or `VALID UNTIL` apply to all protocols.
     Login {
         /// The user's name.
         user: String,
@@ -186,7 +186,7 @@ pub enum RoleChange {
         /// In microseconds since 2000; none: unchanged.
         valid_until: Option<i64>,
     },
-    /// Renames the user and the role of a name. Needs cluster version 11.
+    /// Renames the user and the role of a name.
     Rename {
         /// The current name.
         name: String,

@@ -59,7 +59,7 @@ pub struct Parameter {
     pub default: Option<String>,
 }
 
-/// A function or procedure. It needs cluster version 2, and the optional fields need version 6.
+/// A function or procedure.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Routine {
     pub id: ObjectId,
@@ -105,7 +105,7 @@ pub struct Routine {
     pub dependencies: Vec<super::Dependency>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub aggregate: Option<super::aggregates::AggregateDefinition>,
-    /// In its body, columns without an alias have PostgreSQL's names, and not those of release b65120c. Needs cluster version 12.
+    /// In its body, columns without an alias have PostgreSQL's names, and not those of release b65120c.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_standard_names: bool,
 }

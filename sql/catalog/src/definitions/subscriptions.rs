@@ -1,4 +1,4 @@
-//! Subscriptions. They are part of the record of their database, and need cluster version 11.
+//! Subscriptions. They are part of the record of their database.
 
 use super::{AccessData, AccessRecord, Catalog, ObjectId, RoleId};
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ pub struct Subscription {
     pub comment: Option<String>,
     /// The number of its changes.
     pub revision: u32,
-    /// None refuses the changes that come from this database. Any other value needs cluster version 12.
+    /// None refuses the changes that come from this database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginFilter>,
 }

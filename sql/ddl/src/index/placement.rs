@@ -2,10 +2,8 @@
 
 use super::options::PLACEMENT;
 use crate::Schema;
-use crate::errors::needs_finalize;
 use trandb_sql_catalog::definitions::{Index, IndexMethod, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -34,8 +32,6 @@ impl Schema<'_> {
                 Some(SqlError::unsupported(format!("a local {} index", index.options.method.name())))
             } else if self.placement(table, &table.rows.keyspace)? == Placement::Range {
                 Some(SqlError::unsupported("a local index on a table with range placement"))
-            } else if !self.database.has_feature(Feature::TokenPlans) {
-                Some(needs_finalize("a local index"))
             } else {
                 None
             };

@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::publications::{ChangeLog, Operation, Publication, missing_publication};
 use trandb_sql_catalog::definitions::{AclKind, RoleId};
 use trandb_sql_catalog::privileges::{Privileges, Rights};
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{AlterPublication, NamedOption, PublicationStatement};
 
@@ -177,7 +176,6 @@ impl Editor<'_> {
         let key = self.catalog.own_database_key();
         let mut database = self.database_access(key);
         database.change_log = match database.change_log {
-            ChangeLog::Off if !self.database.has_feature(Feature::ChangeLog) => ChangeLog::Off,
             // Slots may be decoding the rows of writers that log nothing.
             ChangeLog::Off if !database.publications.is_empty() => ChangeLog::Starting,
             ChangeLog::Starting => ChangeLog::Starting,

@@ -4,9 +4,9 @@ use super::options::Options;
 use super::require_free_name;
 use crate::errors::fail;
 use trandb_sql_catalog::definitions::subscriptions::Subscription;
-use trandb_sql_exec::kv::{Database, Feature};
+use trandb_sql_exec::kv::Database;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{Ident, SubscriptionAction, SubscriptionStatement};
 
 /// The effects of a statement.
@@ -41,17 +41,6 @@ impl SubscriptionChange {
     ) -> Result<Option<Self>> {
         let Environment { authority, catalog, .. } = environment;
         let (name, options) = (&statement.name.name, Options::of(statement)?);
-        let is_given = |option: &&str| options.find(option).is_some();
-        if let Some(option) = ["origin", "disable_at_lsn"]
-            .into_iter()
-            .find(is_given)
-            .filter(|_| !database.has_feature(Feature::SubscriptionOrigins))
-        {
-            let error =
-                SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("{option} needs cluster version 12"));
-            return Err(error.hint("Upgrade all nodes, and finalize the upgrade."));
-        }
-
         match (&statement.action, catalog.subscription_named(name)) {
             (SubscriptionAction::Drop { if_exists: true }, None) => Ok(None),
             _ if !authority.rights(catalog).is_superuser() => {

@@ -272,20 +272,6 @@ pub enum Feature {
     ValidatedLocks,
     /// Schema changes lock their tables and commit atomically, and online ones keep their additions hidden.
     AtomicSchemaChanges,
-    /// Regular expressions, casts and stemmers give PostgreSQL's results.
-    CorrectedFunctions,
-    /// Sequences can be in strict order.
-    OrderedSequences,
-    /// Published tables log their changes in order, with logical messages.
-    ChangeLog,
-    /// The subscription options `origin` and `disable_at_lsn`.
-    SubscriptionOrigins,
-    /// A slot refuses a PostgreSQL subscriber that may have lost transactions.
-    StrictSubscribers,
-    /// Statements are forwarded by their token, fragments work on whole tokens, and there are local indexes and reference tables.
-    TokenPlans,
-    /// Any database can be a template.
-    DatabaseTemplates,
     /// Schema changes wait for readers, and commit roles with their transaction.
     SchemaLocks,
 }
@@ -294,8 +280,8 @@ impl Feature {
     /// The first cluster version that has it.
     pub const fn since(self) -> u32 {
         match self {
+            Self::ValidatedLocks | Self::AtomicSchemaChanges => 12,
             Self::SchemaLocks => 13,
-            _ => 12,
         }
     }
 }

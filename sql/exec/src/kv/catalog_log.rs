@@ -1,4 +1,4 @@
-//! The log of catalog changes, from cluster version 10 on. It lets a node read only the records that have changed since its copy.
+//! The log of catalog changes. It lets a node read only the records that have changed since its copy.
 //!
 //! The commit of a version also writes the OIDs of its records, to one of a fixed number of keys. Entries are chained by random tags, because
 //! a restore or a standby can continue the version numbers with another history. The log is only a hint: if an entry is missing, the node reads

@@ -1,16 +1,13 @@
 //! Advisory locks: numbers that applications lock by convention.
 //!
 //! One key-value transaction, the *holder*, has all advisory locks of a session, so they never conflict with each other. It lasts as long as
-//! there are any. The session counts the acquisitions of each lock, and keeps its [keys](super::advisory_keys) in the strongest mode in use.
+//! there are any. The session counts the acquisitions of each lock, and keeps its [key](super::advisory_keys) in the strongest mode in use.
 //!
 //! The holder loses all locks when its node is silent for some seconds. Every commit of the session relies on them, so it fails then. The
 //! next statement reports the loss. The open transaction cannot commit its writes, even if the session takes the lock again.
-//!
-//! **Caveat:** below cluster version 12, statements and commits take the locks again instead. They do not notice that another session has
-//! taken one and released it.
 
-use super::advisory_keys::{Numbers, Scope};
-use crate::database::{CatalogEpoch, Database, Feature, KvTransaction, lost_locks};
+use super::advisory_keys::{Numbers, Scope, key_mode};
+use crate::database::{Database, KvTransaction, lost_locks};
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
@@ -59,10 +56,6 @@ impl Held {
         self.modes.keys().next_back().copied()
     }
 
-    fn keys(&self, numbers: &[i64]) -> Vec<(Bytes, LockMode)> {
-        self.mode().map(|mode| self.scope.keys(numbers, mode)).unwrap_or_default()
-    }
-
     fn has_session_level(&self) -> bool {
         self.modes.values().any(|uses| uses.session > 0)
     }
@@ -81,16 +74,13 @@ impl Held {
 type Lowered = Vec<(Bytes, Option<LockMode>)>;
 
 fn lowered(numbers: &[i64], scope: Scope, to: Option<AdvisoryMode>) -> Lowered {
-    let keys = scope.keys(numbers, to.unwrap_or(AdvisoryMode::Shared));
-    keys.into_iter().map(|(key, mode)| (key, to.and(Some(mode)))).collect()
+    vec![(scope.key(numbers), to.map(key_mode))]
 }
 
 #[derive(Default)]
 struct State {
     holder: Option<Box<KvTransaction>>,
     held: BTreeMap<Numbers, Held>,
-    /// The epoch in which all locks were last taken again, below cluster version 12.
-    verified: CatalogEpoch,
     /// The open transaction has lost one of its locks.
     has_lost_transaction_lock: bool,
     /// A session-level lock was lost since the open transaction began.
@@ -131,11 +121,10 @@ impl State {
         }
     }
 
-    /// Gives up those among some locks that are lost.
-    async fn lose(&mut self, lost: &[Numbers]) {
+    /// Gives up all locks, because the holder has lost them.
+    async fn lose_all(&mut self) {
         let mut keys = Vec::new();
-        for numbers in lost {
-            let Some(held) = self.held.get_mut(numbers) else { continue };
+        for (numbers, held) in &mut self.held {
             self.has_lost_transaction_lock |= held.modes.values().any(|uses| uses.transaction);
             self.has_lost_session_lock |= held.has_session_level();
             held.lose();
@@ -148,15 +137,10 @@ impl State {
     /// Fails once if locks turn out to be lost. `is_final` is as in [`KvTransaction::holds_locks`].
     async fn verify(&mut self, is_final: bool) -> Result<()> {
         let Some(holder) = &mut self.holder else { return Ok(()) };
-        let missing = match holder.holds_locks(is_final).await? {
-            Some(true) => Vec::new(),
-            Some(false) => self.held.keys().cloned().collect(),
-            None => missing_locks(holder, &self.held).await?,
-        };
-        if missing.is_empty() {
+        if holder.holds_locks(is_final).await? || self.held.is_empty() {
             return Ok(());
         }
-        self.lose(&missing).await;
+        self.lose_all().await;
         Err(self.loss())
     }
 
@@ -201,39 +185,6 @@ fn lost(numbers: &[i64]) -> SqlError {
         .hint("Writes fail until the session takes the lock again or releases it.")
 }
 
-/// The locks that cannot be taken again. Only below cluster version 12.
-async fn missing_locks(holder: &mut KvTransaction, locks: &BTreeMap<Numbers, Held>) -> Result<Vec<Numbers>> {
-    let all = locks.iter().flat_map(|(numbers, held)| held.keys(numbers)).collect();
-    let mut missing = Vec::new();
-    if !are_held(holder, all).await? {
-        for (numbers, held) in locks {
-            if !are_held(holder, held.keys(numbers)).await? {
-                missing.push(numbers.clone());
-            }
-        }
-    }
-    Ok(missing)
-}
-
-/// Takes locks again without waiting, which only cluster versions below 12 need. False if another transaction holds one, or if this one has ended.
-pub(super) async fn are_held(store: &mut KvTransaction, locks: Vec<(Bytes, LockMode)>) -> Result<bool> {
-    let mut by_mode: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
-    locks.into_iter().for_each(|(key, mode)| by_mode.entry(mode).or_default().push(key));
-    for (mode, keys) in by_mode {
-        for keys in keys.chunks(KEYS_PER_REQUEST) {
-            // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
-            for _ in 0..2 {
-                match store.try_lock(&CATALOG.into(), keys, Lock::Any(mode), Duration::ZERO).await {
-                    Ok(Some(_)) => {}
-                    Err(error) if !error.is_retryable() => return Err(error),
-                    Ok(None) | Err(_) => return Ok(false),
-                }
-            }
-        }
-    }
-    Ok(true)
-}
-
 impl Locks {
     /// The scope and the strongest mode of a lock that the session holds.
     pub(crate) async fn held(&self, numbers: &Numbers) -> Option<(Scope, AdvisoryMode)> {
@@ -262,7 +213,6 @@ impl Locks {
         let holder = match &mut all.holder {
             Some(holder) => holder,
             none => {
-                all.verified = database.catalog_epoch();
                 let mut holder =
                     Box::new(KvTransaction::begin(database.to_shared(), Begin::lock_holder()).await?);
                 holder.join_session(&self.transactions);
@@ -273,13 +223,12 @@ impl Locks {
         let result = holder.try_lock(&CATALOG.into(), from_ref(key), Lock::Any(*mode), wait).await;
         if result.as_ref().is_err_and(|error| error.state() == state::SERIALIZATION_FAILURE) {
             // The holder has ended.
-            let numbers: Vec<Numbers> = all.held.keys().cloned().collect();
-            all.lose(&numbers).await;
+            all.lose_all().await;
         }
         Ok(result?.is_some())
     }
 
-    /// Counts an acquisition of a lock whose keys the holder has.
+    /// Counts an acquisition of a lock whose key the holder has.
     pub(crate) async fn add(&self, numbers: &Numbers, scope: Scope, mode: AdvisoryMode, level: Level) {
         let mut all = self.state.lock().await;
         let held = all.held.entry(numbers.clone()).or_insert(Held {
@@ -359,18 +308,13 @@ impl Locks {
     }
 
     /// Fails once if locks turn out to be lost.
-    pub async fn verify(&self, database: &dyn Database) -> Result<()> {
-        let (epoch, mut all) = (database.catalog_epoch(), self.state.lock().await);
-        if database.has_feature(Feature::ValidatedLocks) || !all.verified.covers(epoch) {
-            all.verify(false).await?;
-            all.verified = epoch;
-        }
-        Ok(())
+    pub async fn verify(&self) -> Result<()> {
+        self.state.lock().await.verify(false).await
     }
 
     /// Fails for as long as the session believes in a lock that is lost, and for the rest of a transaction during which it lost one.
-    pub async fn require_held(&self, database: &dyn Database) -> Result<()> {
-        self.verify(database).await?;
+    pub async fn require_held(&self) -> Result<()> {
+        self.verify().await?;
         let all = self.state.lock().await;
         let is_lost = all.has_lost_transaction_lock
             || all.has_lost_session_lock

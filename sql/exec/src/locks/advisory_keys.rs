@@ -1,7 +1,4 @@
 //! The keys behind an advisory lock.
-//!
-//! Below cluster version 8, a lock was one key that all databases shared, in the mode `Exclusive`. The previous release still locks that key, so
-//! later locks take that key too, in a mode that conflicts with `Exclusive` but not with the locks of other databases.
 
 use bytes::Bytes;
 use trandb_sql_catalog::definitions::ObjectId;
@@ -24,16 +21,18 @@ fn key(prefix: &str, numbers: &[i64]) -> Bytes {
     format!("{prefix}/{}", numbers.join("/")).into()
 }
 
+/// The mode in which a lock's key is held. `Update` does not conflict with the `KeyShare` lock that release
+/// 0.1.4 takes on the built-in database's key for the locks of other databases.
+pub(crate) fn key_mode(mode: AdvisoryMode) -> LockMode {
+    if mode == AdvisoryMode::Shared { LockMode::Share } else { LockMode::Update }
+}
+
 impl Scope {
-    /// The key locks that make up a mode, in the order in which they are taken. Both modes have the same keys.
-    pub(crate) fn keys(self, numbers: &[i64], mode: AdvisoryMode) -> Vec<(Bytes, LockMode)> {
-        let common = key("advisory", numbers);
-        let mode = if mode == AdvisoryMode::Shared { LockMode::Share } else { LockMode::Update };
+    /// The key that the holders of a lock have locked.
+    pub(crate) fn key(self, numbers: &[i64]) -> Bytes {
         match self {
-            Self::BuiltInDatabase => vec![(common, mode)],
-            Self::Database(id) => {
-                vec![(common, LockMode::KeyShare), (key(&format!("advisory-{id}"), numbers), mode)]
-            }
+            Self::BuiltInDatabase => key("advisory", numbers),
+            Self::Database(id) => key(&format!("advisory-{id}"), numbers),
         }
     }
 

@@ -1,6 +1,5 @@
 //! The advisory and table locks of one transaction.
 
-use super::advisory::are_held;
 use super::{HeldTables, Locks, Numbers};
 use crate::database::lost_locks;
 use crate::lazy::LazyMap;
@@ -86,27 +85,22 @@ impl TransactionLocks {
         self.unchanged_rows.retain(|_, (depth, _)| *depth < self.savepoints);
     }
 
-    /// Fails if a lock is known to be lost. From cluster version 12 on this sends nothing, and the commit has the last word.
+    /// Fails if a lock is known to be lost. This sends nothing, and the commit has the last word.
     pub async fn require_held(&mut self) -> Result<()> {
-        if !self.advisory.is_empty() {
-            Box::pin(self.session.require_transaction_level(false)).await?;
-        }
-        let keys = self.tables.grants().flat_map(|grant| grant.keys.clone()).collect();
-        let Some(companion) = &mut self.tables.companion else { return Ok(()) };
-        let is_held = match companion.holds_locks(false).await? {
-            Some(is_held) => is_held,
-            None => are_held(companion, keys).await?,
-        };
-        if is_held { Ok(()) } else { Err(lost_locks()) }
+        self.verify(false).await
     }
 
     /// Fails if the locks that its siblings hold for it are lost. It stands in for the commit of a transaction without writes.
     pub async fn confirm(&mut self) -> Result<()> {
+        self.verify(true).await
+    }
+
+    async fn verify(&mut self, is_final: bool) -> Result<()> {
         if !self.advisory.is_empty() {
-            Box::pin(self.session.require_transaction_level(true)).await?;
+            Box::pin(self.session.require_transaction_level(is_final)).await?;
         }
         if let Some(companion) = &mut self.tables.companion
-            && companion.holds_locks(true).await? == Some(false)
+            && !companion.holds_locks(is_final).await?
         {
             return Err(lost_locks());
         }

@@ -1,7 +1,7 @@
 //! The functions of [advisory locks](crate::locks), and those that report lock waits.
 
 use super::Exec;
-use crate::locks::{Level, Numbers, Scope, blocking_pids};
+use crate::locks::{Level, Numbers, Scope, blocking_pids, key_mode};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -122,7 +122,7 @@ impl Exec<'_> {
         let Request { numbers, scope, mode, .. } = request;
         let queue = (*mode == AdvisoryMode::Shared).then(|| (scope.queue(numbers), LockMode::Share));
         let (has_queue, mut result) = (queue.is_some(), Ok(true));
-        for key in queue.into_iter().chain(scope.keys(numbers, *mode)) {
+        for key in queue.into_iter().chain([(scope.key(numbers), key_mode(*mode))]) {
             result = self.locks.try_key(&*self.database, &key, Duration::ZERO).await;
             if !matches!(result, Ok(true)) {
                 break;
@@ -155,9 +155,7 @@ impl Exec<'_> {
             }
         }
 
-        for key in scope.keys(numbers, *mode) {
-            self.wait_for_key(&key, &mut timeout).await?;
-        }
+        self.wait_for_key(&(scope.key(numbers), key_mode(*mode)), &mut timeout).await?;
         self.count_advisory(request).await;
         Ok(())
     }

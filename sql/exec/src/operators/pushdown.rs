@@ -4,7 +4,6 @@ use super::colocated::{LookupKeys, Sides, is_token, lookup_keys, outer_parent, s
 use super::measured::FragmentNodes;
 use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
-use crate::kv::Feature;
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
 use trandb_sql_catalog::stored::RowReader;
@@ -197,9 +196,6 @@ impl<'p> Pipeline<'p> {
         let Self { nodes, steps, .. } = Self::of_plan(parent, exec)?;
         let scan = nodes.scan;
         let only_filters = matches!(kind, JoinKind::Semi | JoinKind::Anti);
-        if only_filters && !exec.database.has_feature(Feature::TokenPlans) {
-            return None;
-        }
         let child = Self { parent_nodes: Some(nodes), ..Self::of_plan(child, exec)? };
         Some(child.then(Step::Join(Box::new(Parent {
             keyspace: scan.table.rows.keyspace.to_string(),
@@ -298,9 +294,7 @@ impl<'p> Pipeline<'p> {
 
 /// On one node a single hash table is faster than lookups, and validating each key would cost more than validating a scan.
 fn may_look_up(exec: &Exec<'_>) -> bool {
-    exec.database.is_distributed()
-        && exec.database.has_feature(Feature::TokenPlans)
-        && !exec.store.validates_reads()
+    exec.database.is_distributed() && !exec.store.validates_reads()
 }
 
 /// A projection that only moves columns needs no types.
@@ -336,7 +330,6 @@ fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
         let is_within_tokens = || {
             grouping.groups.iter().chain(&aggregate.args).any(|expr| is_token(&grouping.input, expr))
                 && driving_scan(&grouping.input).is_some_and(|scan| scan.table.hypertable.is_none())
-                && exec.database.has_feature(Feature::TokenPlans)
         };
         let counts_once =
             matches!(aggregate.kind, AggregateKind::Count | AggregateKind::Sum | AggregateKind::Average);

@@ -2,7 +2,6 @@
 
 use super::pushdown::portable;
 use super::{Exec, Outer};
-use crate::kv::Feature;
 use trandb_sql_expr::plan::{Expr, Kind, SortKey, WindowCall, WindowFunction};
 use trandb_sql_expr::pushdown::{RankLimit, Ranking};
 use trandb_sql_types::value::Comparison;
@@ -60,9 +59,6 @@ impl<'p> FirstRows<'p> {
 
     /// The step for the leaders, if they can evaluate it. `sort` has the keys of the sort.
     pub(super) fn to_limit(&self, sort: &[SortKey], exec: &Exec<'_>) -> Option<RankLimit> {
-        if !exec.database.has_feature(Feature::TokenPlans) {
-            return None;
-        }
         let (partition, order, ranking, limit) = match *self {
             Self::Distinct(on) => (on, sort, Ranking::RowNumber, 1),
             Self::Ranked(call, ranking, Bound { value, is_strict, .. }) => {

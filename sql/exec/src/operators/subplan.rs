@@ -233,7 +233,7 @@ impl Exec<'_> {
             SequenceFunction::Set => {
                 let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
                 self.store.0.require_own_session()?;
-                self.locks.require_held(&*self.database).await?;
+                self.locks.require_held().await?;
                 self.sequence_values().discard_spares();
                 self.sequence_values().discard_reserves();
                 let is_called = args.get(2).is_none_or(Value::is_true);

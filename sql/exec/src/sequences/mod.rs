@@ -18,7 +18,6 @@ mod renewal;
 mod reserve;
 mod session_values;
 
-use crate::kv::Feature;
 pub(crate) use order::Order;
 pub use renewal::{CHANGES, Renewal};
 pub use session_values::SessionSequences;
@@ -149,10 +148,7 @@ impl Sequences {
             let reserve = session_values.reserve(sequence);
             let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
             reserve.refill(Box::pin(self.grant(sequence, unused, count, database)).await?)
-        } else if database.is_forwarded()
-            && self.orders.of(catalog, database).may_be_spread()
-            && database.has_feature(Feature::TokenPlans)
-        {
+        } else if database.is_forwarded() && self.orders.of(catalog, database).may_be_spread() {
             let last = session_values.last_of(sequence.id);
             let reserve = session_values.reserve(sequence);
             let wanted = (reserve.unused.take(), reserve.wanted(expected));

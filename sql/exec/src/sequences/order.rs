@@ -1,6 +1,6 @@
 //! Decides whether the sequences of a database rise in real time across nodes.
 
-use crate::kv::{Database, Feature};
+use crate::kv::Database;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC};
@@ -20,8 +20,6 @@ pub(crate) enum Order {
     /// By the database's option.
     Required,
     Spread,
-    /// Nodes of an earlier release use their blocks regardless of others.
-    Upgrading,
 }
 
 impl Order {
@@ -29,8 +27,6 @@ impl Order {
         let tables = catalog.permanent_tables().take(SAMPLED_TABLES_MAX);
         if !database.is_distributed() {
             Self::SingleNode
-        } else if !database.has_feature(Feature::OrderedSequences) {
-            Self::Upgrading
         } else if catalog.has_strict_sequences() {
             Self::Required
         } else if database.are_leaders_spread(&mut tables.map(|table| &*table.rows.keyspace)) {
@@ -53,7 +49,7 @@ impl Order {
     pub(crate) fn mode(self) -> &'static str {
         match self {
             Self::SingleNode | Self::Colocated | Self::Required => "strict",
-            Self::Spread | Self::Upgrading => "per_node",
+            Self::Spread => "per_node",
         }
     }
 
@@ -63,7 +59,6 @@ impl Order {
             Self::Colocated => "the database's leaders are on one node",
             Self::Required => "the database has sequence_order = strict",
             Self::Spread => "the database's leaders are on several nodes",
-            Self::Upgrading => "the cluster version is below 12",
         }
     }
 }

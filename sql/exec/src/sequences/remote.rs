@@ -6,7 +6,7 @@
 
 use super::cache::{Draw, Grant};
 use super::{Position, Sequences, counter_key, may_be_strict};
-use crate::kv::{Database, Feature};
+use crate::kv::Database;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ pub(super) enum Request {
     Position,
     /// See [`Sequences::release`].
     Release,
-    /// The same as `Draw`, from the receiver's own blocks, and after the session's last value. Needs cluster version 12.
+    /// The same as `Draw`, from the receiver's own blocks, and after the session's last value.
     DrawForSession {
         unused: Option<Grant>,
         count: usize,
@@ -58,7 +58,7 @@ pub(super) async fn request_from_leader(
     request: Request,
     database: &dyn Database,
 ) -> Option<Response> {
-    if !may_be_strict(sequence) || !database.has_feature(Feature::OrderedSequences) {
+    if !may_be_strict(sequence) {
         return None;
     }
     let sent = database.call_counter_leader(&counter_key(sequence), &|| {

@@ -5,7 +5,7 @@
 
 use super::cache::Cache;
 use super::{Sequences, generation_key};
-use crate::kv::{CatalogEpoch, Database, Feature};
+use crate::kv::CatalogEpoch;
 use bytes::Bytes;
 use std::cmp::Reverse;
 use std::sync::PoisonError;
@@ -25,7 +25,7 @@ const UNREAD_MS_MAX: u64 = 5000;
 pub struct Renewal {
     /// The sequences whose generations it reads.
     sequences: Vec<ObjectId>,
-    /// The value of [`CHANGES`] before it began. None while a node may not maintain that.
+    /// The value of [`CHANGES`] before it began. None in the first renewal.
     changes: Option<i64>,
     /// The keys to read: [`CHANGES`], and those generations.
     pub keys: Vec<Bytes>,
@@ -33,9 +33,8 @@ pub struct Renewal {
 
 impl Sequences {
     /// Chooses the keys of a renewal.
-    pub fn begin_renewal(&self, catalog: &Catalog, database: &dyn Database, now_ms: u64) -> Renewal {
-        let known = *self.changes.lock().unwrap_or_else(PoisonError::into_inner);
-        let changes = known.filter(|_| database.has_feature(Feature::TokenPlans));
+    pub fn begin_renewal(&self, catalog: &Catalog, now_ms: u64) -> Renewal {
+        let changes = *self.changes.lock().unwrap_or_else(PoisonError::into_inner);
         let is_current = |(seen, at_ms): (i64, u64)| Some(seen) == changes && now_ms < at_ms + UNREAD_MS_MAX;
         let to_read = |(id, cache): (&ObjectId, &Cache)| {
             (!cache.is_idle(now_ms) && !cache.renewed.is_some_and(is_current))

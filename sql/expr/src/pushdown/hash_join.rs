@@ -102,7 +102,7 @@ pub struct HashJoin {
     pub width: usize,
     /// A further condition on the joined row.
     pub on: Option<Expr>,
-    /// If set, the table travels empty. Needs cluster version 12.
+    /// If set, the table travels empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lookup: Option<Lookup>,
 }

@@ -51,7 +51,7 @@ pub struct Fragment {
     pub date_order: DateOrder,
     /// The start times of the transaction and of the statement.
     pub times: (i64, i64),
-    /// Unless it is the default, a fragment is encoded as a pair of this and the rest, which needs cluster version 12.
+    /// Unless it is the default, a fragment is encoded as a pair of this and the rest.
     #[serde(skip)]
     pub semantics: Semantics,
     /// The rows are counted after each step, for `EXPLAIN ANALYZE`. An older node cannot decode the field, and leaves the fragment to its
@@ -116,7 +116,7 @@ impl Fragment {
         self.groups.is_some() || self.steps.iter().any(|step| !matches!(step, Step::Make(_)))
     }
 
-    /// Whether it has a `DISTINCT` aggregate, so that one run must read all rows of a token. Needs cluster version 12.
+    /// Whether it has a `DISTINCT` aggregate, so that one run must read all rows of a token.
     pub fn needs_whole_tokens(&self) -> bool {
         self.groups.iter().flat_map(|(_, aggregates)| aggregates).any(|aggregate| aggregate.distinct)
     }

@@ -1,9 +1,5 @@
 //! Derives the dependencies of stored definitions by binding their text.
 
-mod new_built_ins;
-
-pub use new_built_ins::new_built_in;
-
 use super::stored::Stored;
 use std::borrow::Cow;
 use std::collections::BTreeSet;

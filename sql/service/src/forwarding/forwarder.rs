@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::{Backend, ForwardedStatement, Leader};
-use trandb_sql::kv::{Feature, translated};
+use trandb_sql::kv::translated;
 use trandb_sql::session::forwarding::{Candidate, REQUEST_BYTES_MAX, Received};
 use trandb_sql::session::{Prepared, Receiver, Session, StatementResult};
 use trandb_sql::value::{SettingValues, Value};
@@ -140,8 +140,7 @@ impl Forwarder {
         {
             return Placement::Sole(leader);
         }
-        let is_spread = backend.cluster_version().number() >= Feature::TokenPlans.since()
-            && session.with_keyspaces(|keyspaces| backend.are_leaders_spread(keyspaces));
+        let is_spread = session.with_keyspaces(|keyspaces| backend.are_leaders_spread(keyspaces));
         if is_spread { Placement::Spread } else { Placement::Local }
     }
 

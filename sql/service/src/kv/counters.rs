@@ -23,7 +23,7 @@ const GUARDED_ADD_MAX: Duration = Duration::from_secs(5);
 /// How long the leader of a counter may take to answer. The caller then uses the counter itself.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Precedes a request for a sequence, which travels like a plan fragment. No MessagePack value begins with it. It needs cluster version 12.
+/// Precedes a request for a sequence, which travels like a plan fragment. No MessagePack value begins with it.
 pub(crate) const SEQUENCE_REQUEST: &[u8] = &[0xc1];
 
 impl Source {

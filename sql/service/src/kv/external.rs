@@ -61,10 +61,6 @@ impl CatalogSnapshot for Snapshot {
         self.0.database_keyspaces()
     }
 
-    fn new_feature(&self, keys: &[Bytes]) -> Option<String> {
-        self.0.new_feature(keys)
-    }
-
     fn has_table(&self, table: (Option<&str>, &str)) -> bool {
         self.table(table).is_ok()
     }

@@ -20,7 +20,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use trandb_backend::{Origin, SessionRequest};
-use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, NodeId};
 use trandb_sql::kv::translated;
 use trandb_sql::session::{NodeState, Prepared, Session};
@@ -38,9 +37,6 @@ const NODE_WAIT: Duration = Duration::from_secs(3);
 
 /// How long a list waits for the release of a lock. The waiter then looks for a deadlock.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
-
-/// The pause that replaces that wait below cluster version 12.
-const UPGRADE_PAUSE: Duration = Duration::from_millis(50);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -258,13 +254,7 @@ impl Source {
     /// The sessions of the nodes that answer, and whether all do.
     pub(crate) async fn list_sessions(&self, awaited: Option<WeakLock>) -> (Vec<Activity>, bool) {
         let request = match awaited {
-            Some((pid, lock)) if self.backend.cluster_version().has(Feature::ReleaseWaits) => {
-                SessionRequest::ListAfterRelease(pid, lock)
-            }
-            Some(_) => {
-                tokio::time::sleep(UPGRADE_PAUSE).await;
-                SessionRequest::List
-            }
+            Some((pid, lock)) => SessionRequest::ListAfterRelease(pid, lock),
             None => SessionRequest::List,
         };
         let query_node = |node| self.backend.query_sessions(node, request, self.user.context(NODE_WAIT));

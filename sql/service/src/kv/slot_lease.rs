@@ -9,7 +9,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use trandb_backend::SlotFeeds;
 use trandb_cluster::jobs::{Jobs, SlotCommand, SlotOwner, SlotProgress, SlotRefusal};
 use trandb_cluster::system::SystemState;
-use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, Reason, Timestamp};
 use trandb_sql::kv::repeat_if_unknown;
 use trandb_sql::kv::replication::{OwnedSlot, Progress, Slot};
@@ -122,12 +121,7 @@ impl Lease {
             has_subscriber,
         } = self.state().slot.progress;
         let (confirmed, restart) = (Timestamp(confirmed), Timestamp(restart));
-        let is_stored = self.source.backend.cluster_version().has(Feature::SlotLineage);
-        let (recorded, is_advanced, has_subscriber) = (
-            recorded.filter(|_| is_stored).map(Timestamp),
-            is_advanced && is_stored,
-            has_subscriber && is_stored,
-        );
+        let recorded = recorded.map(Timestamp);
         let progress = SlotProgress {
             confirmed,
             restart,

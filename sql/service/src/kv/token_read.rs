@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
-use trandb_sql::kv::{Feature, VersionGates};
 use trandb_sql::store::{Range, TokenPrefix};
 
 /// No encoded fragment begins with these bytes. The last one is the version of the format.
@@ -45,9 +44,6 @@ pub(super) async fn begin(source: &Source, prefixes: &[TokenPrefix], scan: Optio
     let leader = leaders
         .next()?
         .filter(|first| *first != backend.node() && leaders.all(|other| other == Some(*first)))?;
-    if !source.has_feature(Feature::TokenPlans) {
-        return None;
-    }
     let request = [MARKER, &wire::generic::encode(&Request { prefixes: encoded, scan })].concat().into();
     let response = backend.fragment(leader, request, source.user.context(REQUEST_MAX)).await.ok()?;
     wire::generic::decode::<Response>(&response).ok()?.inspect(|(at, _)| backend.note_past(*at))

@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 use trandb_sql_catalog::definitions::jobs::{Job, Period, Timing};
 use trandb_sql_catalog::definitions::{Catalog, Mark, ObjectId, Table};
 use trandb_sql_exec::kv::jobs::{LEASE_MICROS, state_key, update_state};
-use trandb_sql_exec::kv::{Database, Fault, Feature, repeat_if_unknown, subscriptions};
+use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown, subscriptions};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 const RENEW_MICROS: i64 = LEASE_MICROS / 4;
@@ -227,7 +227,7 @@ pub(super) fn all_jobs(session: &Session, catalog: &Catalog) -> Vec<DueJob> {
         step(own, Task::Invalidations, continuous_interval(catalog)),
         step(own, Task::IndexBuilds, has_builds.then_some(INDEX_BUILDS_MICROS)),
     ]);
-    if catalog.has_legacy_decoding() && session.shared.database.has_feature(Feature::ChangeLog) {
+    if catalog.has_legacy_decoding() {
         jobs.push(step(own, Task::ChangeLog, Some(CHANGE_LOG_MICROS)));
     }
     for subscription in catalog.subscriptions() {

@@ -1,4 +1,4 @@
-//! Moves a large transaction's writes and checks from memory to files. Needs cluster version 10.
+//! Moves a large transaction's writes and checks from memory to files.
 //!
 //! ```text
 //! operations ──▶ memory ── spill ──▶ files ── merge ──▶ fewer files ── commit ──▶ staged parts

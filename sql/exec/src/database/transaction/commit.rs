@@ -99,8 +99,7 @@ impl KvTransaction {
 
     /// Fails with `40001` if this node knows that the transaction's locks were revoked.
     pub(crate) async fn check_locks(&self) -> Result<()> {
-        let holds = if self.has_locked { self.holds_locks(false).await? } else { None };
-        if holds == Some(false) { Err(lost_locks()) } else { Ok(()) }
+        if self.has_locked && !self.holds_locks(false).await? { Err(lost_locks()) } else { Ok(()) }
     }
 
     /// Makes all writes durable and visible, together.
@@ -111,9 +110,9 @@ impl KvTransaction {
             || coordinator.has_reused_values()
             || coordinator.has_predecessors();
         if !self.has_written && !relies_on_values {
-            let holds = if self.has_locked { self.holds_locks(true).await } else { Ok(None) };
+            let holds = if self.has_locked { self.holds_locks(true).await } else { Ok(true) };
             self.abort().await;
-            return if holds? == Some(false) { Err(lost_locks()) } else { Ok(()) };
+            return if holds? { Ok(()) } else { Err(lost_locks()) };
         }
         let deadline = match self.prepare_commit().await {
             Ok(deadline) => deadline,

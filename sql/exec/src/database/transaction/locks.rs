@@ -20,8 +20,7 @@ impl KvTransaction {
         lock: Lock,
         wait: Duration,
     ) -> Result<Option<Values>> {
-        let verifies = &**keyspace == CATALOG && !self.revokes_locks;
-        match self.lock(LockRequest::Keys { keyspace, keys, lock, wait, verifies }).await? {
+        match self.lock(LockRequest::Keys { keyspace, keys, lock, wait }).await? {
             LockResult::Values(values) => Ok(Some(values)),
             LockResult::TimedOut => Ok(None),
             other => Err(SqlError::internal(format!("unexpected response to a lock request: {other:?}"))),
@@ -77,15 +76,12 @@ impl KvTransaction {
         self.coordinator().await?.unlock(keyspace, locks).await.map_err(translated)
     }
 
-    /// Whether it still has its locks. That may be out of date, unless `is_final`, which costs a round trip. None below cluster version 12.
-    pub(crate) async fn holds_locks(&self, is_final: bool) -> Result<Option<bool>> {
-        if !self.revokes_locks {
-            return Ok(None);
-        }
-        let Some(coordinator) = &self.coordinator else { return Ok(Some(true)) };
+    /// Whether it still has its locks. That may be out of date, unless `is_final`, which costs a round trip.
+    pub(crate) async fn holds_locks(&self, is_final: bool) -> Result<bool> {
+        let Some(coordinator) = &self.coordinator else { return Ok(true) };
         match coordinator.verify_locks(is_final).await {
-            Ok(()) => Ok(Some(true)),
-            Err(error) if error.code == ErrorCode::Conflict => Ok(Some(false)),
+            Ok(()) => Ok(true),
+            Err(error) if error.code == ErrorCode::Conflict => Ok(false),
             Err(error) => Err(translated(error)),
         }
     }

@@ -13,7 +13,7 @@ mod tokens;
 
 pub use tokens::UsedTokens;
 
-use super::{Database, Feature, ForwardedCommit, SnapshotReader, translated};
+use super::{Database, ForwardedCommit, SnapshotReader, translated};
 use crate::database::reference::KeyspaceCopy;
 use crate::lazy::LazyMap;
 use bytes::Bytes;
@@ -49,8 +49,6 @@ pub struct KvTransaction {
     logged: u64,
     /// It has asked for a lock, and so may have seen more than its snapshot.
     has_locked: bool,
-    /// It began at cluster version 12 or later. An older transaction detects lost locks by requesting them again.
-    revokes_locks: bool,
     /// See [`Transaction::set_pipelined`].
     pub(crate) is_pipelined: bool,
     has_doubled_limits: bool,
@@ -98,7 +96,6 @@ impl KvTransaction {
             has_written: false,
             logged: 0,
             has_locked: false,
-            revokes_locks: false,
             is_pipelined: false,
             has_doubled_limits: false,
             keyspaces: LazyMap::default(),
@@ -127,10 +124,7 @@ impl KvTransaction {
         let database = &new.database;
         match begin.read_scope {
             Some(scope) => new.query = Some(database.reader(scope, begin.at.map(ReadAt::timestamp))?),
-            None => {
-                new.forwarded = database.take_forwarded_commit();
-                new.revokes_locks = database.has_feature(Feature::ValidatedLocks);
-            }
+            None => new.forwarded = database.take_forwarded_commit(),
         }
         Ok(new)
     }

@@ -4,8 +4,8 @@ use crate::Session;
 use crate::natives::{Call, Native, Returns, required};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::LogPosition;
-use trandb_sql_exec::kv::{Feature, lsn};
 use trandb_sql_planner::bind::LOG_BYTES;
 use trandb_sql_types::data_types::Type::{Numeric, PgLsn};
 use trandb_sql_types::error::{Result, state};
@@ -86,13 +86,11 @@ async fn log_bytes(call: Call<'_>) -> Result<Value> {
     };
     let session = call.session;
     let mut bytes = i128::from(upto) - i128::from(since);
-    if session.shared.database.has_feature(Feature::ChangeLog) {
-        let (first, last) = (lsn::timestamp(upto.min(since)), lsn::timestamp(upto.max(since)));
-        if last <= session.shared.replication()?.position().await? {
-            match count_log(session, first, last).await {
-                Err(error) if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
-                counted => bytes = bytes.signum() * i128::from(counted?),
-            }
+    let (first, last) = (lsn::timestamp(upto.min(since)), lsn::timestamp(upto.max(since)));
+    if last <= session.shared.replication()?.position().await? {
+        match count_log(session, first, last).await {
+            Err(error) if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE => {}
+            counted => bytes = bytes.signum() * i128::from(counted?),
         }
     }
     Ok(Value::numeric(Decimal::wide(bytes, 0)))

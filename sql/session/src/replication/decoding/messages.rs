@@ -4,7 +4,7 @@ use crate::natives::{Call, Input, Native, Returns, required};
 use crate::replication::change_log::log_immediately;
 use bytes::Bytes;
 use trandb_sql_catalog::change_log::Change;
-use trandb_sql_exec::kv::{Feature, lsn};
+use trandb_sql_exec::kv::lsn;
 use trandb_sql_types::data_types::Type::{Bool, Bytea, PgLsn, Text};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
@@ -41,9 +41,6 @@ async fn emit(call: Call<'_>) -> Result<Value> {
     };
     call.require_writable()?;
     let session = call.session;
-    if !session.shared.database.has_feature(Feature::ChangeLog) {
-        return Err(SqlError::unsupported("pg_logical_emit_message below cluster version 12"));
-    }
     if session.open_catalog()?.has_legacy_decoding() {
         let message = "the publications of this database are being upgraded";
         return Err(

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Object, ObjectId};
 use trandb_sql_catalog::store::Snapshot;
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::{NewSlot, OwnedSlot, PLUGIN, is_table_copy};
 use trandb_sql_planner::bind::Field;
@@ -141,9 +140,7 @@ impl Session {
 
 /// A subscriber that creates or drops a slot itself begins or ends its subscription. It misses nothing of an earlier slot of that name.
 async fn unsubscribe(session: &Session, name: &str, consumer: Consumer) -> Result<()> {
-    let is_remembered =
-        session.shared.database.has_feature(Feature::StrictSubscribers) && !is_table_copy(name);
-    if consumer == Consumer::ApplyWorker && is_remembered {
+    if consumer == Consumer::ApplyWorker && !is_table_copy(name) {
         session.require_replication_role().await?;
         check_name(name)?;
         session.shared.replication()?.unsubscribe(name).await?;

@@ -5,8 +5,8 @@
 
 use crate::notices::Notices;
 use crate::{Session, Settings, Shared};
+use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::{Progress, Slot, is_table_copy};
-use trandb_sql_exec::kv::{Feature, lsn};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::scalars::Lsn;
 
@@ -41,9 +41,7 @@ pub(super) async fn check_start(
         return shared.replication()?.check_position(start).await;
     }
     // The slot was created after a position of this cluster. Those of PostgreSQL would be times before 2000.
-    let is_recreated = transactions == 0
-        && shared.replication()?.time_of(start) > 0
-        && shared.database.has_feature(Feature::StrictSubscribers);
+    let is_recreated = transactions == 0 && shared.replication()?.time_of(start) > 0;
     let is_behind = consumer == Consumer::ApplyWorker
         && start < restart
         && !is_advanced

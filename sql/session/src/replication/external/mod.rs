@@ -3,7 +3,6 @@
 mod access_copy;
 mod copied_rows;
 mod database_copy;
-mod new_features;
 mod schema_change;
 mod table_rows;
 mod value_copy;
