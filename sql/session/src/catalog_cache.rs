@@ -7,7 +7,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::store::{Begin, CATALOG, ReadMode, ReadScope};
 use trandb_sql_exec::kv::catalog::{VERSION, load, read_version};
-use trandb_sql_exec::kv::{CatalogEpoch, Fault, Feature, counter_value};
+use trandb_sql_exec::kv::{CatalogEpoch, Fault, counter_value};
 use trandb_sql_exec::sequences::Renewal;
 use trandb_sql_types::error::Result;
 
@@ -132,7 +132,7 @@ impl Shared {
             let epoch = self.database.catalog_epoch();
             let _running = self.copy().begin_check(epoch);
             let known = self.copy().catalog.clone();
-            let renewal = self.sequences.begin_renewal(&known, &*self.database, epoch.at_ms);
+            let renewal = self.sequences.begin_renewal(&known, epoch.at_ms);
             self.check_latest(epoch, renewal).await.map(drop)
         })
     }
@@ -206,7 +206,7 @@ impl Shared {
 
     /// Completes a committed catalog: see [`Catalog::imply_corrections`].
     pub(crate) fn with_corrections(&self, mut catalog: Arc<Catalog>) -> Arc<Catalog> {
-        if !catalog.has_implied_corrections() && self.database.has_feature(Feature::CorrectedFunctions) {
+        if !catalog.has_implied_corrections() {
             Arc::make_mut(&mut catalog).imply_corrections();
         }
         catalog

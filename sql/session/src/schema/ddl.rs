@@ -26,7 +26,6 @@ use trandb_sql_ddl::{
 };
 use trandb_sql_exec::kv::Feature;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::dependencies::new_built_in;
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ddl, Dml, ObjectKind, Statement};
@@ -342,13 +341,6 @@ async fn run_attempt(
     let catalog = Arc::new(catalog);
     for object in changed.iter().filter_map(|id| catalog.object(*id)) {
         catalog.refuse_temporary_requirements(object, &before.catalog)?;
-        if !session.shared.database.has_feature(Feature::ChangeLog)
-            && let Some(name) = new_built_in(object, &catalog)
-        {
-            return Err(SqlError::unsupported(format!(
-                "{name} in a stored definition below cluster version 12"
-            )));
-        }
     }
     let has_deferred = matches!(writers, Writers::Running { has_deferred: true, .. });
     Ok(Some(Attempt { fill, catalog, changed, notices, before: visible, has_deferred }))

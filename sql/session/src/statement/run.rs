@@ -174,7 +174,7 @@ impl Session {
     ) -> Result<Ready> {
         // The one-time report of lost locks must not keep their release from running. Commits check them anyway.
         if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
-            drop(boxed(|| self.locks.verify(&*self.shared.database)).await);
+            drop(boxed(|| self.locks.verify()).await);
         }
         let (catalog, is_new) = self.start_statement(statement, params).await?;
         self.require_origin_catalog(catalog.version)?;

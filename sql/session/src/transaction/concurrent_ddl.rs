@@ -78,7 +78,7 @@ impl Session {
             return self.catalog(false).await;
         }
         if self.locks.are_held() {
-            Box::pin(self.locks.verify(&*self.shared.database)).await?;
+            Box::pin(self.locks.verify()).await?;
         }
         if self.open.as_ref().is_some_and(|open| open.has_new_catalog) {
             Box::pin(self.follow_other_changes()).await?;
@@ -156,7 +156,7 @@ impl Session {
             Box::pin(async move {
                 let (shared, locks, database, then, written) = &*commit;
                 let (now, at) = shared.verified_catalog(true).await?;
-                locks.require_held(&*shared.database).await?;
+                locks.require_held().await?;
                 let now = shared.of_database(now, database.as_ref());
                 let is_revoked = is_revoked(&locks.weak_locks.entries(), then, &now);
                 if is_revoked || !rows_agree(then, written, &now) {

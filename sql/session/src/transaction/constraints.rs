@@ -128,7 +128,7 @@ impl Session {
         require_table_locks(self.require_open()?, &catalog)?;
 
         if self.locks.are_held() {
-            Box::pin(self.locks.require_held(&*self.shared.database)).await?;
+            Box::pin(self.locks.require_held()).await?;
         }
         let Some(open) = &mut self.open else { return Ok(()) };
         open.store.require_advisory_locks().await?;
