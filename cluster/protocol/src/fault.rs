@@ -136,6 +136,12 @@ pub enum Planted {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// SQL queries take no table locks, so schema changes do not wait for them.
+    QueriesTakeNoLocks,
+    /// An online index build does not wait for the open writers of its table.
+    IndexBuildSkipsWait,
+    /// Snapshots and locked rows are not checked against the definitions of their statement.
+    DefinitionsUnchecked,
     /// The check of an exclusion constraint relies on its locks alone, and their loss goes unnoticed.
     ExclusionChecksUnguarded,
     /// An update leaves the entry of a spatial index as it is.
@@ -269,6 +275,9 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("updates-free-kept-values", Planted::UpdatesFreeKeptValues),
     ("triggers-ignore-deletes", Planted::TriggersIgnoreDeletes),
     ("table-locks-ignored", Planted::TableLocksIgnored),
+    ("queries-take-no-locks", Planted::QueriesTakeNoLocks),
+    ("index-build-skips-wait", Planted::IndexBuildSkipsWait),
+    ("definitions-unchecked", Planted::DefinitionsUnchecked),
     ("exclusion-checks-unguarded", Planted::ExclusionChecksUnguarded),
     ("spatial-index-ignores-updates", Planted::SpatialIndexIgnoresUpdates),
     ("deletes-skip-invalidation", Planted::DeletesSkipInvalidation),

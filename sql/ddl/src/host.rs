@@ -20,8 +20,8 @@ pub trait SchemaHost: Host {
     /// one, and otherwise as `ReadMode::Current`.
     fn exclude_writers<'a>(&'a mut self, table: &'a Table, mode: LockMode) -> BoxFuture<'a, Result<()>>;
 
-    /// Waits until all writers enforce the committed constraints, with the same effect on the statement's snapshot.
-    fn await_enforcement(&mut self) -> BoxFuture<'_, Result<()>>;
+    /// Lets the statement see all committed rows in the same way, without a lock.
+    fn read_committed_rows(&mut self) -> BoxFuture<'_, Result<()>>;
 
     /// Evaluates an expression that calls sequences or user-defined functions. These may read tables, but not write them.
     fn evaluate<'a>(

@@ -98,7 +98,7 @@ impl Schema<'_> {
         if is_added || self.is_own(table) {
             return self.check_new_rules(before, table, ReadMode::Snapshot).await;
         }
-        self.store.0.await_enforcement().await?;
+        self.store.0.read_committed_rows().await?;
         let outer = std::mem::replace(&mut self.writers, Writers::Enforcing);
         let checked = self.check_new_rules(before, table, ReadMode::Snapshot).await;
         self.writers = outer;

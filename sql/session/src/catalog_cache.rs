@@ -4,25 +4,35 @@ use crate::Shared;
 use futures_util::future::{BoxFuture, select};
 use futures_util::lock::{Mutex, OwnedMutexGuard};
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_sql_catalog::definitions::Catalog;
-use trandb_sql_catalog::store::{Begin, CATALOG, ReadMode, ReadScope};
-use trandb_sql_exec::kv::catalog::{VERSION, load, read_version};
-use trandb_sql_exec::kv::{CatalogEpoch, Fault, counter_value};
+use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, ReadMode, ReadScope, Snapshot};
+use trandb_sql_exec::kv::catalog::{ANNOUNCED, Announcement, VERSION, load};
+use trandb_sql_exec::kv::{CatalogEpoch, Database, Fault, Feature, SessionResources, counter_value};
 use trandb_sql_exec::sequences::Renewal;
 use trandb_sql_types::error::Result;
 
 /// How many checks of others a session waits for before it sends its own: one from before its arrival, and one from after.
 const WAITS_MAX: usize = 2;
 
-/// A catalog, and a timestamp of the cluster at or after which it was current.
-type Current = (Arc<Catalog>, u64);
+/// A verified catalog.
+#[derive(Clone)]
+pub(crate) struct Current {
+    pub(crate) catalog: Arc<Catalog>,
+    /// A timestamp of the cluster at or after which it was current.
+    pub(crate) at: u64,
+    /// The change that is about to replace it.
+    pub(crate) announced: Option<Arc<Announcement>>,
+}
 
 /// When a copy of the catalog was last found to be current.
-#[derive(Debug, Clone, Copy)]
 struct Verified {
     epoch: CatalogEpoch,
-    /// The cluster's timestamp.
+    /// See [`Current`].
     at: u64,
+    announced: Option<Arc<Announcement>>,
+    /// No change that concerns a statement can commit before the copy expires. Changes on a standby, and those of release 0.1.4, are not announced.
+    is_binding: bool,
 }
 
 /// A check in flight, which sessions can wait for.
@@ -51,23 +61,55 @@ impl CatalogCache {
     fn current(&self, arrived: CatalogEpoch, now: CatalogEpoch) -> Option<Current> {
         let is_usable =
             |verified: &Verified| verified.epoch.covers(now) || verified.epoch.is_as_new_as(arrived);
-        self.verified.filter(is_usable).map(|verified| (self.catalog.clone(), verified.at))
+        let Verified { at, announced, .. } = self.verified.as_ref().filter(|verified| is_usable(verified))?;
+        Some(Current { catalog: self.catalog.clone(), at: *at, announced: announced.clone() })
     }
 
     fn begin_check(&mut self, epoch: CatalogEpoch) -> Option<OwnedMutexGuard<()>> {
         self.check.insert(Check { epoch, running: Arc::default() }).running.try_lock_owned()
     }
-
-    /// Keeps the result of a check, unless a concurrent one has brought a newer result.
-    fn install(&mut self, (catalog, at): &Current, epoch: CatalogEpoch) {
-        let is_later = self.verified.is_none_or(|known| epoch.is_as_new_as(known.epoch));
-        if catalog.version > self.catalog.version || catalog.version == self.catalog.version && is_later {
-            (self.catalog, self.verified) = (catalog.clone(), Some(Verified { epoch, at: *at }));
-        }
-    }
 }
 
 impl Shared {
+    /// Keeps the result of a check, unless a concurrent one has brought a newer result.
+    fn install(&self, Current { catalog, at, announced }: Current, epoch: CatalogEpoch) {
+        let is_binding = announced.is_none()
+            && self.database.has_feature(Feature::SchemaLocks)
+            && !self.database.is_in_recovery();
+        let mut copy = self.copy();
+        let is_later = copy.verified.as_ref().is_none_or(|known| epoch.is_as_new_as(known.epoch));
+        if catalog.version > copy.catalog.version || catalog.version == copy.catalog.version && is_later {
+            (copy.catalog, copy.verified) = (catalog, Some(Verified { epoch, at, announced, is_binding }));
+        }
+    }
+
+    fn is_verified(&self, version: i64, holds: impl FnOnce(&Verified) -> bool) -> bool {
+        let copy = self.copy();
+        copy.catalog.version == version && copy.verified.as_ref().is_some_and(holds)
+    }
+
+    /// Whether the node's copy has this version, and has not expired.
+    pub(crate) fn has_version(&self, version: i64) -> bool {
+        let now = self.database.catalog_epoch();
+        self.is_verified(version, |verified| verified.epoch.covers(now))
+    }
+
+    /// Removes an announcement whose transaction has ended without a commit. That transaction held the lock on the version.
+    async fn remove_announcement(&self) -> Result<()> {
+        let mut store =
+            self.database.begin(Begin { isolation: Isolation::ReadCommitted, ..Begin::default() }).await?;
+        let (keyspace, keys) = (CATALOG.into(), [VERSION.into(), ANNOUNCED.into()]);
+        if let Some(mut values) =
+            store.try_lock(&keyspace, &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO).await?
+            && Announcement::pending(values.pop().flatten(), counter_value(values[0].as_deref())?)?.is_some()
+        {
+            store.write(&keyspace, ANNOUNCED.into(), None).await?;
+            return store.commit().await;
+        }
+        store.abort().await;
+        Ok(())
+    }
+
     /// Returns the catalog. With `now`, it is verified to be current.
     ///
     /// # Errors
@@ -76,9 +118,9 @@ impl Shared {
         if now {
             // Unless the version has changed, this needs no snapshot.
             let check = self.check_latest(self.database.catalog_epoch(), Renewal::default());
-            return Ok(Box::pin(check).await?.0);
+            return Ok(Box::pin(check).await?.catalog);
         }
-        Ok(self.verified_catalog(false).await?.0)
+        Ok(self.verified_catalog(false).await?.catalog)
     }
 
     /// The same, with a timestamp of the cluster at which it was current.
@@ -130,10 +172,16 @@ impl Shared {
     pub fn renew(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let epoch = self.database.catalog_epoch();
-            let _running = self.copy().begin_check(epoch);
+            let running = self.copy().begin_check(epoch);
             let known = self.copy().catalog.clone();
             let renewal = self.sequences.begin_renewal(&known, epoch.at_ms);
-            self.check_latest(epoch, renewal).await.map(drop)
+            let is_announced = self.check_latest(epoch, renewal).await?.announced.is_some();
+            drop(running);
+            if is_announced && !self.database.is_in_recovery() {
+                self.remove_announcement().await
+            } else {
+                Ok(())
+            }
         })
     }
 
@@ -161,7 +209,7 @@ impl Shared {
         let at = self.database.recent_timestamp().await?;
         let known = self.copy().catalog.clone();
         let mut keys = std::mem::take(&mut renewal.keys);
-        keys.push(VERSION.into());
+        keys.extend([VERSION.into(), ANNOUNCED.into()]);
 
         let mut store = self
             .database
@@ -169,8 +217,10 @@ impl Shared {
             .await?;
         let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
         store.abort().await;
+        let mut values = values?;
+        let announced = Announcement::pending(values.pop().flatten(), known.version)?.map(Arc::new);
         let mut numbers =
-            values?.iter().map(|value| counter_value(value.as_deref())).collect::<Result<Vec<_>>>()?;
+            values.iter().map(|value| counter_value(value.as_deref())).collect::<Result<Vec<_>>>()?;
 
         let is_planted = self.database.is_planted(Fault::RenewalOverwritesInvalidation);
         let epoch = if is_planted { self.database.catalog_epoch() } else { epoch };
@@ -179,8 +229,8 @@ impl Shared {
         if version != Some(known.version) {
             return self.check_at_snapshot(epoch).await;
         }
-        let current = (self.with_corrections(known), at);
-        self.copy().install(&current, epoch);
+        let current = Current { catalog: self.with_corrections(known), at, announced };
+        self.install(current.clone(), epoch);
         Ok(current)
     }
 
@@ -191,16 +241,20 @@ impl Shared {
             .database
             .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
             .await?;
-        let found = match read_version(&mut store).await {
-            Ok(version) if version == known.version => Ok(known),
-            Ok(_) => load(&mut store, &known).await.map(Arc::new),
-            Err(error) => Err(error),
+        let found = async {
+            let keys = vec![VERSION.into(), ANNOUNCED.into()];
+            let mut values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await?;
+            let version = counter_value(values[0].as_deref())?;
+            let announced = Announcement::pending(values.pop().flatten(), version)?.map(Arc::new);
+            let catalog =
+                if version == known.version { known } else { Arc::new(load(&mut store, &known).await?) };
+            Ok(Current { catalog: self.with_corrections(catalog), at: store.read_at(), announced })
         };
-        let at = store.read_at();
+        let found: Result<Current> = found.await;
         store.abort().await;
 
-        let current = (self.with_corrections(found?), at);
-        self.copy().install(&current, epoch);
+        let current = found?;
+        self.install(current.clone(), epoch);
         Ok(current)
     }
 
@@ -220,5 +274,31 @@ impl Shared {
         if catalog.version > copy.catalog.version {
             *copy = CatalogCache { catalog, verified: None, check: None };
         }
+    }
+}
+
+impl SessionResources for Shared {
+    fn database(&self) -> &dyn Database {
+        &*self.database
+    }
+
+    fn statement_bytes_max(&self) -> usize {
+        self.statement_bytes_max
+    }
+
+    fn is_current(&self, version: i64) -> bool {
+        let now = self.database.catalog_epoch();
+        self.is_verified(version, |verified| verified.is_binding && verified.epoch.covers(now))
+    }
+
+    fn was_current_at(&self, version: i64, at: Snapshot) -> bool {
+        self.is_verified(version, |verified| at.0 <= verified.at)
+    }
+
+    fn current_catalog(&self) -> BoxFuture<'_, Result<Arc<Catalog>>> {
+        Box::pin(async move {
+            let copy = self.catalog(false).await?;
+            if self.is_current(copy.version) { Ok(copy) } else { self.catalog(true).await }
+        })
     }
 }

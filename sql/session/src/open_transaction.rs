@@ -5,6 +5,7 @@ use crate::jobs::modified_rows::UncommittedRows;
 use crate::large_objects::Descriptors;
 use crate::replication::change_log::ChangeLogState;
 use crate::schema::online::Staged;
+use crate::schema::table_locks::turns::Turns;
 use crate::transaction::notifications::ChannelActions;
 use crate::transaction::savepoints::Savepoint;
 use std::collections::BTreeSet;
@@ -29,17 +30,15 @@ pub(crate) struct Open {
     pub(crate) has_run: bool,
     pub(crate) now: i64,
     pub(crate) catalog: Arc<Catalog>,
-    /// The catalog of its first statement, if all statements share one snapshot.
+    /// The committed catalog from just before its snapshot, if all statements share one.
     pub(crate) first_catalog: Option<Arc<Catalog>>,
-    /// The catalog that its written rows agree with.
+    /// The newest committed catalog that it has followed.
     pub(crate) written_by: Arc<Catalog>,
     pub(crate) has_new_catalog: bool,
     /// The permanent objects in which `catalog` differs from `written_by`.
     pub(crate) changed: Arc<BTreeSet<ObjectId>>,
     pub(crate) logged: ChangeLogState,
     pub(crate) ddl: DdlState,
-    /// It is a block whose first schema change has run online.
-    pub(crate) has_unlocked_change: bool,
     /// Its commit has begun to change the cluster's users.
     pub(crate) has_changed_roles: bool,
     pub(crate) savepoints: Vec<Savepoint>,
@@ -65,6 +64,8 @@ pub(crate) struct DdlState {
     pub(crate) oids: Option<Arc<OidAllocator>>,
     pub(crate) keyspaces: Keyspaces,
     pub(crate) staged: Vec<Staged>,
+    /// Set while a schema change runs that may give up its place in the queue of a lock.
+    pub(crate) turns: Option<Turns>,
     /// The tables that the transaction has created.
     pub(crate) created: Vec<ObjectId>,
     /// See [`crate::NodeState::snapshot_schema_changes`].

@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use trandb_api::boxed;
 use trandb_memory::{Account, Charge};
 use trandb_sql_catalog::advisor::Hypotheticals;
@@ -25,7 +25,7 @@ use trandb_sql_catalog::definitions::{Catalog, ObjectId, RetainedTypes};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_exec::kv::UsedTokens;
-use trandb_sql_exec::locks::Locks;
+use trandb_sql_exec::locks::{Entry, HeldTables, Locks};
 use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_expr::functions::names::number_of;
@@ -66,8 +66,10 @@ pub struct Session {
     pub(crate) seeded: Arc<SeededRandom>,
     /// The current database. `None` for the built-in one.
     pub(crate) database: Option<String>,
-    /// The OID of that database when the client was admitted. Another one may take its name.
-    pub(crate) admitted_to: Option<ObjectId>,
+    /// The OID of that database when the session entered it. Another one may take its name.
+    pub(crate) database_id: Option<ObjectId>,
+    /// A client's lock on that database.
+    pub(crate) database_lock: Option<Entry>,
     /// The channels that it listens to.
     pub(crate) channels: BTreeSet<String>,
     pub(crate) settings: Settings,
@@ -79,8 +81,12 @@ pub struct Session {
     /// Set while the keys of its statement are recorded.
     pub(crate) used_tokens: Option<UsedTokens>,
     pub(crate) locks: Locks,
-    /// None until its first table lock.
-    pub(crate) table_user: Option<Registration>,
+    /// Unset until its first table lock.
+    pub(crate) table_user: OnceLock<Registration>,
+    /// The locks of the statements that it has described to its client, which its next transaction takes over.
+    pub(crate) parse_locks: HeldTables,
+    /// Identifies its latest transaction with table locks.
+    pub(crate) lock_number: u32,
     /// If it builds the hidden objects of another session's statement, the transactions of that session.
     pub(crate) building_for: Option<TransactionList>,
     pub(crate) temporary: Temporary,
@@ -120,6 +126,7 @@ impl Session {
             temporary: Temporary::new(&account),
             account,
             settings_charge: None,
+            lock_number: shared.database.random() as u32,
             shared,
             user: user.to_owned(),
             connection,
@@ -127,7 +134,8 @@ impl Session {
             query: None,
             seeded: Arc::default(),
             database: None,
-            admitted_to: None,
+            database_id: None,
+            database_lock: None,
             channels: BTreeSet::new(),
             settings,
             open: None,
@@ -136,7 +144,8 @@ impl Session {
             sequence_values: SessionSequences::default(),
             used_tokens: None,
             locks: Locks::default(),
-            table_user: None,
+            table_user: OnceLock::new(),
+            parse_locks: HeldTables::default(),
             building_for: None,
             retained_types: Mutex::default(),
             slots: BTreeMap::new(),
@@ -177,6 +186,12 @@ impl Session {
         }
     }
 
+    /// Whether its running statement is part of a block, of a function, or of a message with several statements.
+    pub(crate) fn is_in_block(&self) -> bool {
+        self.is_nested()
+            || self.open.as_ref().is_some_and(|open| !open.is_implicit || !open.store.is_single_statement())
+    }
+
     /// Whether it has state that outlives a transaction, so that a pool cannot share it.
     pub fn has_session_state(&self) -> bool {
         self.settings.differ_from_defaults()
@@ -199,6 +214,7 @@ impl Session {
             self.roll_back().await;
             self.locks.release_all().await;
             self.slots.clear();
+            (self.parse_locks, self.database_lock) = Default::default();
         })
     }
 
@@ -292,13 +308,14 @@ impl Session {
             builds: self.shared.node.builds.clone(),
             statements: self.shared.node.statements.clone(),
             introspection: Some(&trandb_sql_exec::system::Describer),
-            known_semantics: std::sync::OnceLock::new(),
+            known_semantics: OnceLock::new(),
         }
     }
 
     /// The catalog as its transaction sees it.
     pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         match &self.open {
+            _ if let Some(catalog) = &self.nesting.shared_catalog => Ok(catalog.clone()),
             Some(open) if open.has_new_catalog || self.nesting.is_catalog_fixed => Ok(open.catalog.clone()),
             _ => self.committed_catalog(now).await,
         }
@@ -307,7 +324,7 @@ impl Session {
     /// The catalog without its transaction's changes.
     pub(crate) async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         let catalog = self.catalog_view(self.shared.catalog(now).await?);
-        self.require_admitted(&catalog)?;
+        self.require_own_database(&catalog)?;
         Ok(catalog)
     }
 
@@ -432,7 +449,7 @@ impl Session {
     pub(crate) fn auxiliary(&self) -> Box<Self> {
         let mut other = Box::new(Self::new(self.shared.clone(), &self.user, self.connection));
         (other.database, other.settings) = (self.database.clone(), self.settings.clone());
-        other.is_cancelled = self.is_cancelled.clone();
+        (other.database_id, other.is_cancelled) = (self.database_id, self.is_cancelled.clone());
         other
     }
 }

@@ -5,7 +5,6 @@ use crate::jobs::advisor::Backfills;
 use crate::jobs::modified_rows::ModifiedRows;
 use crate::jobs::orphans::Orphans;
 use crate::replication::decoding::CountedLog;
-use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::definitions::Catalog;
@@ -91,20 +90,6 @@ impl Shared {
 
     pub(crate) fn copy(&self) -> MutexGuard<'_, CatalogCache> {
         self.node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl trandb_sql_exec::kv::SessionResources for Shared {
-    fn database(&self) -> &dyn Database {
-        &*self.database
-    }
-
-    fn statement_bytes_max(&self) -> usize {
-        self.statement_bytes_max
-    }
-
-    fn node_catalog(&self, is_checked: bool) -> BoxFuture<'_, Result<Arc<Catalog>>> {
-        Box::pin(self.catalog(is_checked))
     }
 }
 

@@ -50,16 +50,6 @@ impl Catalog {
     pub fn aggregates_of(&self, source: ObjectId) -> impl Iterator<Item = &Continuous> {
         self.linked(Link::Aggregates(source)).filter_map(|object| object.as_table()?.continuous.as_deref())
     }
-
-    /// A table's continuous aggregates that another catalog lacks.
-    pub fn aggregates_not_in<'a>(
-        &'a self,
-        other: &'a Self,
-        source: ObjectId,
-    ) -> impl Iterator<Item = &'a Continuous> {
-        self.aggregates_of(source)
-            .filter(move |own| other.aggregates_of(source).all(|known| known.log != own.log))
-    }
 }
 
 impl Table {

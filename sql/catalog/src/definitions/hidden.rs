@@ -15,8 +15,6 @@ pub struct Hidden {
     pub columns: Vec<u32>,
     /// Existing columns in which writers refuse NULL.
     pub not_null: Vec<u32>,
-    /// Indexes that are about to be dropped. They are still visible and maintained.
-    pub retired: Vec<ObjectId>,
 }
 
 impl Table {
@@ -24,12 +22,6 @@ impl Table {
     #[inline]
     pub fn hides(&self, object: ObjectId) -> bool {
         self.hidden.as_ref().is_some_and(|hidden| hidden.objects.contains(&object))
-    }
-
-    /// Whether new plans must not read an index.
-    #[inline]
-    pub fn has_retired(&self, index: ObjectId) -> bool {
-        self.hidden.as_ref().is_some_and(|hidden| hidden.retired.contains(&index))
     }
 
     /// Whether only the table's own expressions can name a column.

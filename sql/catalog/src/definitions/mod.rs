@@ -71,7 +71,7 @@ pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 pub use statistics_objects::{StatisticsKind, StatisticsObject};
 pub use system::SystemTable;
 pub use table::{AtCommit, MaterializedView, ReplicaIdentity, Table};
-pub use table_locks::{Excluded, LockHolder, Lockers, TableLocks};
+pub use table_locks::{Excluded, LockHolder, TableLocks};
 pub use trandb_sql_types::data_types::ObjectId;
 pub use triggers::{BuiltInTrigger, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
 pub use types::standard::standard_domains;

@@ -207,13 +207,6 @@ impl Catalog {
         [table].into_iter().chain(self.table(table.id))
     }
 
-    /// Whether the changes that are logged for a table lack old values that its later definition needs.
-    pub fn logs_too_little_for(&self, table: &Arc<Table>, later: &Table) -> bool {
-        let is_outdated =
-            |old: &Index| later.logged_identity().is_none_or(|new| !new.needs().eq(old.needs()));
-        self.logs_changes(table) && table.logged_identity().is_some_and(is_outdated)
-    }
-
     /// Whether a [partial](Publication::is_partial) publication includes a table.
     pub fn publishes_partially(&self, table: ObjectId) -> bool {
         let includes = |known| self.table(table).is_some_and(|table| self.publishing(known, table).is_some());

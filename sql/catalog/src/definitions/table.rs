@@ -55,8 +55,7 @@ pub struct Table {
     /// The parts that belong to an online schema change. Needs cluster version 12.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hidden: Option<Box<super::Hidden>>,
-    /// Counts the schema changes that have excluded its writers. Rows that were written under an earlier count cannot be committed.
-    /// Needs cluster version 12.
+    /// A counter that nodes of release 0.1.4 raise and compare. It must survive a rolling upgrade unchanged.
     #[serde(default, skip_serializing_if = "is_default")]
     pub generation: u32,
     /// The dependencies of its stored definitions. None below cluster version 2.
@@ -175,24 +174,11 @@ impl Table {
     }
 
     /// Whether rows written under this definition are valid under a later one: no index lacks them, and they satisfy all constraints.
-    #[inline]
     pub fn writes_as(&self, later: &Self) -> bool {
-        self.writes_as_declared(later) && later.automatic_indexes().all(|index| self.maintains(index))
-    }
-
-    /// The same, apart from automatic indexes.
-    #[inline]
-    pub fn writes_as_declared(&self, later: &Self) -> bool {
+        let state = |index: &Index| (index.keyspace.clone(), index.only_deletes, index.load_state);
         self.rows.keyspace == later.rows.keyspace
-            && later.indexes.iter().all(|index| index.is_automatic || self.maintains(index))
+            && later.indexes.iter().all(|index| self.indexes.iter().any(|known| state(known) == state(index)))
             && self.keeps_to_rules_of(later)
-    }
-
-    /// Whether writers under this definition maintain an index as a later definition requires.
-    #[inline]
-    pub fn maintains(&self, index: &Index) -> bool {
-        let state = |index: &Index| (index.only_deletes, index.load_state);
-        self.indexes.iter().any(|known| known.keyspace == index.keyspace && state(known) == state(index))
     }
 
     /// Whether it enforces all constraints of a later definition.

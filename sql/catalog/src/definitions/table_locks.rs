@@ -1,6 +1,6 @@
-//! The record that announces the strong locks on a table to all nodes. `docs/internals/schema-changes.md` describes the protocol.
+//! The record that announces the strong locks on a relation or a database to all nodes. `docs/internals/schema-changes.md` describes the protocol.
 
-use super::is_default;
+use super::{Catalog, ObjectId, is_default};
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::parse::ast::LockMode;
 
@@ -43,28 +43,26 @@ pub struct LockHolder {
     pub excludes: Excluded,
 }
 
-/// Below cluster version 12: the statements that lock a table's keys, because it has been locked in a strong mode before.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Lockers {
-    /// Statements that write or lock rows.
+/// A field that release 0.1.4 requires in the record. It has no meaning.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Unused {
     #[default]
+    #[serde(alias = "All")]
     Writers,
-    /// Also those that read.
-    All,
 }
 
 /// See the [module](self).
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TableLocks {
-    /// Only for a [permanent](Self::permanent) record.
-    pub required: Lockers,
-    /// It lags behind `required` until every node follows that.
-    pub known: Option<Lockers>,
+    required: Unused,
     #[serde(default, skip_serializing_if = "is_default")]
     pub holders: Vec<LockHolder>,
     /// How often the weak locks of each mode were revoked, because a node did not report them.
     #[serde(default, skip_serializing_if = "is_default")]
     revocations: [u32; 3],
+    /// The latest revocation spares the locks that were taken at this version of the catalog, or later.
+    #[serde(default, skip_serializing_if = "is_default")]
+    spared_from: Option<i64>,
 }
 
 impl TableLocks {
@@ -73,19 +71,27 @@ impl TableLocks {
         self.holders.is_empty() && is_default(&self.revocations)
     }
 
-    /// The statements that must lock the table's keys, if this is a record from before cluster version 12.
-    pub fn permanent(&self) -> Option<Lockers> {
-        self.is_empty().then_some(self.required)
-    }
-
-    /// A weak lock is valid while this number is the same as when it was taken.
-    pub fn revocations(&self, mode: LockMode) -> u32 {
-        self.revocations.get(mode as usize).copied().unwrap_or(0)
-    }
-
-    pub fn revoke(&mut self, excluded: Excluded) {
+    pub fn revoke(&mut self, excluded: Excluded, spared_from: Option<i64>) {
+        self.spared_from = spared_from;
         for count in &mut self.revocations[excluded.weakest() as usize..] {
             *count = count.wrapping_add(1);
         }
+    }
+}
+
+impl Catalog {
+    /// How often a weak lock that was taken at `version` has been revoked since an earlier catalog.
+    pub fn revocations_since(
+        &self,
+        earlier: &Self,
+        (table, mode): (ObjectId, LockMode),
+        version: i64,
+    ) -> u32 {
+        // The record goes with its table.
+        let Some(locks) = self.access.table_locks.get(&table) else { return 0 };
+        let known =
+            earlier.access.table_locks.get(&table).map_or(0, |locks| locks.revocations[mode as usize]);
+        let is_spared = locks.spared_from.is_some_and(|from| version >= from);
+        locks.revocations[mode as usize].wrapping_sub(known).saturating_sub(is_spared.into())
     }
 }

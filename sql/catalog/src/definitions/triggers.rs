@@ -1,6 +1,6 @@
 //! Triggers. They are part of the record of their table or view.
 
-use super::{Catalog, Deferral, Object, ObjectId, Table, View};
+use super::{Catalog, Deferral, Object, ObjectId, View};
 use serde::{Deserialize, Serialize};
 
 /// A trigger.
@@ -117,12 +117,6 @@ impl Trigger {
     pub fn has_transition_tables(&self) -> bool {
         self.old_table.is_some() || self.new_table.is_some()
     }
-
-    /// Whether a writer that fired `known` has also done the work of this trigger. A replaced trigger gets a new OID.
-    pub(crate) fn is_covered_by(&self, known: &[Self]) -> bool {
-        self.mode == TriggerMode::Disabled
-            || known.iter().any(|known| (known.id, known.mode) == (self.id, self.mode))
-    }
 }
 
 impl View {
@@ -145,14 +139,6 @@ impl Object {
 }
 
 impl Catalog {
-    /// Whether a write to a table can fire a trigger that it did not fire under an earlier catalog.
-    pub fn has_new_triggers(&self, table: &Table, then: &Self) -> bool {
-        self.ancestors(table).into_iter().map(|ancestor| &**ancestor).chain([table]).any(|table| {
-            then.table(table.id)
-                .is_some_and(|old| !table.triggers.iter().all(|trigger| trigger.is_covered_by(&old.triggers)))
-        })
-    }
-
     /// The trigger with this OID, and its relation.
     pub fn trigger(&self, id: ObjectId) -> Option<(&Object, &Trigger)> {
         let object = self.owner_of_part(id)?;

@@ -4,8 +4,8 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_types::error::Result;
 
-/// Checks a commit against the newest catalog. Returns the timestamp of that check, or None if the written rows no longer agree with the catalog.
-pub type Renew = Arc<dyn Fn() -> BoxFuture<'static, Result<Option<u64>>> + Send + Sync>;
+/// Checks a commit against the newest catalog. Returns the timestamp of that check, or an error if a table has changed.
+pub type Renew = Arc<dyn Fn() -> BoxFuture<'static, Result<u64>> + Send + Sync>;
 
 /// A commit must be decided soon after its rows were checked against the catalog. So a schema change need not hear from every node.
 #[derive(Clone)]

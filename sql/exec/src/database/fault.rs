@@ -13,6 +13,12 @@ pub enum Fault {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// Queries take no table locks.
+    QueriesTakeNoLocks,
+    /// An online index build does not wait for the open writers of its table.
+    IndexBuildSkipsWait,
+    /// Snapshots and locked rows are not checked against the definitions of their statement.
+    DefinitionsUnchecked,
     /// The check of an exclusion constraint is not protected against concurrent writers.
     ExclusionChecksUnguarded,
     /// An update leaves the entry of a spatial index as it is.

@@ -268,10 +268,6 @@ pub trait CatalogInvalidation: Send + Sync {
 /// SQL features that the previous release lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
-    /// Commits validate their locks, and a table's record lists its lock holders.
-    ValidatedLocks,
-    /// Schema changes lock their tables and commit atomically, and online ones keep their additions hidden.
-    AtomicSchemaChanges,
     /// Schema changes wait for readers, and commit roles with their transaction.
     SchemaLocks,
 }
@@ -280,7 +276,6 @@ impl Feature {
     /// The first cluster version that has it.
     pub const fn since(self) -> u32 {
         match self {
-            Self::ValidatedLocks | Self::AtomicSchemaChanges => 12,
             Self::SchemaLocks => 13,
         }
     }

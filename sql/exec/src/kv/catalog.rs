@@ -4,6 +4,7 @@ use super::SqlTransaction;
 use super::catalog_log::changes_since;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{
@@ -15,6 +16,31 @@ use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The key of the catalog's version.
 pub const VERSION: &[u8] = b"version";
+
+/// The key of the latest [`Announcement`].
+pub const ANNOUNCED: &[u8] = b"announced";
+
+/// Tells all nodes that a change is about to commit whose locks do not exclude the statements that it concerns.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Announcement {
+    /// The version that it will commit. The announcement is void once the catalog has reached it.
+    pub version: i64,
+    /// The tables that gain a descendant.
+    pub grown: BTreeSet<ObjectId>,
+}
+
+impl Announcement {
+    pub fn encode(&self) -> Result<Bytes> {
+        rmp_serde::to_vec(self).map(Bytes::from).map_err(corrupt)
+    }
+
+    /// None unless the stored value announces a version after this one.
+    pub fn pending(stored: Option<Bytes>, version: i64) -> Result<Option<Self>> {
+        let found =
+            stored.map(|stored| rmp_serde::from_slice::<Self>(&stored)).transpose().map_err(corrupt)?;
+        Ok(found.filter(|found| found.version > version))
+    }
+}
 
 /// The key prefix of objects.
 pub const OBJECTS: &[u8] = b"object/";

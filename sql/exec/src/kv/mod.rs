@@ -10,5 +10,5 @@ mod transaction;
 
 pub use crate::database::*;
 pub use transaction::{
-    CursorView, Key, SessionLink, SessionResources, SqlTransaction, TemporaryRows, replaced,
+    CursorView, Definitions, Key, SessionLink, SessionResources, SqlTransaction, TemporaryRows, replaced,
 };

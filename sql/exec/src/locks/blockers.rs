@@ -10,6 +10,13 @@ use trandb_sql_types::error::Result;
 /// Added to a mode in [`Activity::weak_locks`], it means that the session waits for the weak locks of that mode and stronger ones.
 const AWAITED: u8 = 128;
 
+/// In place of a mode, these mark the lock of a client's session on its database, and the lock of a transaction on itself.
+const DATABASE: u8 = 32;
+const TRANSACTION: u8 = 64;
+
+/// Distinguishes the numbers of transactions and waiters from OIDs.
+const NO_OID: u32 = 1 << 31;
+
 /// The process IDs of the sessions that keep a session from acquiring a lock, in ascending order.
 pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<BTreeSet<i32>> {
     // The waits of a forwarded statement are known only to its leader, so the session's own entry cannot rule them out.
@@ -54,9 +61,34 @@ pub fn awaited_uses(table: ObjectId, excluded: Excluded) -> (u32, u8) {
     (table, AWAITED + excluded.weakest() as u8)
 }
 
+/// The entry of a client's session.
+pub fn database_entry(database: ObjectId) -> (u32, u8) {
+    (database, DATABASE)
+}
+
+/// The entry of a transaction that has weak locks. Like PostgreSQL's virtual transaction ID, it lets others wait for its end.
+pub fn transaction_entry(number: u32) -> (u32, u8) {
+    (number | NO_OID, TRANSACTION)
+}
+
+pub fn is_transaction_entry(entry: &(u32, u8)) -> bool {
+    entry.1 == TRANSACTION
+}
+
+/// The entries with which a session waits for the end of another session's transactions.
+pub fn awaited_transactions(other: &Activity) -> Vec<(u32, u8)> {
+    let entries = other.weak_locks.entries();
+    entries
+        .iter()
+        .copied()
+        .filter(is_transaction_entry)
+        .map(|(number, _)| (number, AWAITED + TRANSACTION))
+        .collect()
+}
+
 /// An entry by which a waiter finds itself among the sessions. It names no table.
 pub fn waiter_token(random: u64) -> (u32, u8) {
-    (random as u32 | 1 << 31, u8::MAX)
+    (random as u32 | NO_OID, u8::MAX)
 }
 
 /// Finds the weak locks that conflict with the [`awaited_uses`] of the session whose list has this [`waiter_token`].
@@ -65,9 +97,10 @@ pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
         return if sessions.is_empty() { TableUsers::Ended } else { TableUsers::Running(None) };
     };
     let blockers = weak_blockers(waiter, sessions);
-    let Some(first) = blockers.first().map(|(session, entry)| (session.pid, *entry)) else {
-        return TableUsers::Ended;
-    };
+    let Some(&(session, entry)) = blockers.first() else { return TableUsers::Ended };
+    // A job or a worker has no process ID by which its node could find it.
+    let transaction = session.weak_locks.entries().iter().copied().find(is_transaction_entry);
+    let first = (session.pid, transaction.unwrap_or(entry));
     let mut pending = Vec::from_iter(blockers.into_iter().map(|(session, _)| session));
 
     let mut seen = BTreeSet::new();
@@ -88,12 +121,21 @@ pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
 
 fn weak_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<(&'a Activity, (u32, u8))> {
     let entries = waiter.weak_locks.entries().clone();
+    blocking_sessions(waiter.pid, &entries, sessions)
+}
+
+/// The other sessions that have a lock which the entries of a process wait for, each with one such lock.
+pub fn blocking_sessions<'a>(
+    pid: i32,
+    entries: &[(u32, u8)],
+    sessions: &'a [Activity],
+) -> Vec<(&'a Activity, (u32, u8))> {
     let awaited: BTreeSet<(u32, u8)> =
-        entries.into_iter().filter_map(|(table, mode)| Some((table, mode.checked_sub(AWAITED)?))).collect();
+        entries.iter().filter_map(|&(table, mode)| Some((table, mode.checked_sub(AWAITED)?))).collect();
     let conflicts = |&(table, used): &(u32, u8)| {
         used < AWAITED && awaited.range((table, 0)..=(table, used)).next().is_some()
     };
-    let others = sessions.iter().filter(|other| other.pid != waiter.pid);
+    let others = sessions.iter().filter(|other| other.pid != pid);
     others
         .filter_map(|other| Some((other, other.weak_locks.entries().iter().copied().find(conflicts)?)))
         .collect()

@@ -3,13 +3,20 @@
 mod advisory;
 mod advisory_keys;
 mod blockers;
+mod changes;
 mod tables;
 mod transaction;
+mod weak;
 
 pub(crate) use advisory::Level;
 pub use advisory::{Locks, SessionLocks};
 pub(crate) use advisory_keys::{Numbers, Scope, key_mode};
-pub use blockers::{TableUsers, awaited_uses, table_users, waiter_token};
+pub use blockers::{
+    TableUsers, awaited_transactions, awaited_uses, blocking_sessions, database_entry, is_transaction_entry,
+    table_users, transaction_entry, waiter_token,
+};
 pub(crate) use blockers::{blocking_pids, is_only_locked};
-pub use tables::{Grant, HeldTables, TableRequest, Use, holder_key, table_keys};
+pub use changes::{Changes, excluded_uses, with_roots};
+pub use tables::{Entry, Grant, HeldTables, TableRequest, holder_key, table_keys};
 pub use transaction::TransactionLocks;
+pub use weak::{WeakLocks, changed_definition, lost_table_lock, name_of};

@@ -3,12 +3,14 @@
 //! A *use* is the weak lock of a statement, which only the session's own list records. A *grant* is a lock that was requested by
 //! `LOCK TABLE` or a schema change. Its keys are locked by a companion transaction, so that it neither takes the snapshot nor ends with the commit.
 
+use super::WeakLocks;
 use crate::database::KvTransaction;
 use crate::lazy::LazySet;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::definitions::{Excluded, ObjectId};
-use trandb_sql_catalog::store::LockMode::{self, Exclusive, Share, Update};
+use std::sync::Arc;
+use trandb_sql_catalog::definitions::{Catalog, Excluded, ObjectId};
+use trandb_sql_catalog::store::LockMode::{self, Exclusive, Share};
 use trandb_sql_catalog::store::{Listed, ListedLock};
 use trandb_sql_types::parse::ast::LockMode as TableMode;
 
@@ -21,14 +23,9 @@ pub struct TableRequest {
 }
 
 impl TableRequest {
-    /// That of `LOCK TABLE`.
-    pub fn explicit(mode: TableMode) -> Self {
+    /// A lock with all of its conflicts in PostgreSQL.
+    pub fn of(mode: TableMode) -> Self {
         Self { mode, excludes: Excluded::by(mode) }
-    }
-
-    /// That of a schema change, for which queries do not wait.
-    pub fn against_writers(mode: TableMode) -> Self {
-        Self { mode, excludes: Excluded::by(mode).min(Some(Excluded::RowLockers)) }
     }
 
     /// One that conflicts only with other requests.
@@ -37,26 +34,18 @@ impl TableRequest {
     }
 
     fn covers(self, other: Self) -> bool {
-        // `SHARE` admits itself, which two of the weaker modes do not.
-        let is_stronger =
-            self.mode > other.mode && (self.mode != TableMode::Share || other.mode <= TableMode::RowShare);
+        // `SHARE` admits itself, which the next weaker mode does not.
+        let is_stronger = self.mode > other.mode && self.mode != TableMode::Share;
         (self.mode == other.mode || is_stronger) && self.excludes >= other.excludes
     }
 }
 
-/// The key locks that make up a mode. None is `KeyShare`, for which a commit needs the key to exist.
-///
-/// With `writers_lock_keys`, as below cluster version 12, the keys must also exclude writers. Two `SHARE` locks then conflict.
-pub fn table_keys(table: ObjectId, mode: TableMode, writers_lock_keys: bool) -> Vec<(Bytes, LockMode)> {
+/// The key locks that order a strong mode among other requests. None is `KeyShare`, for which a commit needs the key to exist.
+pub fn table_keys(table: ObjectId, mode: TableMode) -> Vec<(Bytes, LockMode)> {
     let parts: &[(&str, LockMode)] = match mode {
-        TableMode::AccessShare => &[("read", Share)],
-        TableMode::RowShare => &[("rows", Share)],
-        TableMode::RowExclusive => &[("write", Share)],
         TableMode::ShareUpdateExclusive => &[("maintain", Exclusive), ("write", Share)],
-        TableMode::Share if !writers_lock_keys => &[("maintain", Share), ("write", Share)],
-        TableMode::Share | TableMode::ShareRowExclusive => &[("write", Update)],
-        TableMode::Exclusive => &[("rows", Exclusive), ("write", Exclusive)],
-        TableMode::AccessExclusive => &[("read", Exclusive), ("rows", Exclusive), ("write", Exclusive)],
+        TableMode::Share => &[("maintain", Share), ("write", Share)],
+        _ => &[("write", Exclusive)],
     };
     parts.iter().map(|(part, mode)| (format!("table-lock/{table}/{part}").into(), *mode)).collect()
 }
@@ -77,18 +66,17 @@ pub struct Grant {
     pub listed: Vec<ListedLock>,
 }
 
-/// A weak lock.
-pub struct Use {
-    /// The table's count when the lock was taken.
-    pub revocations: u32,
-    /// Its entry in the session's list.
-    pub listed: Listed<(u32, u8)>,
-}
+/// An entry in the session's list of weak locks.
+pub type Entry = Listed<(u32, u8)>;
 
 /// See the [module](self). Each lock is stored with the number of savepoints when it was taken.
 #[derive(Default)]
 pub struct HeldTables {
-    uses: BTreeMap<(ObjectId, TableMode), (usize, Use)>,
+    pub weak: WeakLocks,
+    /// The oldest first.
+    uses: Vec<(usize, (ObjectId, TableMode), Entry)>,
+    /// Identifies the transaction in the session's list, for as long as that has its uses.
+    pub transaction_entry: Option<Entry>,
     /// The oldest first.
     grants: Vec<(usize, Grant)>,
     granted: LazySet<(ObjectId, TableRequest)>,
@@ -98,7 +86,7 @@ pub struct HeldTables {
 
 impl HeldTables {
     pub fn is_empty(&self) -> bool {
-        self.uses.is_empty() && self.grants.is_empty()
+        self.weak.is_empty() && self.grants.is_empty()
     }
 
     pub fn has_grants(&self) -> bool {
@@ -107,15 +95,6 @@ impl HeldTables {
 
     pub fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.grants.iter().map(|(_, grant)| grant)
-    }
-
-    pub fn uses(&self) -> impl Iterator<Item = (ObjectId, TableMode, &Use)> {
-        self.uses.iter().map(|(&(table, mode), (_, used))| (table, mode, used))
-    }
-
-    /// Whether it has a weak lock in this mode or a stronger one.
-    pub fn has_used(&self, table: ObjectId, mode: TableMode) -> bool {
-        self.uses.range((table, mode)..=(table, TableMode::AccessExclusive)).next().is_some()
     }
 
     fn requests(&self, table: ObjectId) -> impl Iterator<Item = TableRequest> {
@@ -137,21 +116,15 @@ impl HeldTables {
         self.requests(table).any(|granted| granted.excludes.is_some())
     }
 
-    pub fn add_use(&mut self, table: ObjectId, mode: TableMode, used: Use) {
-        self.uses.entry((table, mode)).or_insert((self.savepoints, used));
-    }
-
-    /// Keeps its weak locks valid after a revocation of its own. `count` returns the new number for the tables that this concerned.
-    pub fn renew_uses(&mut self, count: impl Fn(ObjectId, TableMode) -> Option<u32>) {
-        for (&(table, mode), (_, used)) in &mut self.uses {
-            if count(table, mode) == Some(used.revocations.wrapping_add(1)) {
-                used.revocations = used.revocations.wrapping_add(1);
-            }
-        }
+    /// Adds a weak lock that has met no obstacle in this catalog.
+    pub fn add_use(&mut self, lock: (ObjectId, TableMode), entry: Entry, catalog: &Arc<Catalog>) {
+        self.weak.add(lock, catalog);
+        self.uses.push((self.savepoints, lock, entry));
     }
 
     pub fn end_uses(&mut self) {
         self.uses.clear();
+        self.transaction_entry = None;
     }
 
     pub fn add_grant(&mut self, grant: Grant) {
@@ -181,11 +154,17 @@ impl HeldTables {
 
     pub(super) fn set_savepoints(&mut self, count: usize) {
         self.savepoints = count;
-        self.uses.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
+        self.uses
+            .iter_mut()
+            .rev()
+            .take_while(|(depth, ..)| *depth > count)
+            .for_each(|(depth, ..)| *depth = count);
         self.grants.iter_mut().for_each(|(depth, _)| *depth = count.min(*depth));
     }
 
     pub(super) fn roll_back_uses(&mut self) {
-        self.uses.retain(|_, (depth, _)| *depth < self.savepoints);
+        while let Some((_, lock, _)) = self.uses.pop_if(|(depth, ..)| *depth >= self.savepoints) {
+            self.weak.remove(lock);
+        }
     }
 }

@@ -126,10 +126,8 @@ impl<'p> Branch<'p> {
         };
         let secondary =
             table.indexes.iter().enumerate().map(|(position, index)| (lacks(index), Some(position), index));
-        let ready = [(0, None, &table.rows)]
-            .into_iter()
-            .chain(secondary)
-            .filter(|(.., index)| !index.is_building && !table.has_retired(index.id));
+        let ready =
+            [(0, None, &table.rows)].into_iter().chain(secondary).filter(|(.., index)| !index.is_building);
         let (_, index, order) = ready
             .filter_map(|(lacks, position, index)| Some((lacks, position, index.leading(&key)?)))
             .min()?;

@@ -7,7 +7,7 @@ use super::scope::{Origin, columns};
 use super::{Binder, Field, Query, Scope, settle};
 use std::rc::Rc;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{PG_CATALOG, Relation, Table, View};
+use trandb_sql_catalog::definitions::{Name, PG_CATALOG, Relation, Table, View};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Plan, Scan};
@@ -63,7 +63,7 @@ impl Binder<'_> {
         }
 
         self.require_schema(&name)?;
-        let relation = self.environment.catalog.relation(&name, &self.environment.path)?;
+        let relation = self.find_relation(&name)?;
         let id = relation.id();
         self.mention_relation(written, id);
         let rows = self.relation(relation.clone(), only, lock)?;
@@ -74,6 +74,13 @@ impl Binder<'_> {
         rename(&mut query.fields, alias, Some(&name.name))?;
         self.refer_to_relation(id, (written, &name.name), alias, &query.fields);
         Ok(query)
+    }
+
+    /// Resolves the name of a relation, which the statement must then lock.
+    pub(super) fn find_relation(&self, name: &Name) -> Result<Relation> {
+        let relation = self.environment.catalog.relation(name, &self.environment.path)?;
+        self.body.named_objects.borrow_mut().push(relation.id());
+        Ok(relation)
     }
 
     pub(super) fn scan(&self, table: Arc<Table>) -> Result<Plan> {

@@ -139,7 +139,6 @@ impl<'a> Paths<'a> {
             .iter()
             .enumerate()
             .filter(move |(_, index)| !index.is_building && covers(index))
-            .filter(|(_, index)| !self.scan.table.has_retired(index.id))
             .filter(|(_, index)| !index.is_automatic || self.estimator.options.reads_automatic)
     }
 

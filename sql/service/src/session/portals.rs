@@ -244,10 +244,15 @@ impl Portals {
         let key = StatementKey(text, &types, true);
         if name.is_empty() {
             self.unnamed = session.cached_statement(key).await;
+            if let Some(cached) = &self.unnamed
+                && !session.try_lock_parsed(cached).await
+            {
+                self.unnamed = None;
+            }
         }
         if !name.is_empty() || self.unnamed.is_none() {
             let limits = Limits::of_statement(&runner.backend, session);
-            let prepared = limits.run(std::pin::pin!(session.prepare(text, types.clone()))).await;
+            let prepared = limits.run(std::pin::pin!(session.prepare_and_lock(text, &types))).await;
             let prepared = prepared.map_err(|error| error.located_in(text))?;
             runner.profile.check(&prepared)?;
             if name.is_empty() {

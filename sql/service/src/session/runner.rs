@@ -378,6 +378,7 @@ impl Runner {
 
     /// Ends the batch. Commits its transaction, unless `BEGIN` has made that explicit.
     pub(super) async fn finish(&mut self, client: &mut dyn Client) {
+        self.session.release_parse_locks();
         let has_transaction = self.session.has_implicit_transaction();
         match if has_transaction { self.session.end_implicit().await } else { Ok(()) } {
             Err(error) => Box::pin(self.fail(client, error)).await,

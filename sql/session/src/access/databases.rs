@@ -17,13 +17,22 @@ impl Session {
                 let catalog = self.shared.catalog(now).await?;
                 if let Some((key, _)) = catalog.databases().into_iter().find(|(_, name)| name == database) {
                     self.settings.set_locale(catalog.database_access(key).locale);
-                    self.database = Some(database.to_owned());
+                    (self.database, self.database_id) = (Some(database.to_owned()), Some(key));
                     return Ok(());
                 }
             }
             let message = format!("database \"{database}\" does not exist");
             Err(SqlError::new(state::INVALID_CATALOG_NAME, message))
         })
+    }
+
+    /// Fails if the session's database has lost its name, which takes a drop or a rename while this node was unreachable.
+    pub(crate) fn require_own_database(&self, catalog: &Catalog) -> Result<()> {
+        if self.database_id.is_none_or(|id| id == catalog.placement_id()) {
+            return Ok(());
+        }
+        let message = format!("database \"{}\" does not exist", catalog.database_name());
+        Err(SqlError::new(state::INVALID_CATALOG_NAME, message).detail("It has been dropped or renamed."))
     }
 }
 

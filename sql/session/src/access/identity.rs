@@ -2,10 +2,11 @@
 
 use crate::Session;
 use crate::jobs::advisor::refuse_database_setting;
+use crate::schema::table_locks::databases::use_database;
 use crate::settings::is_for_superusers;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC, PUBLIC_ROLE};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, PUBLIC_ROLE};
 use trandb_sql_catalog::privileges::{Authority, Privileges, Rights};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -100,25 +101,14 @@ impl Session {
         }
     }
 
-    /// A session follows the name of its database, so it needs `CONNECT` on another one that has taken the name.
-    pub(crate) fn require_admitted(&self, catalog: &Catalog) -> Result<()> {
-        let is_replaced =
-            self.admitted_to.is_some_and(|admitted| ![admitted, PUBLIC].contains(&catalog.placement_id()));
-        if !is_replaced {
-            return Ok(());
-        }
-        let login = self.shared.database.authority().for_session(&self.user, &self.user, &self.user);
-        login.require_on_database(Privileges::CONNECT, catalog)
-    }
-
     /// Checks that the user may connect to its database, and applies the settings of both.
     ///
     /// # Errors
     /// `28000` for a role that cannot log in, `42501` without `CONNECT`, `55000` or `53300` if the database takes no connection.
     pub fn admit(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            use_database(self).await?;
             let (catalog, authority) = (self.catalog(false).await?, self.authority());
-            self.admitted_to = self.database.is_some().then(|| catalog.placement_id());
             if catalog.access.shared.is_empty() {
                 return Ok(());
             }

@@ -4,6 +4,7 @@ use super::vacuum::may_maintain;
 use crate::Session;
 use crate::errors::concurrent_change;
 use crate::schema::ddl::{Definition, run_ddl};
+use crate::schema::table_locks::weak::use_bound;
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::definitions::{ObjectId, Table};
@@ -34,6 +35,14 @@ pub(crate) async fn analyze(
     // As in PostgreSQL, a table that the user may not analyze is skipped with a warning.
     let (tables, skipped): (Vec<_>, Vec<_>) =
         tables.into_iter().cloned().partition(|table| may_maintain(&rights, table, catalog));
+
+    let named = Vec::from_iter(tables.iter().map(|table| table.id));
+    if use_bound(session, (None, None), &named, catalog).await? {
+        // The tables may have changed while it waited.
+        let catalog = session.next_catalog().await?;
+        session.begin_statement().await?;
+        return Box::pin(analyze(session, names, &session.environment(catalog))).await;
+    }
     for table in skipped {
         session
             .notices

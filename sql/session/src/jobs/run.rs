@@ -6,7 +6,7 @@ use super::orphans::drop_orphaned_keyspaces;
 use crate::Session;
 use crate::replication::change_log::start_change_log;
 use crate::replication::subscriptions::job::run_subscription;
-use crate::schema::index_build::{resume_builds, unfinished_builds};
+use crate::schema::online::discard::{discard_abandoned, unfinished_tables};
 use crate::time_series::continuous::{continuous_interval, continuous_step};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
@@ -14,7 +14,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::definitions::jobs::{Job, Period, Timing};
-use trandb_sql_catalog::definitions::{Catalog, Mark, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_exec::kv::jobs::{LEASE_MICROS, state_key, update_state};
 use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown, subscriptions};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -219,8 +219,7 @@ pub(super) fn all_jobs(session: &Session, catalog: &Catalog) -> Vec<DueJob> {
     };
 
     let own = catalog.own_database_key();
-    let has_builds =
-        catalog.marked(Mark::Hidden).next().is_some() || unfinished_builds(catalog).next().is_some();
+    let has_builds = unfinished_tables(catalog).next().is_some();
     let mut jobs: Vec<DueJob> = catalog.jobs().map(policy).collect();
     jobs.extend([
         step(own, Task::AutomaticIndexes, advisor_interval(&session.shared, catalog)),
@@ -275,7 +274,7 @@ async fn run_task(session: &mut Session, task: Task) -> Result<()> {
         Task::Policy(table, job) => run_policy(session, table, job.id).await,
         Task::AutomaticIndexes => Box::pin(session.advisor_step()).await,
         Task::Invalidations => Box::pin(continuous_step(session)).await,
-        Task::IndexBuilds => Box::pin(resume_builds(session)).await,
+        Task::IndexBuilds => Box::pin(discard_abandoned(session)).await,
         Task::Analyze => Box::pin(analyze_modified_tables(session)).await,
         Task::OrphanCleanup => Box::pin(drop_orphaned_keyspaces(session)).await,
         Task::Subscription(id) => Box::pin(run_subscription(session, id)).await,

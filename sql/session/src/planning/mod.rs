@@ -20,7 +20,8 @@ use crate::schema::constraint_validity::invalidated_constraints;
 use automatic_indexes::Watch;
 use demand::Demand;
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::definitions::Volatility;
+use table_uses::{Uses, uses_of_plan};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Volatility};
 use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{
@@ -71,6 +72,15 @@ pub(crate) struct Plans {
 }
 
 impl Plans {
+    /// The weak table locks of the generic plan, and all objects whose definitions the statement relies on.
+    pub(crate) fn uses(&self, catalog: &Catalog) -> &(Uses, Arc<[ObjectId]>) {
+        self.summary.uses.get_or_init(|| {
+            let uses = uses_of_plan(&self.generic, &self.summary.named, catalog);
+            let objects = uses.iter().map(|(id, _)| id).chain(&self.summary.named).copied().collect();
+            (uses, objects)
+        })
+    }
+
     /// An estimate of their memory.
     pub(crate) fn bytes(&self) -> usize {
         self.generic.bytes() + self.logical.as_ref().map_or(0, Planned::bytes)
@@ -338,7 +348,7 @@ impl Session {
         let domains = binder.param_domains.take();
         let param_domains =
             (0..params.len()).map(|at| domains.get(&at).copied().unwrap_or(Modifier::NONE)).collect();
-        let summary = Summary::of(&generic);
+        let summary = Summary::of(&generic, binder.body.named_objects.take(), &environment.catalog);
         let estimated_rows = generic.estimated_rows(&summary, &optimizer);
         Ok((
             Plans {

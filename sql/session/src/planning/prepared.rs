@@ -5,6 +5,8 @@ use super::memory::statement_bytes;
 use super::tokens::describe_tokens;
 use super::{Planned, Plans, explain_options};
 use crate::errors::failed;
+use crate::schema::table_locks::wait::Wait;
+use crate::schema::table_locks::weak::take_weak_locks;
 use crate::settings::show_fields;
 use crate::{Session, StatementResult};
 use futures_util::future::BoxFuture;
@@ -15,6 +17,7 @@ use trandb_memory::{Charge, Kind};
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Cost, Text, without_constants};
+use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_planner::optimize::RuleSet;
@@ -290,6 +293,48 @@ impl Session {
         })
     }
 
+    /// Prepares a statement whose columns the client will rely on. As in PostgreSQL, its tables stay locked until the end of the batch.
+    ///
+    /// # Errors
+    /// Those of [`Self::prepare`], and of a wait for a lock.
+    pub fn prepare_and_lock<'f>(
+        &'f mut self,
+        text: &'f str,
+        params: &'f [Type],
+    ) -> BoxFuture<'f, Result<Prepared>> {
+        Box::pin(async move {
+            let notices = self.notices.len();
+            loop {
+                let prepared = self.prepare(text, params.to_vec()).await?;
+                let locked = self.lock_parsed(&prepared, Wait::of(self)).await;
+                if self.note_failure(locked)? {
+                    return Ok(prepared);
+                }
+                self.notices.truncate(notices);
+            }
+        })
+    }
+
+    /// Takes the same locks for a cached statement. False if it must be prepared again.
+    pub async fn try_lock_parsed(&mut self, prepared: &Prepared) -> bool {
+        self.lock_parsed(prepared, Wait::of(self).at_most(0)).await.unwrap_or(false)
+    }
+
+    /// Returns whether the statement's plan is current.
+    async fn lock_parsed(&mut self, prepared: &Prepared, wait: Wait) -> Result<bool> {
+        let planned = |(key, plans): &(PlanKey, Arc<Plans>)| (key.stamp.0, plans.clone());
+        let plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(planned);
+        let Some((version, plans)) = plan.filter(|_| prepared.fields.is_some()) else { return Ok(true) };
+        Ok(take_weak_locks(self, &plans.summary.relations, wait)
+            .await?
+            .is_none_or(|locked_at| locked_at == version))
+    }
+
+    /// Ends a batch in which no transaction has taken over the locks of [`Self::prepare_and_lock`].
+    pub fn release_parse_locks(&mut self) {
+        self.parse_locks = HeldTables::default();
+    }
+
     /// Prepares a statement that is already parsed.
     ///
     /// # Errors
@@ -331,7 +376,7 @@ impl Session {
                 };
                 return Ok(Prepared::new(statement, params, fields));
             }
-            if !self.nesting.is_catalog_fixed {
+            if !self.nesting.keeps_catalog() {
                 self.follow_other_changes().await?;
             }
             let mut catalog = self.catalog(false).await?;

@@ -1,9 +1,9 @@
 //! The properties of a plan that every execution needs. They are derived once, and cached with the plan.
 
 use super::Planned;
-use super::table_uses::Uses;
+use super::table_uses::{UseCollector, Uses};
 use std::sync::{Arc, OnceLock};
-use trandb_sql_catalog::definitions::ObjectId;
+use trandb_sql_catalog::definitions::{Catalog, ObjectId};
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::data_types::Type;
@@ -19,13 +19,17 @@ pub(crate) struct Summary {
     pub(crate) locks_rows: bool,
     /// Its result has OIDs that are shown as names.
     pub(crate) shows_names: bool,
-    /// The weak table locks of the generic plan.
-    pub(crate) uses: OnceLock<Uses>,
+    /// The relations and routines that it names, also through views and policies.
+    pub(crate) named: Vec<ObjectId>,
+    /// The locks on the relations among these that keep its result columns as they are.
+    pub(crate) relations: Uses,
+    /// See [`Plans::uses`](super::Plans::uses).
+    pub(super) uses: OnceLock<(Uses, Arc<[ObjectId]>)>,
     pub(super) fields: OnceLock<Arc<[Field]>>,
 }
 
 impl Summary {
-    pub(super) fn of(planned: &Planned) -> Self {
+    pub(super) fn of(planned: &Planned, named: Vec<ObjectId>, catalog: &Catalog) -> Self {
         let Some(plan) = planned.rows() else { return Self::default() };
         let main = if let Planned::Change(change, _) = planned { Some(&**change) } else { None };
         let nested = plan.changes();
@@ -37,6 +41,8 @@ impl Summary {
             locks_rows: plan.locks_rows(),
             shows_names: planned.fields().iter().any(|field| field.ty.contains(&Type::is_catalog_name)),
             targets,
+            relations: UseCollector::new(&named, catalog).into_uses(),
+            named,
             uses: OnceLock::new(),
             fields: OnceLock::new(),
         }

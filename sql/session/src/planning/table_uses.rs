@@ -2,11 +2,12 @@
 
 use super::Planned;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::definitions::{Catalog, ForeignKey, ObjectId, TEMPORARY, Table};
-use trandb_sql_expr::plan::{Assignments, Change, ChangeKind, Expr, Plan};
+use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Object, ObjectId, Table};
+use trandb_sql_expr::plan::{Assignments, Change, ChangeKind, Expr, Kind, Plan, SubplanKind};
 use trandb_sql_types::parse::ast::LockMode;
+use trandb_sql_types::value::Value;
 
-/// Permanent tables, each with its mode. A partitioned table stands for its partitions.
+/// Permanent relations, each with its mode. In a mode above `ACCESS SHARE`, a partitioned table stands for its partitions.
 pub(crate) type Uses = Vec<(ObjectId, LockMode)>;
 
 pub(crate) struct UseCollector<'a> {
@@ -15,8 +16,8 @@ pub(crate) struct UseCollector<'a> {
 }
 
 /// The statements of a function or trigger lock their own tables.
-pub(crate) fn uses_of_plan(planned: &Planned, catalog: &Catalog) -> Uses {
-    let mut needed = UseCollector::new(catalog);
+pub(crate) fn uses_of_plan(planned: &Planned, named: &[ObjectId], catalog: &Catalog) -> Uses {
+    let mut needed = UseCollector::new(named, catalog);
     match planned {
         Planned::Query(query) => needed.plan(&query.plan),
         Planned::Change(change, _) => needed.change(change),
@@ -26,13 +27,16 @@ pub(crate) fn uses_of_plan(planned: &Planned, catalog: &Catalog) -> Uses {
 }
 
 impl<'a> UseCollector<'a> {
-    pub(crate) fn new(catalog: &'a Catalog) -> Self {
-        Self { catalog, modes: BTreeMap::new() }
+    /// `named` are the objects that the statement names. Its plan lacks the views, and the tables that it need not read.
+    pub(crate) fn new(named: &[ObjectId], catalog: &'a Catalog) -> Self {
+        Self { catalog, modes: named.iter().map(|id| (*id, LockMode::AccessShare)).collect() }
     }
 
     pub(crate) fn into_uses(self) -> Uses {
-        let is_shared =
-            |id: &ObjectId| self.catalog.table(*id).is_some_and(|table| table.schema != TEMPORARY);
+        let is_shared = |id: &ObjectId| {
+            let object = self.catalog.object(*id).filter(|object| !object.is_temporary());
+            matches!(object, Some(Object::Table(_) | Object::View(_) | Object::Sequence(_)))
+        };
         self.modes.iter().filter(|(id, _)| is_shared(id)).map(|(id, mode)| (*id, *mode)).collect()
     }
 
@@ -41,7 +45,7 @@ impl<'a> UseCollector<'a> {
     }
 
     fn add_tree(&mut self, table: &Table, mode: LockMode) {
-        if table.is_partitioned() {
+        if table.is_partitioned() && mode > LockMode::AccessShare {
             return self.add(table.id, mode);
         }
         self.catalog.descendants(table.id).into_iter().for_each(|table| self.add(table.id, mode));
@@ -65,6 +69,13 @@ impl<'a> UseCollector<'a> {
     fn subqueries(&mut self, exprs: Vec<&Expr>) {
         for expr in exprs {
             expr.any(&mut |part| {
+                if let Kind::Subplan(subplan) = &part.kind
+                    && let SubplanKind::Sequence { args, .. } = &subplan.what
+                    && let Some(Kind::Const(Value::Int(sequence))) = args.first().map(|name| &name.kind)
+                    && self.catalog.sequence(*sequence as ObjectId).is_some()
+                {
+                    self.add(*sequence as ObjectId, LockMode::RowExclusive);
+                }
                 part.subplan().into_iter().for_each(|plan| self.plan(plan));
                 false
             });

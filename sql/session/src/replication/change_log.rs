@@ -3,14 +3,12 @@
 use crate::errors::concurrent_change;
 use crate::schema::catalog_steps::CatalogSteps;
 use crate::{Open, Session, Shared};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::change_log::{Change, ChangeRecord, RecordHome, definition, record_mutation};
 use trandb_sql_catalog::definitions::publications::ChangeLog;
 use trandb_sql_catalog::definitions::{AccessData, AccessRecord, Catalog, DatabaseAccess, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG};
 use trandb_sql_exec::kv::catalog::VERSION;
-use trandb_sql_exec::operators::dml::log_written_rows;
 use trandb_sql_types::error::Result;
 
 /// The state of an open transaction's change log.
@@ -22,8 +20,6 @@ pub(crate) struct ChangeLogState {
     pub(crate) catalog: Option<Arc<Catalog>>,
     /// A materialized view is a plain table while it is filled, but must not be published.
     pub(crate) filled_view: Option<ObjectId>,
-    /// The tables that it has logged, and that have stopped being published.
-    gaps: BTreeSet<ObjectId>,
 }
 
 /// Records without a row are stored beside the catalog's version, which every schema change writes.
@@ -73,54 +69,22 @@ impl Open {
         self.append_to_log(home, change).await
     }
 
-    /// Fails unless [`follow_publications`] will log exactly the earlier changes that `merged` needs. It cannot for a table that
-    /// the transaction has created, truncated or rewritten, or whose publications depend on its own schema changes.
+    /// Fails if another transaction has published a table whose rows this one has not logged. It could not lock a table that this one
+    /// has created, or has brought into the publication.
     pub(crate) fn require_complete_log(&self, committed: &Catalog, merged: &Catalog) -> Result<()> {
-        let (base, written) = (&self.written_by, self.store.written_keyspaces());
-        let reports_divergence = |table: &Arc<Table>| {
-            let starts = is_logged(table, [merged, committed]) && !self.logs_changes(table);
-            let Some((old, later)) = base.table(table.id).zip(committed.table(table.id)) else {
-                return starts;
-            };
-            let is_written = written.contains(&old.rows.keyspace);
-            let is_followed = is_written && !base.logs_changes(old) && committed.logs_changes(later);
-            match old.rows.keyspace == table.rows.keyspace {
-                true => is_written && starts != is_followed,
-                false => starts || is_followed,
-            }
+        let has_own_rows = |table: &Table| {
+            self.written_by.table(table.id).is_none_or(|old| old.rows.keyspace != table.rows.keyspace)
+                || self.store.has_written(&table.rows.keyspace)
         };
-        let changed = self.changed.iter().filter_map(|id| merged.table(*id));
-        match changed.chain(merged.tables_in(&written)).any(reports_divergence) {
-            true => Err(concurrent_change()),
-            false => Ok(()),
+        let is_missed = |table: &Arc<Table>| {
+            is_logged(table, [merged, committed]) && !self.logs_changes(table) && has_own_rows(table)
+        };
+        if self.changed.iter().filter_map(|id| merged.table(*id)).any(is_missed) {
+            Err(concurrent_change())
+        } else {
+            Ok(())
         }
     }
-}
-
-/// After others have changed the catalog: logs the transaction's earlier writes to a table that they have published.
-pub(crate) async fn follow_publications(
-    session: &mut Session,
-    [old, table]: [&Arc<Table>; 2],
-    then: &Catalog,
-    now: &Arc<Catalog>,
-) -> Result<()> {
-    let gaps = &mut session.transaction().logged.gaps;
-    match (then.logs_changes(old), now.logs_changes(table)) {
-        (true, false) => {
-            gaps.insert(table.id);
-        }
-        (true, true) if then.logs_too_little_for(old, table) => return Err(concurrent_change()),
-        // Net changes would repeat what it has logged, or hide what its legacy records have.
-        (false, true) if gaps.contains(&table.id) || then.needs_legacy_records(table.id) => {
-            return Err(concurrent_change());
-        }
-        (false, true) => {
-            let environment = session.environment(now.clone());
-            log_written_rows(table, &mut session.exec(&environment, &[])).await?;
-        }
-        _ => {}
-    }
-    Ok(())
 }
 
 /// Logs a change in a transaction of its own.
@@ -144,7 +108,7 @@ pub(super) async fn log_immediately(open: &Open, shared: &Shared, change: Change
 pub(crate) async fn start_change_log(session: &Session) -> Result<()> {
     let key = session.catalog(true).await?.own_database_key();
     advance_change_log(CatalogSteps::of(session), key, (ChangeLog::Off, ChangeLog::Starting)).await?;
-    CatalogSteps::of(session).wait_for_writers().await?;
+    CatalogSteps::of(session).wait_for_commits().await?;
     advance_change_log(CatalogSteps::of(session), key, (ChangeLog::Starting, ChangeLog::On)).await
 }
 

@@ -1,7 +1,6 @@
 //! The session as the executor's host.
 
 use super::inline::inlined_function;
-use crate::errors::concurrent_change;
 use crate::introspection::system_views::system_view_rows;
 use crate::{Open, Session};
 use futures_util::future::BoxFuture;
@@ -10,8 +9,9 @@ use trandb_api::boxed;
 use trandb_memory::Account;
 use trandb_sql_catalog::change_log::Change;
 use trandb_sql_catalog::counters::Counts;
-use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, Table, Volatility};
+use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, TEMPORARY, Table, Volatility};
 use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::locks::TransactionLocks;
 use trandb_sql_exec::operators::{Host, Invocation};
@@ -112,9 +112,7 @@ impl Host for Session {
 
 /// Whether rows that are written by this definition do not fit the catalog any more.
 fn is_outdated(table: &Table, catalog: &Catalog) -> bool {
-    catalog
-        .table(table.id)
-        .is_none_or(|now| !table.writes_as(now) || table.rows.keyspace != now.rows.keyspace)
+    catalog.table(table.id).is_none_or(|now| !table.writes_as(now))
 }
 
 impl Session {
@@ -128,11 +126,15 @@ impl Session {
         let is_volatile = invocation.routine().volatility == Volatility::Volatile;
         let open = self.transaction();
         open.has_run = true;
-        // A deferred trigger runs after the rows have followed a newer catalog than that of the last statement.
+        // A deferred trigger runs after the transaction has followed a newer catalog than that of the last statement.
         if !open.has_new_catalog && open.written_by.version > open.catalog.version {
             open.catalog = open.written_by.clone();
         }
         let (catalog, version) = (open.catalog.clone(), open.written_by.version);
+        let definitions = open.store.views.current.definitions.as_ref().filter(|_| !is_volatile).cloned();
+        // The transaction's catalog is that of the caller, with its own later changes, unless it has followed other sessions.
+        let has_followed = definitions.as_ref().is_some_and(|caller| caller.catalog.version != version);
+        let shares_catalog = !is_volatile && !open.store.has_single_snapshot();
         if is_volatile {
             open.store.enter_function();
         }
@@ -140,32 +142,35 @@ impl Session {
         let outside = self.nesting.clone();
         let caller_writes = outside.targets.as_ref().is_none_or(|targets| !targets.is_empty());
         self.nesting.memory = self.shared.statement_bytes_max.saturating_sub(memory_max);
-        self.nesting.is_catalog_fixed |= caller_writes || !is_volatile;
+        self.nesting.shared_catalog =
+            shares_catalog.then(|| Arc::clone(if has_followed { &caller.catalog } else { &catalog }));
         self.nesting.may_detach =
             outside.may_commit && !caller_writes && (outside.may_detach || !self.is_nested());
         self.nesting.may_commit = false;
         let result = self.invoke(invocation, caller).await;
         self.nesting = outside;
 
+        let open = self.transaction();
         if is_volatile {
-            self.transaction().store.leave_function();
+            open.store.leave_function();
+        } else {
+            open.store.views.current.definitions = definitions;
+        }
+        // The function may return values of later types.
+        if result.is_ok() && open.written_by.version != version {
+            open.store.check_definitions(ReadMode::Current).await?;
         }
         caller.follow_settings(self.settings.all());
         if result.is_ok() && caller_writes && !Arc::ptr_eq(&catalog, &self.transaction().catalog) {
             let fired_on =
                 if let Invocation::Trigger(trigger) = invocation { Some(trigger.relation) } else { None };
-            self.check_tables_in_use(&catalog, version, fired_on)?;
+            self.check_tables_in_use(&catalog, fired_on)?;
         }
         result
     }
 
-    /// Fails if a function's DDL has changed a table that its caller goes on writing, or has brought in such a change of another session.
-    fn check_tables_in_use(
-        &mut self,
-        before: &Catalog,
-        version: i64,
-        fired_on: Option<ObjectId>,
-    ) -> Result<()> {
+    /// Fails if a function's DDL has changed a table that its caller goes on writing.
+    fn check_tables_in_use(&mut self, before: &Catalog, fired_on: Option<ObjectId>) -> Result<()> {
         let mut used: Vec<ObjectId> =
             self.nesting.targets.as_deref().unwrap_or_default().iter().copied().chain(fired_on).collect();
         let mut next = 0;
@@ -182,23 +187,19 @@ impl Session {
         }
 
         let open = self.transaction();
-        match before
-            .changed_objects(&open.catalog)
-            .into_iter()
-            .filter_map(Object::as_table)
-            .find(|table| (used.is_empty() || used.contains(&table.id)) && is_outdated(table, &open.catalog))
-        {
-            None => Ok(()),
-            Some(table) if open.written_by.version != version && !open.changed.contains(&table.id) => {
-                Err(concurrent_change())
-            }
-            Some(table) => {
-                let message = format!(
-                    "cannot alter \"{}\" because it is being used by active queries in this session",
-                    table.name
-                );
-                Err(SqlError::new(state::OBJECT_IN_USE, message))
-            }
-        }
+        let is_own_change = |table: &Table| open.changed.contains(&table.id) || table.schema == TEMPORARY;
+        let mut changed = before.changed_objects(&open.catalog).into_iter().filter_map(Object::as_table);
+        let in_use = changed.find(|table| {
+            (used.is_empty() || used.contains(&table.id))
+                && is_own_change(table)
+                && is_outdated(table, &open.catalog)
+        });
+        in_use.map_or(Ok(()), |table| {
+            let message = format!(
+                "cannot alter \"{}\" because it is being used by active queries in this session",
+                table.name
+            );
+            Err(SqlError::new(state::OBJECT_IN_USE, message))
+        })
     }
 }

@@ -86,7 +86,7 @@ impl Session {
         nesting.outermost.get_or_insert_with(|| (caller.statement_time, caller.rows_made.clone()));
         nesting.is_read_only = routine.volatility != Volatility::Volatile;
         nesting.has_release_names = routine.has_release_names();
-        nesting.cursor_catalog.take_if(|_| !nesting.is_read_only);
+        nesting.shared_catalog.take_if(|_| !nesting.is_read_only);
         nesting.may_detach &= routine.is_native();
         nesting.may_commit &= (routine.language == Language::PlPgSql || routine.is_native())
             && !routine.is_security_definer

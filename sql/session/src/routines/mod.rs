@@ -51,10 +51,10 @@ pub(crate) struct Nesting {
     pub(crate) is_read_only: bool,
     /// See [`Routine::has_release_names`](trandb_sql_catalog::definitions::Routine::has_release_names).
     pub(crate) has_release_names: bool,
-    /// An enclosing statement writes by the transaction's catalog, which therefore must not follow other sessions.
+    /// A schema change encloses it, so the transaction's catalog must not follow other sessions.
     pub(crate) is_catalog_fixed: bool,
-    /// It reads at the snapshot of a cursor, which may lack the rows of later indexes and rewrites.
-    pub(crate) cursor_catalog: Option<Arc<Catalog>>,
+    /// At `READ COMMITTED`, the catalog of the statement whose snapshot it reads.
+    pub(crate) shared_catalog: Option<Arc<Catalog>>,
     /// A schema change evaluates it on the rows of a table.
     pub(crate) forbids_writes: bool,
     /// Only `CALL` and `DO` enclose it, outside of a transaction block.
@@ -65,6 +65,13 @@ pub(crate) struct Nesting {
     pub(crate) demand: Demand,
     /// The tables that its running statement writes. None if they are not known.
     pub(crate) targets: Option<Arc<[ObjectId]>>,
+}
+
+impl Nesting {
+    /// Whether its statements keep their catalog when other sessions commit changes.
+    pub(crate) fn keeps_catalog(&self) -> bool {
+        self.is_catalog_fixed || self.shared_catalog.is_some()
+    }
 }
 
 /// A function on the call stack, with the line and the name of its running statement.

@@ -210,7 +210,7 @@ impl<'a> CatalogSteps<'a> {
     ///
     /// # Errors
     /// `57014` if the statement is cancelled.
-    pub(crate) async fn wait_for_writers(self) -> Result<()> {
+    pub(crate) async fn wait_for_commits(self) -> Result<()> {
         let database = &self.shared.database;
         let mut commits = database.wait_for_commits();
         while let Either::Right(_) = select(&mut commits, database.sleep(CANCEL_CHECK_MICROS)).await {

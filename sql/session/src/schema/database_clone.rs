@@ -87,8 +87,8 @@ async fn copy_snapshot(
     name: &str,
 ) -> Result<Vec<Object>> {
     let committed = session.transaction().written_by.clone();
-    let all = Arc::new(kv::catalog::load(snapshot, &committed).await?).without_hidden();
-    let source = database_in(&all, authorized.database_name())?;
+    let all = kv::catalog::load(snapshot, &committed).await?;
+    let source = Arc::new(database_in(&all, authorized.database_name())?).without_hidden();
     if source.placement_id() != authorized.placement_id() {
         return Err(concurrent_change());
     }

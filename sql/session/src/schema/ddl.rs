@@ -1,16 +1,18 @@
 //! Runs schema changes.
 
-use super::conflicts::guard_discarded_tables;
 use super::database_clone::{clone_template, refuse_after_changes};
+use super::discarded_writes::guard_discarded_tables;
 use super::legacy_publications::{
     mark_late_publications, refuse_changing_published_writes, refuse_discarding_published_writes,
     refuse_rewriting_newly_published,
 };
 use super::materialized_views::refresh_in_place;
-use super::online::{can_stay_online, finish_online, lock_online_change, may_run_online, strip_abandoned};
-use super::table_locks::schema_changes::{lock_changed_tables, lock_named_tables};
+use super::online::{can_stay_online, finish_online, may_run_online, runs_alone, strip_abandoned};
+use super::table_locks::databases::lock_database;
+use super::table_locks::schema_changes::{lock_changed_tables, lock_edited_tables, lock_named_tables};
+use super::table_locks::turns::{Turns, end_turn};
 use crate::errors::{concurrent_change, without_transaction};
-use crate::{Open, Session, Shared, StatementResult};
+use crate::{Session, Shared, StatementResult};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,11 +26,10 @@ use trandb_sql_ddl::{
     Fill, Keyspaces, KeyspacesMark, Overloads, Schema, SubscriptionChange, Transaction, Writers,
     check_field_references, follow_relations, follow_renames, template_of, truncated_tables,
 };
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, Ddl, Dml, ObjectKind, Statement};
+use trandb_sql_types::parse::ast::{self, Ddl, Dml, LockMode as TableMode, ObjectKind, Statement};
 
 /// The outcome of a statement, before it has locked its footprint.
 struct Attempt {
@@ -45,24 +46,16 @@ struct Attempt {
 
 /// Runs a schema change, with its triggers and the statements that it contains.
 pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Result<StatementResult> {
-    let mut truncated = Vec::new();
-    if let Definition::Statement(ddl) = what {
-        // An unauthorized user takes no lock and fires no trigger.
-        let environment = session.environment(session.open_catalog()?.without_hidden());
-        authorize(ddl, &environment)?;
-        if let Ddl::Truncate(truncate) = ddl {
-            truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));
-            Box::pin(session.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
-            refuse_discarding_published_writes(session.require_open()?, &truncated)?;
-        }
-        if matches!(ddl, Ddl::CreateDatabase { options, .. } if template_of(options, &environment.catalog).is_some())
-        {
-            refuse_after_changes(session)?;
-        }
-    }
-
     let before = session.open_catalog()?;
-    match (change_catalog(session, &what).await?, &what) {
+    let (fill, truncated) = if runs_alone(session) && !what.is_verbatim() {
+        session.transaction().ddl.turns = Some(Turns::new(session));
+        let changed = Box::pin(change_in_turns(session, &what)).await;
+        session.transaction().ddl.turns = None;
+        changed?
+    } else {
+        lock_and_change(session, &what, false).await?
+    };
+    match (fill, &what) {
         (Some(fill), _) => {
             let Environment { catalog, path, .. } = session.environment(session.open_catalog()?);
             let find =
@@ -88,12 +81,52 @@ pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Resu
             if let Some(template) = template_of(options, &before) =>
         {
             if let Some(objects) = Box::pin(clone_template(session, &before, template, &name.name)).await? {
-                change_catalog(session, &Definition::Copies(&objects)).await?;
+                change_catalog(session, &Definition::Copies(&objects), false).await?;
             }
         }
         _ => {}
     }
     Ok(StatementResult::Done(what.tag()))
+}
+
+/// The table that a statement has left to fill, and the tables that it has truncated.
+type Changed = (Option<Fill>, Vec<ObjectId>);
+
+/// Runs a schema change again whenever it has given up its place in the queue of a lock.
+async fn change_in_turns(session: &mut Session, what: &Definition<'_>) -> Result<Changed> {
+    let is_online = matches!(what, Definition::Statement(ddl) if may_run_online(ddl));
+    loop {
+        let savepoint = session.push_savepoint(String::new()).await?;
+        let changed = lock_and_change(session, what, is_online).await;
+        if let Some(changed) = end_turn(session, savepoint, changed).await? {
+            return Ok(changed);
+        }
+    }
+}
+
+async fn lock_and_change(session: &mut Session, what: &Definition<'_>, is_online: bool) -> Result<Changed> {
+    let mut truncated = Vec::new();
+    if let Definition::Edit(targets, _) = what {
+        lock_edited_tables(session, targets).await?;
+    }
+    if let Definition::Statement(ddl) = what {
+        Box::pin(lock_named_tables(session, ddl, is_online)).await?;
+        renew_snapshot(session).await?;
+
+        // An unauthorized user takes no lock and fires no trigger.
+        let environment = session.environment(session.open_catalog()?.without_hidden());
+        authorize(ddl, &environment)?;
+        if let Ddl::Truncate(truncate) = ddl {
+            truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));
+            Box::pin(session.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
+            refuse_discarding_published_writes(session.require_open()?, &truncated)?;
+        }
+        if matches!(ddl, Ddl::CreateDatabase { options, .. } if template_of(options, &environment.catalog).is_some())
+        {
+            refuse_after_changes(session)?;
+        }
+    }
+    Ok((change_catalog(session, what, is_online).await?, truncated))
 }
 
 /// Creates the objects that `CREATE SCHEMA` lists, as the schema's owner.
@@ -110,7 +143,7 @@ async fn create_elements(session: &mut Session, schema: &str, elements: &[Ddl]) 
             return Err(SqlError::new(state::INVALID_SCHEMA_DEFINITION, message));
         }
         let outer = session.act_as_owner_of(catalog.schema(schema).ok_or_else(concurrent_change)?, &catalog);
-        let created = change_catalog(session, &Definition::Element(element, schema)).await;
+        let created = change_catalog(session, &Definition::Element(element, schema), false).await;
         session.acting = outer;
         created?;
     }
@@ -118,14 +151,17 @@ async fn create_elements(session: &mut Session, schema: &str, elements: &[Ddl]) 
 }
 
 /// Changes the transaction's catalog. If another transaction commits a conflicting change meanwhile, it runs again on the new catalog.
-async fn change_catalog(session: &mut Session, what: &Definition<'_>) -> Result<Option<Fill>> {
+async fn change_catalog(
+    session: &mut Session,
+    what: &Definition<'_>,
+    tries_online: bool,
+) -> Result<Option<Fill>> {
     if let Some(open) = session.open.as_mut().filter(|open| open.store.has_single_snapshot()) {
         open.ddl.snapshot_guard.get_or_insert_with(|| session.shared.node.snapshot_schema_changes.clone());
     }
-    Box::pin(lock_online_change(session)).await?;
     let mut online = None;
     if let Definition::Statement(ddl) = what
-        && may_run_online(session, ddl)
+        && tries_online
     {
         // Table locks precede the locks on records, so a statement that needs them gives those back first.
         let savepoint = session.push_savepoint(String::new()).await?;
@@ -143,21 +179,19 @@ async fn change_catalog(session: &mut Session, what: &Definition<'_>) -> Result<
     }
     let is_online = online.is_some();
     let attempt = if is_online { online } else { settled_attempt(session, what, false).await? };
-    let Attempt { fill, mut catalog, changed, notices, before, has_deferred } =
-        attempt.ok_or_else(concurrent_change)?;
+    let Attempt { fill, catalog, changed, notices, before, .. } = attempt.ok_or_else(concurrent_change)?;
 
     refuse_changing_published_writes(session.require_open()?, &catalog)?;
     if !is_online {
         let truncates = matches!(what, Definition::Statement(Ddl::Truncate(_)));
         guard_discarded_tables(session.transaction(), (&before, &catalog), &changed, truncates).await?;
-        count_generations(session.require_open()?, &session.shared, &mut catalog, &changed);
     }
     let open = session.open.as_mut().ok_or_else(without_transaction)?;
     Arc::make_mut(&mut open.changed).extend(changed);
     (open.catalog, open.has_new_catalog) = (catalog, true);
     Arc::make_mut(&mut open.catalog).version = open.written_by.version + i64::from(open.changes_schema());
     if is_online {
-        Box::pin(finish_online(session, &before, has_deferred)).await?;
+        Box::pin(finish_online(session, &before)).await?;
     }
     session.notices.extend(notices.into_iter().map(|notice| match notice.strip_prefix("WARNING: ") {
         Some(warning) => ("WARNING", warning.to_owned()),
@@ -172,26 +206,31 @@ async fn settled_attempt(
     what: &Definition<'_>,
     is_online: bool,
 ) -> Result<Option<Attempt>> {
-    // No session can write to a database that is being created or dropped.
-    let needs_no_locks = what.is_verbatim()
-        || matches!(what, Definition::Statement(Ddl::Drop(drop)) if drop.kind == ObjectKind::Database);
     loop {
         lock_targets(session, what).await?;
         let keyspaces = session.transaction().ddl.keyspaces.mark();
         let Some(attempt) = Box::pin(run_attempt(session, what, is_online)).await? else { return Ok(None) };
         let Attempt { before, catalog, changed, has_deferred, .. } = &attempt;
-        match is_online {
-            _ if needs_no_locks => {}
-            true if can_stay_online(
-                session.require_open()?,
-                &session.shared,
-                before,
-                catalog,
-                changed,
-                *has_deferred,
-            ) => {}
-            true => return Ok(None),
-            false => Box::pin(lock_changed_tables(session, before, catalog, changed)).await?,
+        match what {
+            _ if is_online
+                && *has_deferred
+                && can_stay_online(session.require_open()?, before, catalog, changed) => {}
+            _ if is_online => return Ok(None),
+            _ if what.is_verbatim() => {}
+            Definition::Statement(Ddl::Drop(drop)) if drop.kind == ObjectKind::Database => {
+                for name in &drop.names {
+                    Box::pin(lock_database(session, name.name(), drop.cascade)).await?;
+                }
+            }
+            Definition::Statement(Ddl::Rename { kind: ObjectKind::Database, name, .. }) => {
+                Box::pin(lock_database(session, name.name(), false)).await?
+            }
+            _ => {
+                // Queries can read the empty table until the `COPY` that fills it ends.
+                let is_load = matches!(what, Definition::Rewrite(_));
+                let strongest = if is_load { TableMode::Exclusive } else { TableMode::AccessExclusive };
+                Box::pin(lock_changed_tables(session, (before, catalog), changed, strongest)).await?
+            }
         }
         match lock_footprint(session, &attempt).await? {
             None => return Ok(Some(attempt)),
@@ -204,25 +243,12 @@ async fn settled_attempt(
     }
 }
 
-/// Raises [`Table::generation`] of the changed tables whose writers the transaction excludes.
-fn count_generations(open: &Open, shared: &Shared, catalog: &mut Arc<Catalog>, changed: &BTreeSet<ObjectId>) {
-    if !shared.database.has_feature(Feature::AtomicSchemaChanges) {
-        return;
-    }
-    for &id in changed.iter().filter(|id| open.store.locks.tables.excludes_writers(**id)) {
-        if let Some((committed, table)) = open.written_by.table(id).zip(catalog.table(id)) {
-            let table = Table { generation: committed.generation.wrapping_add(1), ..Table::clone(table) };
-            Arc::make_mut(catalog).put(Object::Table(Arc::new(table)));
-        }
-    }
-}
-
 /// After a wait: the statement must see the rows that go with its new catalog.
 pub(super) async fn renew_snapshot(session: &mut Session) -> Result<()> {
     let open = session.open.as_mut().ok_or_else(without_transaction)?;
     open.store.begin_statement();
     let catalog = open.catalog.clone();
-    session.without_later_indexes(&catalog);
+    session.catalog_for_snapshot(&catalog);
     Ok(())
 }
 
@@ -423,7 +449,7 @@ async fn fill_new_table(session: &mut Session, tag: String, fill: Fill) -> Resul
         None => {}
     }
     if let Some(held) = holds {
-        change_catalog(session, &Definition::MaterializedView(&table, held)).await?;
+        change_catalog(session, &Definition::MaterializedView(&table, held), false).await?;
     }
     Ok(answer)
 }

@@ -1,6 +1,5 @@
 //! The services of a session for its schema changes.
 
-use super::catalog_steps::CatalogSteps;
 use super::ddl::renew_snapshot;
 use super::table_locks::schema_changes::lock_rows_of;
 use crate::{Open, Session};
@@ -38,9 +37,8 @@ impl SchemaHost for Session {
         })
     }
 
-    fn await_enforcement(&mut self) -> BoxFuture<'_, Result<()>> {
+    fn read_committed_rows(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            CatalogSteps::of(self).wait_for_writers().await?;
             renew_snapshot(self).await?;
             read_latest(self.transaction()).await
         })

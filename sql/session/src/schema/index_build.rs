@@ -5,34 +5,24 @@
 //! ```
 //!
 //! The index of a large table is [loaded from a snapshot](super::index_load) instead.
-//!
-//! Below cluster version 12 such an index is not hidden. If its builder dies, the job `index_build` fills it from the start and publishes it.
-//! The builder holds a lock for that, which only saves work: two builders write the same entries.
 
 use super::catalog_steps::{CatalogSteps, is_transient};
 use super::index_load::load_index;
-use super::online::discard::discard_abandoned;
+use super::table_locks::wait::{Wait, wait_for_writers};
 use crate::errors::concurrent_change;
 use crate::{Session, Settings, Shared};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Mark, ObjectId, Table};
-use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
+use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, ObjectId, Table};
+use trandb_sql_catalog::store::Isolation;
 use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, computed_columns, fill_next};
-use trandb_sql_exec::kv::SqlTransaction;
+use trandb_sql_exec::kv::Fault;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, state};
 
 /// A table and one of its indexes.
 pub(crate) type Build = (ObjectId, ObjectId);
-
-/// A session's work on one build.
-pub(crate) struct Claim {
-    pub(crate) build: Build,
-    /// The session has created the index.
-    pub(crate) is_creator: bool,
-}
 
 /// The number of rows in a builder's next transaction.
 pub(crate) struct PageSize {
@@ -89,30 +79,21 @@ pub(crate) fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, 
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
 }
 
-/// The indexes of a database that are visible and not yet readable, which only an earlier cluster version leaves behind.
-pub(crate) fn unfinished_builds(catalog: &Catalog) -> impl Iterator<Item = Build> {
-    catalog.marked_tables(Mark::UnfinishedIndex).flat_map(|table| {
-        let indexes = table.all_indexes().filter(|index| index.is_building);
-        indexes.map(|index| (table.id, index.id))
-    })
-}
-
 pub(crate) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
     table.indexes.iter_mut().filter(|index| index.id == id).for_each(change);
 }
 
-/// Takes the builders' locks, or keeps them. False if another session has one.
-async fn claim(store: &mut SqlTransaction, builds: &[Build]) -> Result<bool> {
-    let keys: Vec<Bytes> = builds.iter().map(|(_, index)| format!("building/{index}").into()).collect();
-    Ok(store
-        .try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO)
-        .await?
-        .is_some())
+/// Ends a state of a build: waits for the transactions that write these tables by an earlier one.
+pub(crate) async fn wait_for_older_writers(session: &Session, tables: &[ObjectId]) -> Result<()> {
+    if tables.is_empty() || session.shared.database.is_planted(Fault::IndexBuildSkipsWait) {
+        return Ok(());
+    }
+    wait_for_writers(session, tables, Wait::of(session)).await
 }
 
-/// Has all writers add entries, once all of them remove entries. Returns the indexes that were left out because they must be loaded.
-pub(super) async fn enable_index_inserts(steps: CatalogSteps<'_>, builds: &[Build]) -> Result<Vec<Build>> {
-    steps.wait_for_writers().await?;
+/// Has all writers add entries. They must remove entries already. Returns the indexes that were left out because they must be loaded.
+pub(super) async fn enable_index_inserts(session: &Session, builds: &[Build]) -> Result<Vec<Build>> {
+    let steps = CatalogSteps::of(session);
     let (catalog, mut loaded) = (steps.shared.catalog(true).await?, Vec::new());
     let mut by_table = BTreeMap::<ObjectId, Vec<ObjectId>>::new();
     for &(table, index) in builds {
@@ -123,97 +104,56 @@ pub(super) async fn enable_index_inserts(steps: CatalogSteps<'_>, builds: &[Buil
             by_table.entry(table).or_default().push(index);
         }
     }
-    for (table, indexes) in by_table {
+    for (&table, indexes) in &by_table {
         steps
             .change_table(table, |table| {
-                for &index in &indexes {
+                for &index in indexes {
                     change_index(table, index, |index| index.only_deletes = false);
                 }
             })
             .await?;
     }
-    if loaded.len() < builds.len() {
-        steps.wait_for_writers().await?;
-    }
+    wait_for_older_writers(session, &Vec::from_iter(by_table.into_keys())).await?;
     Ok(loaded)
 }
 
-/// Waits until all writers know the indexes that this session has published, and fills them.
-pub(super) async fn build_indexes(session: &mut Session, builds: &[Build]) -> Result<()> {
-    let mut locks = session.shared.database.begin(Begin::lock_holder()).await?;
-    let built = async {
-        // The client waits for the outcome, so this session builds with or without the locks.
-        if !builds.is_empty() {
-            drop(claim(&mut locks, builds).await);
-        }
-        let loaded = enable_index_inserts(CatalogSteps::of(session), builds).await?;
-        for &build in builds {
-            fill_index(session, Claim { build, is_creator: true }, loaded.contains(&build)).await?;
-        }
-        Ok(())
+/// Fills indexes that all writers know.
+pub(super) async fn build_indexes(session: &Session, builds: &[Build]) -> Result<()> {
+    let loaded = enable_index_inserts(session, builds).await?;
+    for &build in builds {
+        let is_loaded =
+            if loaded.contains(&build) { Box::pin(load_index(session, build)).await } else { Ok(false) };
+        let filled = match is_loaded {
+            Ok(false) => fill_pages(session, build, Backfill::Rows).await,
+            other => other.map(drop),
+        };
+        session.shared.node.builds.all().remove(&build.1);
+        filled?;
     }
-    .await;
-    locks.abort().await;
-    built
-}
-
-/// The job that cleans up after builders that have died.
-pub(crate) async fn resume_builds(session: &mut Session) -> Result<()> {
-    let builds: Vec<Build> = unfinished_builds(&session.cached_catalog()).collect();
-    let mut outcome = discard_abandoned(session).await;
-    for build in builds {
-        session.check_cancelled()?;
-        let mut locks = session.shared.database.begin(Begin::lock_holder()).await?;
-        outcome = outcome.and(resume_build(session, build, &mut locks).await);
-        locks.abort().await;
-    }
-    outcome
-}
-
-async fn resume_build(session: &mut Session, build: Build, locks: &mut SqlTransaction) -> Result<()> {
-    if !claim(locks, &[build]).await? {
-        return Ok(());
-    }
-    let must_load = !enable_index_inserts(CatalogSteps::of(session), &[build]).await?.is_empty();
-    match fill_index(session, Claim { build, is_creator: false }, must_load).await {
-        // Only errors about the rows are final. After others, the next run tries again.
-        Err(error) if !matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0") => Err(error),
-        filled => end_build(session, build, filled).await,
-    }
-}
-
-/// Fills an index.
-async fn fill_index(session: &Session, claim: Claim, must_load: bool) -> Result<()> {
-    let loaded = if must_load { Box::pin(load_index(session, &claim)).await } else { Ok(false) };
-    let filled = match loaded {
-        Ok(false) => fill_pages(session, &claim, Backfill::Rows).await,
-        other => other.map(drop),
-    };
-    session.shared.node.builds.all().remove(&claim.build.1);
-    filled
+    Ok(())
 }
 
 /// Between two steps of a build: returns the environment for the table's rows.
-pub(super) async fn continue_build(session: &Session, own: &Claim, is_fresh: bool) -> Result<Environment> {
+pub(super) async fn continue_build(session: &Session, build: Build, is_fresh: bool) -> Result<Environment> {
     session.check_cancelled()?;
     let catalog =
         session.shared.of_database(session.shared.catalog(is_fresh).await?, session.database.as_ref());
     let mut environment = session.environment(catalog);
-    environment.authority = environment.authority.for_maintenance(own.build.0, &environment.catalog);
+    environment.authority = environment.authority.for_maintenance(build.0, &environment.catalog);
     Ok(environment)
 }
 
 /// Does the work on all rows, page by page.
 pub(super) async fn fill_pages(
     session: &Session,
-    claim: &Claim,
+    build: Build,
     work: fn(Bytes, usize) -> Backfill,
 ) -> Result<()> {
     let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
     let mut size = PageSize::default();
     loop {
-        let environment = continue_build(session, claim, done == 0).await?;
-        let (table, index) = find(&environment.catalog, claim.build).ok_or_else(concurrent_change)?;
+        let environment = continue_build(session, build, done == 0).await?;
+        let (table, index) = find(&environment.catalog, build).ok_or_else(concurrent_change)?;
         if !index.is_building {
             return Ok(());
         }
@@ -253,21 +193,4 @@ pub(super) async fn fill_page(
     let next = fill_next(database, table, index, page, (&computed, environment), Some(&mut *reader)).await;
     reader.end_reading().await;
     next
-}
-
-/// Lets queries read an index that was filled, or removes one that was not.
-async fn end_build(session: &mut Session, build @ (table, index): Build, filled: Result<()>) -> Result<()> {
-    if filled.is_ok() {
-        let publish = |table: &mut Table| change_index(table, index, |index| index.is_building = false);
-        return CatalogSteps::of(session).change_table(table, publish).await;
-    }
-    let catalog = session.shared.catalog(true).await?;
-    if let Some((_, failed)) = find(&catalog, build) {
-        CatalogSteps::of(session)
-            .change_table(table, |table| table.remove_indexes(|other| other.id == index))
-            .await?;
-        drop(CatalogSteps::of(session).wait_for_writers().await);
-        session.drop_keyspaces(vec![failed.keyspace.to_string()]).await;
-    }
-    filled
 }

@@ -6,11 +6,12 @@
 //! | [`LoadState::Cleaning`] | remove entries | removes the snapshot's entries of the rows that have changed since |
 //! | [`LoadState::None`] | remove and add entries | adds the entries of the rows that have changed since the snapshot |
 //!
-//! Only the builder knows the snapshot, so a keyspace is loaded once, by its creator. Any other attempt begins with a new keyspace.
+//! Only the builder knows the snapshot, so a keyspace is loaded once. A second attempt begins with a new keyspace.
 
 use super::catalog_steps::{CatalogSteps, is_transient};
 use super::index_build::{
-    Claim, PageSize, continue_build, enable_index_inserts, fill_page, fill_pages, find,
+    Build, PageSize, continue_build, enable_index_inserts, fill_page, fill_pages, find,
+    wait_for_older_writers,
 };
 use crate::Session;
 use bytes::Bytes;
@@ -53,43 +54,42 @@ pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> 
 }
 
 /// Takes an index to the state in which writers add entries. Returns whether it then has those of all rows.
-pub(super) async fn load_index(session: &Session, claim: &Claim) -> Result<bool> {
-    let (build, mut restarts) = (claim.build, 0);
-    let mut own: Option<Arc<str>> =
-        claim.is_creator.then(|| format!("{}.{}", keyspace_of_table(build.0), build.1).into());
+pub(super) async fn load_index(session: &Session, build: Build) -> Result<bool> {
+    let mut own: Option<Arc<str>> = Some(format!("{}.{}", keyspace_of_table(build.0), build.1).into());
+    let mut restarts = 0;
     loop {
-        let catalog = continue_build(session, claim, true).await?.catalog;
+        let catalog = continue_build(session, build, true).await?.catalog;
         let Some((table, index)) =
             find(&catalog, build).filter(|(_, index)| index.load_state != LoadState::None)
         else {
-            return enable_index_inserts(CatalogSteps::of(session), &[build]).await.map(|_| false);
+            return enable_index_inserts(session, &[build]).await.map(|_| false);
         };
         if own.take().as_ref() != Some(&index.keyspace) {
             let state = if restarts < RESTARTS_MAX { LoadState::Loading } else { LoadState::None };
-            own = Some(restart_load(CatalogSteps::of(session), &catalog, (table, index), state).await?);
+            own = Some(restart_load(session, &catalog, (table, index), state).await?);
             restarts += 1;
             continue;
         }
-        match load_snapshot(session, table, index, claim).await {
+        match load_snapshot(session, table, index, build).await {
             Err(error) if is_transient(&error) => {}
             result => return result.map(|()| true),
         }
     }
 }
 
-/// Gives an index an empty keyspace, unless another builder was faster. Returns that keyspace.
+/// Gives an index an empty keyspace, and returns it.
 async fn restart_load(
-    steps: CatalogSteps<'_>,
+    session: &Session,
     catalog: &Catalog,
     (table, index): (&Table, &Index),
     state: LoadState,
 ) -> Result<Arc<str>> {
-    let database = &*steps.shared.database;
+    let (database, steps) = (&*session.shared.database, CatalogSteps::of(session));
     let keyspace = new_index_keyspace(database, catalog, table, index).await?;
     let replace = |index: &mut Index| (index.keyspace, index.load_state) = (keyspace.clone(), state);
     let replaced = change_loaded_index(steps, table, index, &replace).await?;
 
-    steps.wait_for_writers().await?;
+    wait_for_older_writers(session, &[table.id]).await?;
     let is_replaced = replaced.is_some_and(|index| index.keyspace == keyspace);
     // If this fails, the keyspace is dropped as an orphan.
     drop(database.drop_keyspace(if is_replaced { &index.keyspace } else { &keyspace }).await);
@@ -116,19 +116,19 @@ async fn change_loaded_index(
     Ok(find(&catalog, (table.id, index.id)).map(|(_, index)| index.clone()))
 }
 
-async fn load_snapshot(session: &Session, table: &Table, index: &Index, claim: &Claim) -> Result<()> {
+async fn load_snapshot(session: &Session, table: &Table, index: &Index, build: Build) -> Result<()> {
     if has_expressions(table, index) {
-        fill_pages(session, claim, Backfill::Expressions).await?;
+        fill_pages(session, build, Backfill::Expressions).await?;
     }
     let begin = Begin { isolation: Isolation::RepeatableRead, read_only: true, ..Begin::default() };
     let mut attempt = Attempt { table, index, snapshot: session.shared.database.begin(begin).await? };
-    let result = advance_load_states(session, &mut attempt, claim).await;
+    let result = advance_load_states(session, &mut attempt, build).await;
     attempt.snapshot.abort().await;
     result
 }
 
-async fn advance_load_states(session: &Session, attempt: &mut Attempt<'_>, claim: &Claim) -> Result<()> {
-    ingest_entries(session, attempt, claim).await?;
+async fn advance_load_states(session: &Session, attempt: &mut Attempt<'_>, build: Build) -> Result<()> {
+    ingest_entries(session, attempt, build).await?;
     for state in [LoadState::Cleaning, LoadState::None] {
         let enter =
             |index: &mut Index| (index.load_state, index.only_deletes) = (state, state != LoadState::None);
@@ -137,31 +137,31 @@ async fn advance_load_states(session: &Session, attempt: &mut Attempt<'_>, claim
         if changed.is_none_or(|changed| changed.keyspace != attempt.index.keyspace) {
             return Err(superseded());
         }
-        CatalogSteps::of(session).wait_for_writers().await?;
+        wait_for_older_writers(session, &[build.0]).await?;
 
         let removes = state == LoadState::Cleaning;
         if !removes || !session.shared.database.is_planted(Fault::IndexKeepsOutdatedEntries) {
-            follow_changed_rows(session, attempt, claim, removes).await?;
+            follow_changed_rows(session, attempt, build, removes).await?;
         }
     }
     Ok(())
 }
 
 /// [`continue_build`] for an attempt. Fails if the index has another keyspace by now.
-async fn continue_load(session: &Session, attempt: &mut Attempt<'_>, claim: &Claim) -> Result<Environment> {
-    let environment = continue_build(session, claim, false).await?;
-    let is_current = find(&environment.catalog, claim.build)
-        .is_some_and(|(_, index)| index.keyspace == attempt.index.keyspace);
+async fn continue_load(session: &Session, attempt: &mut Attempt<'_>, build: Build) -> Result<Environment> {
+    let environment = continue_build(session, build, false).await?;
+    let is_current =
+        find(&environment.catalog, build).is_some_and(|(_, index)| index.keyspace == attempt.index.keyspace);
     if is_current { Ok(environment) } else { Err(superseded()) }
 }
 
-async fn ingest_entries(session: &Session, attempt: &mut Attempt<'_>, claim: &Claim) -> Result<()> {
+async fn ingest_entries(session: &Session, attempt: &mut Attempt<'_>, build: Build) -> Result<()> {
     let (table, index, shared) = (attempt.table, attempt.index, &session.shared);
     let (keyspace, error) = (index.keyspace.clone(), duplicate(table, index));
     let mut load = SortedLoad::new(shared.database.clone(), keyspace, shared.statement_bytes_max, error);
     let (mut row, mut next, mut done) = (indexed_columns(table, index)?, Some(Bytes::new()), 0);
     while let Some(start) = next {
-        continue_load(session, attempt, claim).await?;
+        continue_load(session, attempt, build).await?;
         shared.node.builds.all().insert(index.id, (table.id, done));
         let page = scan_indexed(&mut attempt.snapshot, table, index, (start, ReadMode::Snapshot)).await?;
         push_entries(&page.entries, &mut row, (table, index), &mut load)?;
@@ -170,7 +170,7 @@ async fn ingest_entries(session: &Session, attempt: &mut Attempt<'_>, claim: &Cl
             load.flush();
         }
         while load.advance().await? {
-            continue_load(session, attempt, claim).await?;
+            continue_load(session, attempt, build).await?;
         }
     }
     Ok(())
@@ -180,18 +180,18 @@ async fn ingest_entries(session: &Session, attempt: &mut Attempt<'_>, claim: &Cl
 async fn follow_changed_rows(
     session: &Session,
     attempt: &mut Attempt<'_>,
-    claim: &Claim,
+    build: Build,
     removes: bool,
 ) -> Result<()> {
     let (rows, since) = (attempt.table.rows.keyspace.clone(), attempt.snapshot.snapshot().await?);
     let (mut next, mut size) = (Some(Bytes::new()), PageSize::default());
     while let Some(start) = next {
-        continue_load(session, attempt, claim).await?;
+        continue_load(session, attempt, build).await?;
         let page = session.shared.database.changed_keys(&rows, start, since).await?;
         let mut rest = &page.entries[..];
         while !rest.is_empty() {
-            let environment = continue_load(session, attempt, claim).await?;
-            let (table, index) = find(&environment.catalog, claim.build).ok_or_else(superseded)?;
+            let environment = continue_load(session, attempt, build).await?;
+            let (table, index) = find(&environment.catalog, build).ok_or_else(superseded)?;
             let mut keys: Vec<Bytes> = rest.iter().take(size.rows).map(|(key, _)| key.clone()).collect();
             let mut later = rest.get(keys.len()).map(|(key, _)| key.clone());
             let work = match removes {

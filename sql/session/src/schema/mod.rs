@@ -3,7 +3,8 @@
 //! | file | contents |
 //! |---|---|
 //! | `ddl.rs`, `host.rs` | runs a statement of `trandb_sql_ddl` on the transaction's catalog |
-//! | `table_locks/`, `conflicts.rs` | excludes other transactions, or detects conflicts with them |
+//! | `table_locks/` | excludes other transactions, and the clients of a database |
+//! | `discarded_writes.rs` | refuses to discard writes that the transaction has not seen |
 //! | `online/`, `catalog_steps.rs` | changes that let writers continue, in separately committed steps |
 //! | `index_build.rs`, `index_load.rs` | fills an index page by page, or from a snapshot |
 //! | `database_clone.rs` | copies a template into a new database |
@@ -11,10 +12,10 @@
 //! | `legacy_publications.rs` | restrictions for publications that predate the change log |
 
 pub(crate) mod catalog_steps;
-pub(crate) mod conflicts;
 pub(crate) mod constraint_validity;
 mod database_clone;
 pub(crate) mod ddl;
+mod discarded_writes;
 mod host;
 pub(crate) mod index_build;
 mod index_load;

@@ -20,12 +20,15 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
 use trandb_sql_planner::bind::{Field, Query};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::{self, Statement};
 use trandb_sql_types::value::{Row, Value, weight};
 
 /// The result size from which rows are streamed during execution. A smaller result is buffered, so its statement can be retried.
 pub(crate) const STREAMED_FROM: usize = 4 << 20;
+
+/// How often a statement starts again because its definitions have changed, before it fails with `40001`.
+const RESTARTS_MAX: usize = 8;
 
 /// A statement that has its snapshot and its plan.
 struct Ready {
@@ -84,9 +87,8 @@ impl Session {
             let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
             return Ok(StatementResult::Done(format!("UPDATE {count}")));
         }
-        let mut ready = self.plan_and_lock(prepared, statement, params).await?;
-        let Executed { rows, count, taken, suspended } =
-            self.run_ready(&mut ready, prepared, statement, params, receiver).await?;
+        let (ready, Executed { rows, count, taken, suspended }) =
+            self.plan_and_run(prepared, statement, params, receiver).await?;
 
         let tag = command_tag(&ready.planned, count);
         let Some(rows) = rows else { return Ok(StatementResult::Done(tag)) };
@@ -111,8 +113,7 @@ impl Session {
             let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
             return Ok(Outcome { rows: None, count: Some(count), is_change: true });
         }
-        let mut ready = self.plan_and_lock(prepared, statement, params).await?;
-        let executed = self.run_ready(&mut ready, prepared, statement, params, None).await?;
+        let (ready, executed) = self.plan_and_run(prepared, statement, params, None).await?;
         self.routines.suspended = executed.suspended;
         Ok(Outcome {
             rows: executed.rows.map(|rows| (ready.plans.shared_fields(), rows)),
@@ -138,31 +139,44 @@ impl Session {
         }
         self.begin_statement().await?;
         self.locate_cursor_row(statement, params)?;
-        Ok(match self.without_later_indexes(&catalog) {
+        Ok(match self.catalog_for_snapshot(&catalog) {
             Some(usable) => (usable, true),
             None => (catalog, self.transaction().has_new_catalog),
         })
     }
 
-    /// Before a statement starts again after a wait for a table lock. If it is the first one, the transaction has not read anything.
-    pub(super) fn restart_statement(&mut self, is_first: bool) {
-        self.transaction().first_catalog.take_if(|_| is_first);
-    }
-
-    /// Plans a statement, and takes its table locks.
-    async fn plan_and_lock(
+    /// Plans a statement, takes its table locks and runs it. It starts again if it meets a later catalog before it has had any effect.
+    async fn plan_and_run(
         &mut self,
         prepared: &Prepared,
         statement: &Statement,
         params: &[Value],
-    ) -> Result<Ready> {
-        let is_first = self.open.as_ref().is_some_and(|open| !open.has_run);
+        mut receiver: Option<(&mut dyn Receiver, &mut u64)>,
+    ) -> Result<(Ready, Executed)> {
+        let mut restarts = 0;
         loop {
-            let ready = self.plan_statement(prepared, statement, params).await?;
-            if !use_planned(self, &ready.plans, &ready.planned, &ready.environment.catalog).await? {
-                return Ok(ready);
+            let mut ready = self.plan_statement(prepared, statement, params).await?;
+            if use_planned(self, &ready.plans, &ready.planned, &ready.environment.catalog).await? {
+                continue;
             }
-            self.restart_statement(is_first);
+            let before = (self.transaction().store.effects, self.notices.len());
+            let lent = receiver
+                .as_mut()
+                .map(|(receiver, taken)| (&mut **receiver as &mut dyn Receiver, &mut **taken));
+            match self.run_ready(&mut ready, prepared, statement, params, lent).await {
+                Err(error)
+                    if error.is(SqlReason::OutdatedDefinition)
+                        && restarts < RESTARTS_MAX
+                        && !self.nesting.is_read_only
+                        && before == (self.transaction().store.effects, self.notices.len())
+                        && receiver.as_ref().is_none_or(|(_, taken)| **taken == 0)
+                        && self.locks.permit_retry(&error) =>
+                {
+                    restarts += 1;
+                    self.shared.catalog(true).await?;
+                }
+                executed => return Ok((ready, executed?)),
+            }
         }
     }
 
@@ -253,15 +267,10 @@ impl Session {
 
     /// Updates the transaction's catalog for the next statement.
     pub(crate) async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
-        if let Some(catalog) = self.nesting.cursor_catalog.as_ref().filter(|_| self.nesting.is_read_only) {
-            return Ok(catalog.clone());
+        if self.nesting.keeps_catalog() {
+            return self.catalog(false).await;
         }
-        if !self.nesting.is_catalog_fixed {
-            self.transaction().catalog = self.statement_catalog().await?;
-            let (is_nested, open) = (self.is_nested(), self.transaction());
-            open.store.catalog.take_if(|known| !is_nested && !Arc::ptr_eq(known, &open.written_by));
-            open.store.catalog.get_or_insert_with(|| open.written_by.clone());
-        }
+        self.transaction().catalog = self.statement_catalog().await?;
         Ok(self.transaction().catalog.clone())
     }
 

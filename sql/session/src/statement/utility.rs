@@ -5,13 +5,11 @@ use super::explain::run_explain;
 use crate::access::roles::run_access;
 use crate::jobs::analyze::analyze;
 use crate::jobs::vacuum::vacuum;
-use crate::planning::explain_options::analyzed;
 use crate::replication::subscriptions::statements::run_subscription_statement;
 use crate::schema::ddl::{Definition, run_ddl};
-use crate::schema::online::may_run_online;
+use crate::schema::online::runs_alone;
 use crate::schema::table_locks::lock_tables;
-use crate::schema::table_locks::schema_changes::lock_named_tables;
-use crate::schema::table_locks::weak::{use_copied, use_planned};
+use crate::schema::table_locks::weak::{use_bound, use_planned};
 use crate::time_series::continuous::create_and_refresh;
 use crate::{Prepared, Receiver, Session, StatementResult};
 use std::sync::Arc;
@@ -38,15 +36,13 @@ fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Enviro
 
 impl Session {
     /// Warns if `CONCURRENTLY` has no effect. PostgreSQL refuses it in a transaction block.
-    fn warn_of_blocking(&mut self, prepared: &Prepared, ddl: &Ddl, is_online: bool) {
+    fn warn_of_blocking(&mut self, prepared: &Prepared, ddl: &Ddl) {
         let warning = match ddl {
             Ddl::Reindex { .. } => {
                 "CONCURRENTLY has no effect on REINDEX: writers wait until the transaction ends"
             }
-            Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_)
-                if self.is_nested() || !is_online && !self.transaction().store.is_single_statement() =>
-            {
-                "CONCURRENTLY has no effect in a transaction block: writers wait until the transaction ends"
+            Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_) if !runs_alone(self) => {
+                "CONCURRENTLY has no effect in a transaction block: the table stays locked until the transaction ends"
             }
             _ => return,
         };
@@ -56,7 +52,7 @@ impl Session {
         }
     }
 
-    /// Takes the weak table locks of a `COPY` or an `EXPLAIN ANALYZE`. Returns whether it must start again.
+    /// Takes the weak table locks of a `COPY` or an `EXPLAIN`. Returns whether it must start again.
     async fn use_tables_of(
         &mut self,
         prepared: &Prepared,
@@ -65,15 +61,20 @@ impl Session {
         is_new: bool,
     ) -> Result<bool> {
         let catalog = &environment.catalog;
-        if let Some(Statement::Query(_) | Statement::Dml(_)) = analyzed(statement) {
+        if let Statement::Explain { statement: shown, .. } = statement {
+            let named = match &**shown {
+                Statement::Execute { name, .. } => Some(self.statement(&name.name)?),
+                _ => None,
+            };
+            let prepared = named.as_deref().unwrap_or(prepared);
             let plans = self.planned(prepared, catalog, is_new)?;
             return use_planned(self, &plans, &plans.generic, catalog).await;
         }
         let Statement::Copy(copy) = statement else { return Ok(false) };
         // The statement itself reports errors.
-        let (query, change) = {
+        let ((query, change), named) = {
             let binder = Binder::new(environment, Vec::new());
-            match &copy.kind {
+            let bound = match &copy.kind {
                 CopyKind::ToStdout(query) => (binder.whole_query(query).ok(), None),
                 CopyKind::DmlToStdout(dml) => (None, binder.change(dml).ok().map(|(change, _)| change)),
                 CopyKind::FromStdin { table, columns, .. } => (
@@ -81,9 +82,10 @@ impl Session {
                     binder.named_relation(table).and_then(|table| binder.copy_from(table, columns, 0)).ok(),
                 ),
                 CopyKind::Server => (None, None),
-            }
+            };
+            (bound, binder.body.named_objects.take())
         };
-        use_copied(self, query.as_ref().map(|query| &query.plan), change.as_ref(), catalog).await
+        use_bound(self, (query.as_ref().map(|query| &query.plan), change.as_ref()), &named, catalog).await
     }
 
     pub(super) async fn run_utility(
@@ -102,19 +104,14 @@ impl Session {
             if !matches!(**ddl, Ddl::Drop(_) | Ddl::Truncate(_)) {
                 self.temporary.check_memory().map_err(trandb_sql_exec::operators::out_of_memory)?;
             }
-            let is_online = may_run_online(self, ddl);
-            self.warn_of_blocking(prepared, ddl, is_online);
-            self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
-            Box::pin(lock_named_tables(self, ddl, is_online)).await?;
+            self.warn_of_blocking(prepared, ddl);
         }
-        let is_first = !self.transaction().has_run;
         let (catalog, environment) = loop {
             let (catalog, is_new) = self.start_statement(statement, params).await?;
             let environment = Arc::new(self.environment(catalog.clone()));
             if !Box::pin(self.use_tables_of(prepared, statement, &environment, is_new)).await? {
                 break (catalog, environment);
             }
-            self.restart_statement(is_first);
         };
         match statement {
             Statement::Call(call) => {

@@ -53,7 +53,9 @@ impl Session {
             self.open = before;
             return Err(error);
         }
-        if let (Some(open), Some(before)) = (&mut self.open, before) {
+        if let (Some(open), Some(mut before)) = (&mut self.open, before) {
+            std::mem::swap(&mut open.store.locks.tables, &mut before.store.locks.tables);
+            open.store.locks.tables.weak.validate_reads(open.validates_reads);
             (open.settings, open.session_settings) = (before.settings, before.session_settings);
             open.channel_actions = before.channel_actions;
             SqlTransaction::abort(before.store).await;
@@ -115,19 +117,21 @@ impl Session {
     /// Makes a new transaction the session's.
     pub(crate) fn adopt(
         &mut self,
-        store: Box<SqlTransaction>,
+        mut store: Box<SqlTransaction>,
         begin: Begin,
         catalog: Arc<Catalog>,
         is_implicit: bool,
     ) {
         // A stale snapshot has the current catalog, so its transaction follows later changes as at `REPEATABLE READ`.
         let is_stale = begin.at.is_some() && !catalog.is_past();
+        let validates_reads =
+            begin.isolation == Isolation::Serializable && !begin.read_only && begin.read_scope.is_none();
+        store.locks.tables = std::mem::take(&mut self.parse_locks);
+        store.locks.tables.weak.validate_reads(validates_reads);
         self.open = Some(Open {
             store,
             begin,
-            validates_reads: begin.isolation == Isolation::Serializable
-                && !begin.read_only
-                && begin.read_scope.is_none(),
+            validates_reads,
             is_implicit,
             has_run: false,
             now: self.shared.database.now(),
@@ -138,7 +142,6 @@ impl Session {
             changed: Arc::default(),
             logged: Default::default(),
             ddl: Default::default(),
-            has_unlocked_change: false,
             has_changed_roles: false,
             savepoints: Vec::new(),
             descriptors: Default::default(),

@@ -71,8 +71,9 @@ impl Session {
         }
         open.require_complete_log(committed, &merged)?;
         merged.version += i64::from(open.changes_schema());
-        open.catalog = Arc::new(merged);
-        self.follow(committed).await
+        self.follow(committed)?;
+        self.transaction().catalog = Arc::new(merged);
+        Ok(())
     }
 
     /// Lets a transaction with a catalog of its own see the changes that others have committed.

@@ -6,37 +6,20 @@ use crate::open_transaction::DdlState;
 use crate::replication::decoding::slots::drop_slots_of;
 use crate::schema::online::Staged;
 use crate::schema::online::discard::discard_staged;
-use crate::schema::online::dropped_indexes::drop_index_keyspaces;
 use crate::schema::placement::wait_for_placement;
-use crate::schema::table_locks::Wait;
 use crate::schema::table_locks::strong::{release_table_locks, roll_back_table_locks};
 use crate::schema::table_locks::weak::lock_written_tables;
 use crate::{Open, Session};
 use futures_util::future::{BoxFuture, join, join_all};
 use trandb_api::boxed;
 use trandb_sql_catalog::counters::Event;
-use trandb_sql_catalog::store::{Begin, is_temporary, table_of_keyspace};
-use trandb_sql_exec::kv::{Feature, SqlTransaction};
+use trandb_sql_catalog::store::{Begin, is_temporary};
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_types::error::{Result, state};
 
 /// Keyspaces that are dropped concurrently, so that their log entries share syncs.
 const CONCURRENT_DROPS_MAX: usize = 32;
-
-impl Open {
-    /// Takes the indexes whose tables' writers go on out of the keyspaces that are dropped right after the commit.
-    fn take_indexes_in_use(&mut self) -> Vec<String> {
-        let is_in_use = |keyspace: &mut String| {
-            let table = table_of_keyspace(keyspace).and_then(|table| self.written_by.table(table));
-            table.is_some_and(|table| {
-                !self.store.locks.tables.excludes_writers(table.id)
-                    && self.catalog.table(table.id).is_some()
-                    && table.indexes.iter().any(|index| *index.keyspace == **keyspace)
-            })
-        };
-        self.ddl.keyspaces.dropped.extract_if(.., is_in_use).collect()
-    }
-}
 
 impl Session {
     /// Whether [`Self::end_implicit`] has a transaction to commit.
@@ -63,10 +46,14 @@ impl Session {
             Box::pin(self.materialize_held_cursors(true)).await?;
             self.fire_deferred_triggers(true).await?;
         }
+        if self.open.as_ref().is_some_and(|open| !open.deferred.is_empty()) {
+            Box::pin(self.run_deferred_checks(true)).await?;
+        }
         if self.open.as_ref().is_some_and(Open::writes) {
-            lock_written_tables(self, Wait::Yes).await?;
-            // It counts as running before it looks at the catalog. So it either sees a schema change, or the change waits for it.
-            *running = Some(self.shared.database.begin_commit());
+            lock_written_tables(self).await?;
+            // It counts as running before it looks at the catalog. So it either sees a revocation, or that waits for it.
+            // A schema change locks the catalog's version instead.
+            *running = (!self.transaction().changes_schema()).then(|| self.shared.database.begin_commit());
         }
         self.check_for_commit().await
     }
@@ -88,13 +75,9 @@ impl Session {
             self.roll_back().await;
             return Err(failed(error));
         }
-        let Some(mut open) = self.open.take() else { return Ok(()) };
+        let Some(open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
         let changes_schema = open.changes_schema();
-        let indexes = match changes_schema && self.shared.database.has_feature(Feature::AtomicSchemaChanges) {
-            true => open.take_indexes_in_use(),
-            false => Vec::new(),
-        };
         let dropped_databases = if changes_schema { open.dropped_databases() } else { Vec::new() };
         let to_place = open.keyspaces_to_place();
         let Open {
@@ -151,7 +134,6 @@ impl Session {
         }
         self.shared.node.modified_rows.publish(modified_rows);
         self.publish_counts(database, Event::Commit);
-        // At once: a node with an older catalog must not read an index that the others maintain no more.
         if changes_schema {
             let expired = self.shared.database.wait_for_nodes();
             Box::pin(join(expired, self.drop_keyspaces(keyspaces.dropped))).await;
@@ -159,9 +141,6 @@ impl Session {
             self.drop_keyspaces(keyspaces.dropped).await;
         }
         release_table_locks(self, tables).await;
-        if !indexes.is_empty() {
-            Box::pin(drop_index_keyspaces(self, indexes)).await;
-        }
         if !dropped_databases.is_empty()
             && let Err(error) = Box::pin(drop_slots_of(&self.shared, &dropped_databases)).await
         {

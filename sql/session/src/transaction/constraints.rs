@@ -1,8 +1,7 @@
 //! `SET CONSTRAINTS`, the deferred checks before a commit, and errors for keys that another transaction has inserted first.
 
 use super::ingest::mark_ingested_tables;
-use crate::schema::table_locks::Wait;
-use crate::schema::table_locks::weak::{lock_written_tables, require_table_locks};
+use crate::schema::table_locks::weak::require_table_locks;
 use crate::{Open, Session, Shared, StatementResult, Status};
 use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
@@ -92,40 +91,19 @@ impl Session {
         done
     }
 
-    /// Checks before a commit that all foreign keys hold, and that the rows agree with the catalog.
+    /// Checks before a commit that the transaction still has its locks, and writes its changes of the catalog.
     pub(super) async fn check_for_commit(&mut self) -> Result<()> {
-        let Some(open) = &self.open else { return Ok(()) };
-        if !open.writes() && open.deferred.is_empty() {
-            let held = &open.store.locks.tables;
-            if held.is_empty() {
-                return Ok(());
-            }
-            let is_holder = held.grants().any(|grant| grant.token.is_some());
-            let catalog = self.shared.catalog(is_holder).await?;
-            return require_table_locks(self.require_open()?, &catalog);
+        if !self.open.as_ref().is_some_and(Open::writes) {
+            return self.check_read_locks().await;
         }
-        if self.open.as_ref().is_some_and(Open::changes_schema) {
+        if self.transaction().changes_schema() {
             Box::pin(mark_ingested_tables(self.transaction())).await?;
             Box::pin(self.lock_catalog()).await?;
-        }
-
-        // Deferred checks may wait for locks, and a catalog that arrives meanwhile may defer more.
-        let mut checked_by = None;
-        loop {
+            let catalog = self.transaction().written_by.clone();
+            require_table_locks(self.transaction(), &catalog)?;
+        } else {
             self.lease_catalog().await?;
-            let waiting = self.open.as_ref().filter(|open| !open.deferred.is_empty());
-            let version = waiting.map(|open| open.written_by.version);
-            if version.is_none() || version == checked_by {
-                break;
-            }
-            checked_by = version;
-            self.run_deferred_checks(true).await?;
         }
-        let catalog = self.transaction().written_by.clone();
-        if !catalog.access.table_locks.is_empty() {
-            lock_written_tables(self, Wait::AtCommit).await?;
-        }
-        require_table_locks(self.require_open()?, &catalog)?;
 
         if self.locks.are_held() {
             Box::pin(self.locks.require_held()).await?;
@@ -133,18 +111,19 @@ impl Session {
         let Some(open) = &mut self.open else { return Ok(()) };
         open.store.require_advisory_locks().await?;
         if open.changes_schema() {
+            Box::pin(self.announce_changes()).await?;
             Box::pin(self.write_catalog()).await?;
         }
         Ok(())
     }
 
-    async fn run_deferred_checks(&mut self, all: bool) -> Result<()> {
+    pub(super) async fn run_deferred_checks(&mut self, all: bool) -> Result<()> {
         match &mut self.open {
             Some(open) if !open.deferred.is_empty() => open.store.begin_statement(),
             _ => return Ok(()),
         }
         let catalog = self.statement_catalog().await?;
-        let catalog = self.without_later_indexes(&catalog).unwrap_or(catalog);
+        let catalog = self.catalog_for_snapshot(&catalog).unwrap_or(catalog);
         let environment = self.environment(catalog);
         let mut exec: Exec<'_> = self.exec(&environment, &[]);
         check_deferred(&mut exec, all).await

@@ -5,16 +5,18 @@
 //! | `begin.rs`, `snapshots.rs`, `stale_reads.rs` | its start, and the choice of its snapshot |
 //! | `savepoints.rs` | partial rollbacks |
 //! | `predecessors.rs` | early locks of busy rows |
-//! | `concurrent_ddl.rs` | follows the schema changes of other transactions |
+//! | `definitions.rs` | chooses the catalog of each statement |
+//! | `catalog_checks.rs` | orders its commit with the schema changes of other transactions |
 //! | `catalog_changes.rs`, `ingest.rs` | merges and writes its own changes of the catalog |
 //! | `constraints.rs`, `triggers.rs`, `notifications.rs` | the work that is deferred to its commit |
 //! | `commit.rs` | commit, failure and rollback |
 
 mod begin;
 mod catalog_changes;
+mod catalog_checks;
 mod commit;
-mod concurrent_ddl;
 mod constraints;
+mod definitions;
 mod ingest;
 pub(crate) mod notifications;
 pub(crate) mod predecessors;

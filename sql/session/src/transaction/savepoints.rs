@@ -6,7 +6,7 @@ use crate::{Session, Settings, StatementResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_memory::{Charge, Kind};
-use trandb_sql_catalog::definitions::{Catalog, ObjectId};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_ddl::KeyspacesMark;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -111,7 +111,7 @@ impl Session {
         self.roll_back_to(at).await.is_ok() && self.release_savepoint(at).await.is_ok()
     }
 
-    async fn roll_back_to(&mut self, at: usize) -> Result<()> {
+    pub(crate) async fn roll_back_to(&mut self, at: usize) -> Result<()> {
         self.transaction().store.roll_back_to_savepoint().await?;
         if at + 1 < self.transaction().savepoints.len() {
             self.transaction().store.set_savepoints(at + 1).await?;
@@ -120,6 +120,20 @@ impl Session {
         roll_back_table_locks(self).await;
 
         let open = self.transaction();
+        if open.validates_reads && open.ddl.turns.is_none() {
+            // Its reads of the storage that it has created stand for reads of the tables that it returns to.
+            let earlier = open.savepoints[at].catalog.clone();
+            for table in earlier.changed_tables(&open.catalog) {
+                let has_new_storage = |own: &Arc<Table>| {
+                    own.keyspaces().any(|name| open.ddl.keyspaces.made.iter().any(|made| made == name))
+                };
+                if open.catalog.table(table.id).is_some_and(has_new_storage)
+                    && open.written_by.table(table.id).is_some()
+                {
+                    open.store.validate_keyspace(&table.rows.keyspace).await?;
+                }
+            }
+        }
         let savepoint = &open.savepoints[at];
         open.written_by = savepoint.written_by.clone();
         open.catalog = savepoint.catalog.clone();

@@ -19,6 +19,8 @@ pub enum SqlReason {
     StillReferenced,
     /// The coordinator had already aborted the transaction.
     Aborted,
+    /// A statement has met rows that are newer than its definitions. Only its own node knows this reason.
+    OutdatedDefinition,
 }
 
 impl SqlError {

@@ -156,14 +156,25 @@ impl UserType {
         let Some((number, is_after)) = beside else {
             return Ok(self.labels.keys().next_back().map_or(LABEL_STEP, |last| last + LABEL_STEP));
         };
-        let next = match is_after {
-            true => self.labels.range(number + 1..).next().map_or(number + 2 * LABEL_STEP, |(next, _)| *next),
-            false => {
-                self.labels.range(..number).next_back().map_or(number - 2 * LABEL_STEP, |(next, _)| *next)
-            }
+        let (lower, upper) = if is_after {
+            (
+                number,
+                self.labels.range(number + 1..).next().map_or(number + 2 * LABEL_STEP, |(next, _)| *next),
+            )
+        } else {
+            (
+                self.labels.range(..number).next_back().map_or(number - 2 * LABEL_STEP, |(next, _)| *next),
+                number,
+            )
         };
-        let between = (number + next) / 2;
-        if self.labels.contains_key(&between) {
+
+        // Labels are often added in a series, so most of the room is left on the side that has had fewer insertions.
+        let start = lower.div_euclid(LABEL_STEP) * LABEL_STEP;
+        let is_inserted = |number: &&i64| **number > start && **number < start + LABEL_STEP;
+        let below = self.labels.keys().filter(is_inserted).filter(|number| **number <= lower).count() as i64;
+        let above = self.labels.keys().filter(is_inserted).count() as i64 - below;
+        let between = lower + ((upper - lower) / (below + above + 2) * (above + 1)).max(1);
+        if between >= upper {
             return Err(SqlError::new(
                 state::PROGRAM_LIMIT_EXCEEDED,
                 "no sort position is left for an enum label at that place",

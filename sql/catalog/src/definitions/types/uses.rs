@@ -47,13 +47,6 @@ impl Catalog {
         columns.filter(|(_, column)| contains(column)).collect()
     }
 
-    /// Whether rows that were written under an earlier catalog may violate a domain of a table's columns.
-    pub fn has_stricter_domains(&self, earlier: &Self, table: &Table) -> bool {
-        let mut domains = table.columns.iter().flat_map(|column| self.domain_chain(column.modifier()));
-        domains
-            .any(|(own, _)| earlier.user_type(own.id).is_some_and(|old| own.constraints_since(old).is_some()))
-    }
-
     /// Checks the type that an object defines, after a statement has created or changed the object.
     pub fn check_type_change(&self, before: &Self, id: ObjectId) -> Result<()> {
         let Some(object) = self.object(id) else { return Ok(()) };

@@ -29,11 +29,7 @@ struct Deadline {
 
 impl Deadline {
     fn of_catalog(lease: Lease) -> Self {
-        let changed = || {
-            let message = "could not serialize access: a table was altered during the commit";
-            SqlError::new(state::SERIALIZATION_FAILURE, message)
-        };
-        let extend = move || (lease.renew)().map(move |at| at?.map(lease_end).ok_or_else(changed)).boxed();
+        let extend = move || (lease.renew)().map(|at| at.map(lease_end)).boxed();
         Self { end: lease_end(lease.verified_at), extend: Arc::new(extend) }
     }
 
@@ -74,7 +70,7 @@ impl Deadline {
 impl KvTransaction {
     /// Limits the time in which the commit may be decided.
     pub(crate) fn set_lease(&mut self, lease: Lease) {
-        self.lease = self.database.needs_leases().then_some(lease);
+        self.lease = Some(lease);
     }
 
     /// Commits a single write, if the transaction consists of nothing else. Returns false if a key that must be new exists,

@@ -27,8 +27,8 @@ use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql_catalog::store::{
-    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, LockTimeout, Mutation, ReadAt,
-    Snapshot, TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
+    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, LockTimeout, Mutation, Range, ReadAt,
+    ReadMode, Snapshot, TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
 };
 use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -273,6 +273,28 @@ impl KvTransaction {
             self.fresh_timestamp().await?
         };
         Ok(Snapshot(at.0))
+    }
+
+    /// The snapshot of the running statement. A statement that has read without one gets a later one.
+    pub(crate) async fn statement_snapshot(&mut self) -> Result<Snapshot> {
+        let at = match (self.past_of(ReadMode::Snapshot), &mut self.query) {
+            (_, Some(query)) => query.snapshot().await?,
+            (Some(at), None) => at,
+            (None, None) => self.at_snapshot().await?.snapshot().await.map_err(translated)?,
+        };
+        Ok(Snapshot(at.0))
+    }
+
+    pub(crate) fn may_have_snapshot(&self) -> bool {
+        self.coordinator.is_some() || self.query.is_some() || self.begin.at.is_some()
+    }
+
+    /// Makes the commit fail if a keyspace has changed since the transaction's snapshot.
+    pub(crate) async fn validate_keyspace(&mut self, keyspace: &Arc<str>) -> Result<()> {
+        let (keyspace, at) = (keyspace.clone(), Timestamp(self.snapshot().await?.0));
+        let ranges =
+            &[Range { keyspace, start: Bytes::new(), end: None, limit: 1, read_mode: ReadMode::Snapshot }];
+        self.coordinator().await?.require(CommitCondition::Unchanged { ranges, at }).await.map_err(translated)
     }
 
     /// A timestamp for reads that bypass the coordinator.

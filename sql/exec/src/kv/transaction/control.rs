@@ -24,13 +24,28 @@ impl SqlTransaction {
     }
 
     /// Whether its commit validates every key that it has read.
-    pub(crate) fn validates_reads(&self) -> bool {
+    pub fn validates_reads(&self) -> bool {
         self.destinations.kv.validates_reads()
     }
 
     /// The transaction's snapshot. If each statement has its own, one that is at least as recent.
     pub fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
         Box::pin(self.destinations.kv.snapshot())
+    }
+
+    /// The snapshot of the running statement, which is taken now if it has none yet.
+    pub fn statement_snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        Box::pin(self.destinations.kv.statement_snapshot())
+    }
+
+    /// False if it is certain that the transaction has not taken a snapshot yet.
+    pub fn may_have_snapshot(&self) -> bool {
+        self.destinations.kv.may_have_snapshot()
+    }
+
+    /// Makes the commit validate a whole keyspace, as if the transaction had scanned it.
+    pub fn validate_keyspace<'a>(&'a mut self, keyspace: &'a Arc<str>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.destinations.kv.validate_keyspace(keyspace))
     }
 
     /// The cluster's timestamp at which a single query has read. Zero before its first read.
@@ -45,6 +60,7 @@ impl SqlTransaction {
 
     /// Suspends the running statement for a volatile function.
     pub fn enter_function(&mut self) {
+        self.effects += 1;
         self.has_several_statements();
         self.views.enter(&mut self.destinations);
     }

@@ -27,7 +27,11 @@ impl SqlTransaction {
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         boxed(|| async move {
             self.flush_keys(keyspace, keys).await?;
-            self.destinations.try_lock(keyspace, keys, lock, wait).await
+            let values = self.destinations.try_lock(keyspace, keys, lock, wait).await?;
+            if values.iter().flatten().any(Option::is_some) {
+                self.check_read(keyspace, ReadMode::Current).await?;
+            }
+            Ok(values)
         })
     }
 
@@ -40,13 +44,28 @@ impl SqlTransaction {
     ) -> BoxFuture<'a, Result<Values>> {
         boxed(|| async move {
             self.flush_keys(keyspace, keys).await?;
-            self.wait_for(keyspace, keys, lock).await
+            let values = self.wait_for(keyspace, keys, lock).await?;
+            if values.iter().any(Option::is_some) {
+                self.check_read(keyspace, ReadMode::Current).await?;
+            }
+            Ok(values)
         })
     }
 
     /// See [`LockRequest`].
     pub fn lock_ahead<'a>(&'a mut self, ahead: LockRequest<'a>) -> BoxFuture<'a, Result<LockResult>> {
-        Box::pin(self.lock_buffered_ahead(ahead))
+        boxed(|| async move {
+            let locked = self.lock_buffered_ahead(ahead).await?;
+            match &locked {
+                // The statement may read nothing else.
+                LockResult::Latest { .. } => self.check_definitions(ReadMode::Current).await?,
+                LockResult::Values(values) if values.iter().any(Option::is_some) => {
+                    self.check_definitions(ReadMode::Current).await?
+                }
+                _ => {}
+            }
+            Ok(locked)
+        })
     }
 
     /// See [`Transaction::set_pipelined`](trandb_api::txn::Transaction::set_pipelined).

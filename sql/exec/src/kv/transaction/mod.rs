@@ -10,8 +10,8 @@
 
 mod before_images;
 mod control;
+mod definitions;
 mod destinations;
-mod dropped_indexes;
 mod ingest;
 mod loads;
 mod locks;
@@ -22,6 +22,7 @@ mod temporary_rows;
 mod views;
 mod writes;
 
+pub use definitions::Definitions;
 pub use temporary_rows::TemporaryRows;
 pub use views::CursorView;
 
@@ -39,7 +40,7 @@ use trandb_api::boxed;
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::store::{
-    AutomaticWrites, Begin, DuplicateError, KeyFilter, Lease, LockTimeout, Mutation, TokenPrefix,
+    AutomaticWrites, Begin, DuplicateError, KeyFilter, Lease, LockTimeout, Mutation, Snapshot, TokenPrefix,
     TransactionList, is_temporary, table_of_keyspace,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -56,8 +57,12 @@ pub trait SessionResources: Send + Sync {
     fn database(&self) -> &dyn Database;
     /// The memory limit of one statement.
     fn statement_bytes_max(&self) -> usize;
-    /// The node's copy of the catalog. With `is_checked`, it is compared with the stored one first.
-    fn node_catalog(&self, is_checked: bool) -> BoxFuture<'_, Result<Arc<Catalog>>>;
+    /// Whether the node knows that no later version of the catalog has committed without a lock or an announcement that it has seen.
+    fn is_current(&self, version: i64) -> bool;
+    /// Whether the node knows that no later version had committed at a snapshot.
+    fn was_current_at(&self, version: i64, at: Snapshot) -> bool;
+    /// The node's copy of the catalog if that is current, and otherwise the stored one.
+    fn current_catalog(&self) -> BoxFuture<'_, Result<Arc<Catalog>>>;
 }
 
 /// The state that a session shares with its transaction.
@@ -97,8 +102,8 @@ pub struct SqlTransaction {
     read_whole: LazySet<Arc<str>>,
     /// Keyspaces that are newer than the snapshot, with the name of their table.
     refused: LazyMap<Arc<str>, String>,
-    /// The committed catalog at the start of the client's statement.
-    pub catalog: Option<Arc<Catalog>>,
+    /// Counts its writes and its calls of volatile functions. A statement that has not raised it can start again.
+    pub effects: u64,
     pub(crate) automatic: AutomaticWrites,
     point_reads: point_reads::PointReads,
 }
@@ -138,7 +143,7 @@ impl SqlTransaction {
             neighbors: 0,
             read_whole: LazySet::default(),
             refused: LazyMap::default(),
-            catalog: None,
+            effects: 0,
             automatic: AutomaticWrites::default(),
             point_reads: Default::default(),
         })

@@ -40,7 +40,7 @@ impl SqlTransaction {
             let tracked = self.tracks_reads(keyspace, read_mode).then(|| [key.1.clone()]);
             let read_mode = self.store_read_mode(read_mode);
             let value = self.destinations.get(keyspace, key.1, read_mode).await?;
-            self.require_maintained(keyspace).await?;
+            self.check_read(keyspace, read_mode).await?;
             if let Some(keys) = tracked {
                 self.note_reads(keyspace, &keys, std::slice::from_ref(&value)).await?;
             }
@@ -60,7 +60,7 @@ impl SqlTransaction {
             let (has_images, is_tracked) =
                 (self.views.has_images(keyspace, read_mode), self.tracks_reads(keyspace, read_mode));
             let mut values = self.destinations.get_all(keyspace, &keys, read_mode).await?;
-            self.require_maintained(keyspace).await?;
+            self.check_read(keyspace, read_mode).await?;
             if is_tracked {
                 self.note_reads(keyspace, &keys, &values).await?;
             }
@@ -92,7 +92,7 @@ impl SqlTransaction {
                 self.read_whole.insert(range.keyspace.clone());
             }
             let page = self.destinations.scan(range.clone(), is_reverse).await?;
-            self.require_maintained(&range.keyspace).await?;
+            self.check_read(&range.keyspace, range.read_mode).await?;
             self.views.correct(page, &range, is_reverse).await
         })
     }
@@ -110,11 +110,12 @@ impl SqlTransaction {
                 }
                 return Ok(pages);
             }
-            let mut keyspaces = Vec::from_iter(ranges.iter().map(|range| range.keyspace.clone()));
-            keyspaces.dedup();
+            let mut reads =
+                Vec::from_iter(ranges.iter().map(|range| (range.keyspace.clone(), range.read_mode)));
+            reads.dedup();
             let pages = self.destinations.scan_all(ranges).await?;
-            for keyspace in keyspaces {
-                self.require_maintained(&keyspace).await?;
+            for (keyspace, read_mode) in reads {
+                self.check_read(&keyspace, read_mode).await?;
             }
             Ok(pages)
         })
@@ -138,10 +139,9 @@ impl SqlTransaction {
             }) {
                 return Ok(None);
             }
-            let keyspace = range.keyspace.clone();
-            let answers = self.destinations.kv.push_down(range, fragment.clone()).await?;
-            for keyspace in [&*keyspace].into_iter().chain(fragment.joined_keyspaces()) {
-                self.require_maintained(keyspace).await?;
+            let answers = self.destinations.kv.push_down(range, fragment).await?;
+            if answers.is_some() {
+                self.check_definitions(ReadMode::Snapshot).await?;
             }
             Ok(answers)
         })

@@ -5,15 +5,16 @@
 //!
 //! A cursor is such a statement for as long as its query is suspended.
 
-use super::SessionResources;
 use super::before_images::BeforeImages;
 use super::destinations::Destinations;
+use super::{Definitions, SessionResources};
 use crate::lazy::LazyMap;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use trandb_memory::Account;
-use trandb_sql_catalog::store::{Page, Range, ReadMode};
+use trandb_sql_catalog::definitions::Catalog;
+use trandb_sql_catalog::store::{CATALOG, Page, Range, ReadMode};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// What one running statement sees.
@@ -26,6 +27,10 @@ pub struct View {
     pub hides_own_writes: bool,
     /// It has finished its scans.
     pub shows_writes: bool,
+    /// Those of its statement, or of a function that shares its snapshot. None if it has no plan.
+    pub definitions: Option<Definitions>,
+    /// The catalog at its snapshot, once a check has needed it.
+    pub(super) snapshot_catalog: Option<Arc<Catalog>>,
     /// See `KvTransaction::use_snapshot`.
     snapshot: usize,
     /// Of a cursor: the only keyspaces that it reads, if they are known.
@@ -40,8 +45,11 @@ impl View {
         !self.reads_nothing && !self.shows_writes
     }
 
+    /// A statement gets its definitions from the node's catalog, and not from the catalog's keyspace.
     fn may_read(&self, keyspace: &str) -> bool {
-        self.is_reading() && self.keyspaces.as_ref().is_none_or(|keyspaces| keyspaces.contains(keyspace))
+        self.is_reading()
+            && keyspace != CATALOG
+            && self.keyspaces.as_ref().is_none_or(|keyspaces| keyspaces.contains(keyspace))
     }
 
     fn unused() -> Self {
@@ -134,7 +142,12 @@ impl Views {
             .position(|(cursor, _)| cursor.strong_count() == 0)
             .unwrap_or(self.cursors.len());
         let reads_nothing = keyspaces.as_ref().is_some_and(BTreeSet::is_empty);
-        let mut view = View { reads_nothing, keyspaces, ..View::default() };
+        let mut view = View {
+            reads_nothing,
+            keyspaces,
+            definitions: self.current.definitions.clone(),
+            ..View::default()
+        };
         if !reads_nothing {
             store.kv.save_snapshot(slot).await?;
         }
@@ -167,11 +180,6 @@ impl Views {
         self.cursors[*cursor.0].1 =
             std::mem::replace(&mut self.current, self.enclosing.pop().unwrap_or_default());
         leave_snapshot(store, self.current.snapshot);
-    }
-
-    /// Whether a suspended cursor may read a keyspace.
-    pub fn is_read_by(&self, cursor: &CursorView, keyspace: &str) -> bool {
-        self.cursors.get(*cursor.0).is_some_and(|(_, view)| view.may_read(keyspace))
     }
 
     /// Whether a write to a keyspace needs before-images for a cursor or an enclosing statement.

@@ -29,6 +29,7 @@ const NEW_MAX: usize = 1024;
 impl SqlTransaction {
     /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
     pub fn write_all(&mut self, mutations: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
+        self.effects += 1;
         boxed(|| async move {
             self.flush().await?;
             for same in mutations.chunk_by(|left, right| left.keyspace == right.keyspace) {
@@ -60,6 +61,7 @@ impl SqlTransaction {
         value: Option<Bytes>,
         duplicate_error: Option<DuplicateError>,
     ) -> BoxFuture<'a, Result<()>> {
+        self.effects += 1;
         if self.session.is_none() {
             return boxed(|| async move {
                 let done = self

@@ -2,7 +2,6 @@
 
 use super::unpack::time_in;
 use crate::operators::Exec;
-use crate::operators::dml::changed_concurrently;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -92,7 +91,7 @@ pub(super) async fn write_batches(
 ) -> Result<()> {
     let knows_all_columns = rows.iter().all(|(row, _)| row.others.is_empty());
     let compression =
-        table.compression().filter(|_| knows_all_columns).ok_or_else(|| changed_concurrently(table))?;
+        table.compression().filter(|_| knows_all_columns).ok_or_else(|| crate::kv::replaced(&table.name))?;
     let mut by_series = BTreeMap::<_, Vec<(Row, usize)>>::new();
     for (row, size) in rows {
         by_series.entry(series_of(table, &row.values)).or_default().push((row.values, size));

@@ -2,7 +2,7 @@
 
 use crate::operators::Exec;
 use crate::operators::compressed::{Batches, Selection, compressed_chunks};
-use crate::operators::dml::{Seen, changed_concurrently, concurrent_update, write};
+use crate::operators::dml::{Seen, concurrent_update, write};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -75,7 +75,7 @@ pub(super) async fn unpack(
     };
     let batch = Batch::parse(&value)?;
     if batch.is_newer_than(table) {
-        return Err(changed_concurrently(table));
+        return Err(crate::kv::replaced(&table.name));
     }
 
     exec.store.put(keyspace, key.clone(), None, None).await?;

@@ -1,13 +1,12 @@
 //! The writers' side: each statement logs the times of the rows that it has changed.
 
-use super::ranges::{ALL_TIME, Ranges, Times};
+use super::ranges::{Ranges, Times};
 use super::state::append;
 use crate::kv::Fault;
 use crate::operators::Exec;
 use crate::operators::dml::{Work, WriteObserver};
-use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_expr::functions::time::bucket::time_of;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -49,15 +48,6 @@ impl WriteObserver for Invalidation {
             Some(Box::pin(log_changes(exec)))
         }
     }
-
-    fn catalog_changed<'a>(
-        &self,
-        then: &'a Catalog,
-        table: &'a Table,
-        exec: &'a mut Exec<'_>,
-    ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(follow_catalog(then, table, exec))
-    }
 }
 
 /// Notes an inserted row, or one version of an updated row.
@@ -83,19 +73,6 @@ pub(super) async fn log_changes(exec: &mut Exec<'_>) -> Result<()> {
         for aggregate in Vec::from_iter(environment.catalog.aggregates_of(source)) {
             append(&aggregate.log, &ranges, exec).await?;
         }
-    }
-    Ok(())
-}
-
-/// For a transaction that has written a table under the catalog `then`. Its times are no longer known, so it invalidates all of a new aggregate.
-async fn follow_catalog(then: &Catalog, table: &Table, exec: &mut Exec<'_>) -> Result<()> {
-    let now = exec.environment.catalog.clone();
-    for dropped in Vec::from_iter(then.aggregates_not_in(&now, table.id)) {
-        exec.store.discard(&dropped.log).await?;
-    }
-    for created in Vec::from_iter(now.aggregates_not_in(then, table.id)) {
-        append(&created.log, &Ranges::of([ALL_TIME]), exec).await?;
-        exec.store.flush().await?;
     }
     Ok(())
 }

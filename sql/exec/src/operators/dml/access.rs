@@ -5,7 +5,7 @@ use crate::operators::Exec;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, Index, Table};
+use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::store::{LockMode, Values};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::LockWait;
@@ -74,12 +74,4 @@ pub(in crate::operators) trait WriteObserver: Sync {
 
     /// Called after the checks and triggers of a statement have succeeded.
     fn statement_ended<'a>(&self, exec: &'a mut Exec<'_>) -> Work<'a>;
-
-    /// Called if the catalog has changed since the transaction wrote to a table under the catalog `then`.
-    fn catalog_changed<'a>(
-        &self,
-        then: &'a Catalog,
-        table: &'a Table,
-        exec: &'a mut Exec<'_>,
-    ) -> BoxFuture<'a, Result<()>>;
 }

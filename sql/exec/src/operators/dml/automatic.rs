@@ -17,7 +17,7 @@ const CHECK_EVERY: u64 = 50_000;
 const COMMIT_BYTES_PER_ENTRY: u64 = 512;
 
 /// Counts work for automatic indexes. False if the transaction cannot afford it.
-pub(super) async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result<bool> {
+async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result<bool> {
     let limits = exec.database.transaction_limits();
     let writes = &mut exec.store.automatic;
     let before = writes.size;
@@ -36,7 +36,7 @@ pub(super) async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result
 }
 
 /// Marks an index as incomplete, within the transaction.
-pub(super) async fn abandon(index: &Index, exec: &mut Exec<'_>) -> Result<()> {
+async fn abandon(index: &Index, exec: &mut Exec<'_>) -> Result<()> {
     if exec.store.automatic.abandoned.insert(index.keyspace.clone()) {
         let marker = markers::of_transaction(exec.database.random());
         exec.store.put(&index.keyspace, marker, Some(Default::default()), None).await?;

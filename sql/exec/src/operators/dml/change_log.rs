@@ -1,21 +1,17 @@
 //! Writes the changes of published rows to the [change log](trandb_sql_catalog::change_log).
 
-use super::catch_up::{rows, written_keys};
 use super::large;
 use super::write::{are_identical, own_version};
 use crate::operators::Exec;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::change_log::{Change, LoggedRow};
 use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::large::encode_update;
 use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_catalog::store::{Begin, ReadScope};
 use trandb_sql_catalog::stored::{StoredRow, row_key, row_value};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
 #[inline]
@@ -83,10 +79,7 @@ pub(super) async fn update(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let old = with_own_values(table, (old, Some(&mut *new)), exec).await?;
-    log_update(table, &old, new, exec).await
-}
-
-async fn log_update(table: &Table, old: &StoredRow, new: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    let (old, new) = (&*old, &*new);
     let needs_old = match table.logged_identity() {
         Some(index) if are_identical(table, index.needs(), &old.values, new) => false,
         // Equal values can differ, as 1.0 and 1.00 do.
@@ -113,55 +106,4 @@ pub(in crate::operators) async fn delete(
 ) -> Result<()> {
     let row = with_own_values(table, (row, None), exec).await?;
     exec.log_change(table, &row.key, Change::Delete { table: table.id, old: old_row(table, &row)? }).await
-}
-
-/// Logs the net changes of a table that another transaction has published since this one wrote it. A slot that is created meanwhile has
-/// neither in its snapshot.
-///
-/// Their order is not known any more. So deletes come first, and an update that could conflict in an index is a delete and an insert.
-///
-/// # Errors
-/// `40001` for a delete in a partial publication, which could send only one half of such an update.
-pub fn log_written_rows<'f>(table: &'f Table, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<()>> {
-    Box::pin(async move {
-        let is_update = |old: &StoredRow, new: &StoredRow| {
-            let mut exclusive = table.indexes.iter().filter(|index| index.is_unique || index.is_exclusion());
-            !exclusive.any(|index| differs(table, index, &old.values, &new.values))
-        };
-        // The rows are locked, so their committed versions are the before-images.
-        exec.store.await_predecessors().await?;
-        let begin = Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() };
-        let mut committed = exec.database.begin(begin).await?;
-        exec.store.begin_statement();
-
-        for logs_deletes in [true, false] {
-            let mut next = Some(Bytes::new());
-            while let Some(keys) = written_keys(table, &mut next, exec).await? {
-                let before = rows(&mut committed, table, keys.clone()).await?;
-                let mut before = BTreeMap::from_iter(before.into_iter().map(|row| (row.key.clone(), row)));
-                for mut new in rows(&mut exec.store, table, keys).await? {
-                    let is_update = before.get(&new.key).is_some_and(|old| is_update(old, &new));
-                    let old = is_update.then(|| before.remove(&new.key)).flatten();
-                    if !logs_deletes {
-                        large::complete(table, (&mut new, None), |_| true, exec).await?;
-                        match old {
-                            Some(old) => log_update(table, &old, &new.values, exec).await?,
-                            None => insert(table, &new.values, exec).await?,
-                        }
-                    }
-                }
-                for old in before.values().filter(|_| logs_deletes) {
-                    if exec.environment.catalog.publishes_partially(table.id) {
-                        let message =
-                            "could not serialize access due to a concurrent change of a publication";
-                        return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
-                    }
-                    let change = Change::Delete { table: table.id, old: old_row(table, old)? };
-                    exec.log_change(table, &old.key, change).await?;
-                }
-            }
-        }
-        committed.abort().await;
-        Ok(())
-    })
 }

@@ -17,7 +17,6 @@ mod access;
 mod actions;
 mod append;
 mod automatic;
-mod catch_up;
 pub(super) mod change_log;
 mod child_reader;
 mod children;
@@ -52,9 +51,6 @@ pub(super) mod write;
 mod writer;
 
 pub(super) use access::{Seen, TableAccess, Work, WriteObserver};
-pub use catch_up::catch_up;
-pub(super) use catch_up::changed_concurrently;
-pub use change_log::log_written_rows;
 pub use deferred::check_deferred;
 pub use exclusion::violation as exclusion_violation;
 pub(crate) use lock_rows::Locking;

@@ -351,7 +351,7 @@ pub fn fire_deferred_triggers<'f>(all: bool, exec: &'f mut Exec<'_>) -> BoxFutur
                 table.visible_columns().map(|column| (column.id, column.type_id)).collect::<Vec<_>>()
             };
             if shape(table) != shape(&cause.table) {
-                return Err(super::catch_up::changed_concurrently(table));
+                return Err(crate::kv::replaced(&table.name));
             }
             call(&cause, &[], exec).await?;
         }

@@ -123,7 +123,7 @@ impl Binder<'_> {
     pub fn named_relation(&self, name: &QualifiedName) -> Result<Relation> {
         let name = self.environment.catalog.object_name(name)?;
         self.require_schema(&name)?;
-        self.environment.catalog.relation(&name, &self.environment.path)
+        self.find_relation(&name)
     }
 
     /// `event` is None for `MERGE`.

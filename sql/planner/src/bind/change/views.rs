@@ -108,10 +108,7 @@ impl Binder<'_> {
             Ok((select, TableRef::Table { name, alias, only, sample: None })) => (select, name, alias, *only),
             other => return Ok(Err(other.err().unwrap_or(NOT_ONE_RELATION))),
         };
-        let relation = self
-            .environment
-            .catalog
-            .relation(&self.environment.catalog.object_name(name)?, &self.environment.path)?;
+        let relation = self.find_relation(&self.environment.catalog.object_name(name)?)?;
         if !matches!(relation, Relation::View(_))
             && !matches!(&relation, Relation::Table(table) if table.holds.is_none())
         {

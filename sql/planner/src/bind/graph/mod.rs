@@ -59,6 +59,7 @@ impl Binder<'_> {
             Relation::View(view) if view.graph.is_some() => {
                 self.require(view.id, Privileges::SELECT)?;
                 self.mention_relation(written, view.id);
+                self.body.named_objects.borrow_mut().push(view.id);
                 self.refer_to_relation(view.id, (written, &name.name), None, &[]);
                 Ok(view)
             }

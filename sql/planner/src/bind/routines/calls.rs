@@ -260,6 +260,7 @@ impl<'a> Binder<'a> {
         let args = inputs
             .zip(args)
             .map(|((_, (ty, modifier)), arg)| self.coerce(arg, *ty, *modifier, CastKind::Assignment));
+        self.body.named_objects.borrow_mut().push(routine.id);
         if routine.volatility == Volatility::Stable {
             self.body.calls_stable.set(true);
         }

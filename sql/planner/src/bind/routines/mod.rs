@@ -28,6 +28,8 @@ pub struct Body<'a> {
     pub calls_stable: Cell<bool>,
     /// It calls a built-in routine that the session runs.
     pub calls_native: Cell<bool>,
+    /// The relations and routines that it names, also through views and policies.
+    pub named_objects: std::cell::RefCell<Vec<trandb_sql_catalog::definitions::ObjectId>>,
     /// It has a literal such as `'now'`, so its plan is valid for one execution.
     pub reads_clock: Cell<bool>,
     /// The cursor's name in the outermost statement's `WHERE CURRENT OF`.

@@ -6,6 +6,8 @@ use crate::Session;
 use crate::schema::catalog_steps::CatalogSteps;
 use crate::schema::ddl::open_schema;
 use crate::schema::index_build::change_index;
+use crate::schema::table_locks::turns::require_schema_locks;
+use crate::schema::table_locks::wait::{Wait, wait_for_writers};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,10 +15,14 @@ use trandb_sql_catalog::advisor::SECOND;
 use trandb_sql_catalog::definitions::auto_index::{Decision, State};
 use trandb_sql_catalog::definitions::{Catalog, Index, Mark, Object, ObjectId, Table};
 use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, fill_next};
-use trandb_sql_types::error::Result;
+use trandb_sql_exec::kv::Fault;
+use trandb_sql_types::error::{Result, state};
 
 /// How long one step fills an index.
 const SLICE: i64 = 15 * SECOND;
+
+/// How long one step waits for open writers, in steps of a lock wait: as long as a slice.
+const WRITERS_STEPS: u32 = 75;
 
 /// The key of the next row to index, by the index's keyspace. Another node starts again from the first row.
 #[derive(Default)]
@@ -44,6 +50,9 @@ pub(super) async fn build_automatic(
     mut table: Arc<Table>,
     decision: &Decision,
 ) -> Result<()> {
+    if require_schema_locks(session).is_err() {
+        return Ok(());
+    }
     loop {
         let next = match table.automatic_index(&decision.key) {
             None => add_automatic(session, &table, decision).await?,
@@ -87,7 +96,13 @@ async fn advance_automatic(
     index: &Index,
     decision: &Decision,
 ) -> Result<Option<Arc<Table>>> {
-    session.shared.database.wait_for_commits().await;
+    let wait = Wait::of(session).at_most(WRITERS_STEPS);
+    if !session.shared.database.is_planted(Fault::IndexBuildSkipsWait) {
+        match wait_for_writers(session, &[table.id], wait).await {
+            Err(error) if error.state() == state::LOCK_NOT_AVAILABLE => return Ok(None),
+            waited => waited?,
+        }
+    }
     if index.only_deletes {
         let add_entries =
             |table: &mut Table| change_index(table, index.id, |index| index.only_deletes = false);

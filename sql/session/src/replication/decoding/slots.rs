@@ -183,7 +183,7 @@ pub(super) async fn create_slot(
 
     // A commit that began before its table was published has logged nothing, so it must be in the slot's snapshot.
     if copy_of.is_none() && !session.committed_catalog(false).await?.publications().is_empty() {
-        CatalogSteps::of(session).wait_for_writers().await?;
+        CatalogSteps::of(session).wait_for_commits().await?;
     }
     let new = NewSlot { database: database_key(session).await?, is_temporary, copy_of };
     let owned = session.shared.replication()?.acquire_slot(name, session.connection, Some(new)).await?;

@@ -47,7 +47,7 @@ async fn last_unlogged_commit(
     for table in catalog.permanent_tables().filter(|table| catalog.publishing(publication, table).is_some()) {
         tables.push(history.keyspace_at(&table.rows.keyspace, created_at).await?);
     }
-    CatalogSteps::of(session).wait_for_writers().await?;
+    CatalogSteps::of(session).wait_for_commits().await?;
     let mut upto = history.position().await?.min(history.after_catalog_leases(created_at));
 
     // Writers rightly stop logging when the publication changes again.

@@ -328,11 +328,7 @@ impl DatabaseCopy {
             self.map(&mut key.to);
             key.parent.iter_mut().for_each(|id| self.map(id));
         }
-        table
-            .hidden
-            .iter_mut()
-            .flat_map(|hidden| hidden.objects.iter_mut().chain(&mut hidden.retired))
-            .for_each(|id| self.map(id));
+        table.hidden.iter_mut().flat_map(|hidden| &mut hidden.objects).for_each(|id| self.map(id));
         table.comments.iter_mut().for_each(|(about, _)| self.map(about));
         if self.is_clone {
             table.is_ingested = true;

@@ -7,7 +7,7 @@ use super::loops::{Suspect, check_returned_change};
 use super::target::{Identity, Target, local_table, quoted_name};
 use crate::errors::concurrent_change;
 use crate::planning::automatic_indexes::note_writes;
-use crate::schema::table_locks::weak::lock_for_writing;
+use crate::schema::table_locks::weak::{lock_for_writing, use_bound};
 use crate::{Session, StatementResult};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -267,15 +267,20 @@ async fn apply_steps(session: &mut Session, target: &Target, steps: Vec<Step>) -
 /// `matched` is the definition whose positions `rows` has.
 async fn apply_rows(session: &mut Session, matched: &Table, rows: &ReplicatedRows) -> Result<()> {
     lock_for_writing(session, matched.id).await?;
-    let catalog = session.next_catalog().await?;
-    session.begin_statement().await?;
-    let environment = session.environment(catalog.clone());
-    let table = catalog.table(matched.id).ok_or_else(concurrent_change)?;
-    if table.columns != matched.columns {
-        return Err(concurrent_change());
-    }
-
-    let mut change = Binder::new(&environment, Vec::new()).replicated_change(table, rows)?;
+    let (environment, mut change) = loop {
+        let catalog = session.next_catalog().await?;
+        session.begin_statement().await?;
+        let environment = session.environment(catalog.clone());
+        let table = catalog.table(matched.id).ok_or_else(concurrent_change)?;
+        if table.columns != matched.columns {
+            return Err(concurrent_change());
+        }
+        let change = Binder::new(&environment, Vec::new()).replicated_change(table, rows)?;
+        if !use_bound(session, (None, Some(&change)), &[], &catalog).await? {
+            break (environment, change);
+        }
+    };
+    let table = environment.catalog.table(matched.id).ok_or_else(concurrent_change)?;
     session.optimizer(&environment).change(&mut change);
     check_refused()?;
     session.describe_statement(Arc::from([table.id]), true, false);

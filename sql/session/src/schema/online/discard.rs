@@ -1,13 +1,16 @@
 //! Discards hidden objects that no running statement needs.
 
 use super::Staged;
-use super::dropped_indexes::drop_index_keyspaces;
 use crate::Session;
 use crate::schema::catalog_steps::{CatalogSteps, Records, RetryPolicy, record_lock, table_record};
+use crate::schema::table_locks::wait::{Wait, wait_for_writers};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Mark, Object, ObjectId, Table};
 use trandb_sql_types::error::{Result, state};
+
+/// The steps for which the drop of a discarded index's keyspace waits for writers. After that, the job for orphaned keyspaces drops it.
+const WRITERS_STEPS: u32 = 5;
 
 fn removed_keyspaces(old: &Table, new: &Table) -> Vec<String> {
     old.keyspaces()
@@ -42,24 +45,30 @@ pub(crate) fn strip_abandoned(
 /// Discards what is left of a transaction's hidden objects. If that fails, the job does it.
 pub(crate) async fn discard_staged(session: &mut Session, all: Vec<Staged>, locks_records: bool) {
     let discard = |table: &mut Table| {
-        let Some(staged) = all.iter().find(|staged| staged.table == table.id) else { return };
-        match &table.hidden {
-            Some(hidden) if hidden.owner == staged.owner => table.discard_hidden(),
-            Some(_) => {}
-            None if table.indexes.iter().any(|index| index.is_building) => {
-                table.remove_indexes(|index| index.is_building && staged.objects.contains(&index.id))
-            }
-            None => {}
+        let owner = table.hidden.as_ref().map(|hidden| hidden.owner);
+        if all.iter().any(|staged| (staged.table, Some(staged.owner)) == (table.id, owner)) {
+            table.discard_hidden();
         }
     };
     let tables = Vec::from_iter(all.iter().map(|staged| staged.table));
     drop(discard_in(session, &tables, &discard, locks_records).await);
 }
 
+/// The tables with objects that a statement is building, or has abandoned. Cluster version 11 did not hide its unfinished indexes.
+pub(crate) fn unfinished_tables(catalog: &Catalog) -> impl Iterator<Item = ObjectId> {
+    let has_visible = |table: &&Arc<Table>| table.all_indexes().any(|index| index.is_building);
+    let visible = catalog.marked_tables(Mark::UnfinishedIndex).filter(has_visible);
+    catalog.marked_tables(Mark::Hidden).chain(visible).map(|table| table.id)
+}
+
 /// The job's part. The statement that builds hidden objects has locked their table's record.
 pub(crate) async fn discard_abandoned(session: &mut Session) -> Result<()> {
-    let tables = Vec::from_iter(session.cached_catalog().marked_tables(Mark::Hidden).map(|table| table.id));
-    discard_in(session, &tables, &Table::discard_hidden, true).await
+    let discard = |table: &mut Table| {
+        table.discard_hidden();
+        table.remove_indexes(|index| index.is_building && !index.is_automatic);
+    };
+    let tables = Vec::from_iter(unfinished_tables(&session.cached_catalog()));
+    discard_in(session, &tables, &discard, true).await
 }
 
 async fn discard_in(
@@ -98,8 +107,8 @@ async fn discard_in(
         Vec::from_iter(due.iter().filter_map(versions).flat_map(|(old, new)| removed_keyspaces(&old, new)));
     if removed.is_empty() {
         session.shared.database.wait_for_nodes().await;
-    } else {
-        drop_index_keyspaces(session, removed).await;
+    } else if wait_for_writers(session, &due, Wait::of(session).at_most(WRITERS_STEPS)).await.is_ok() {
+        session.drop_keyspaces(removed).await;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Runs a schema change while the writers of its tables go on.
 //!
 //! ```text
-//! statement:  change its own catalog ───────────────────────────────────────────────────────────────────▶ commit
+//! statement:  change its own catalog ──────────────────────────────────────────────────────────────────▶ lock ─▶ commit
 //! steps:          publish hidden objects ─▶ wait for older writers ─▶ build indexes ─▶ check the rows ─┘
 //! ```
 //!
@@ -9,38 +9,33 @@
 //! Hidden objects that outlive it are discarded by the session, by the next change of their table, or by the job `index_build`.
 
 pub(crate) mod discard;
-pub(crate) mod dropped_indexes;
 mod staging;
 
 pub(crate) use discard::strip_abandoned;
 
 use super::catalog_steps::{CatalogSteps, Records, RetryPolicy, table_record};
-use super::conflicts::is_replaced;
-use super::ddl::{open_schema, renew_snapshot};
-use super::index_build::{Build, build_indexes};
+use super::ddl::open_schema;
+use super::index_build::{Build, build_indexes, wait_for_older_writers};
 use super::index_load::is_worth_loading;
-use super::table_locks::schema_changes::lock_changed_tables;
+use super::table_locks::schema_changes::lock_own_changes;
+use super::table_locks::turns::require_schema_locks;
 use crate::errors::{concurrent_change, without_transaction};
 use crate::settings::ONLINE_DDL;
 use crate::{Open, Session, Shared};
 use discard::discard_staged;
-use dropped_indexes::{dropped_indexes, retire_indexes};
 use staging::{keeps_columns, with_additions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, LoadState, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Isolation, ReadMode};
 use trandb_sql_ddl::Writers;
-use trandb_sql_exec::kv::Feature;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::parse::ast::{Ddl, LockMode, ObjectKind};
+use trandb_sql_types::parse::ast::{AlterColumn, AlterTableAction as Action, Ddl, LockMode};
 
 /// The hidden objects that a transaction has published in a table.
 pub(crate) struct Staged {
     table: ObjectId,
     owner: u64,
-    /// Below cluster version 12 a record has no list of them, and they are only indexes.
-    objects: Vec<ObjectId>,
 }
 
 /// The definitions before and after a statement, for each changed table that other sessions know.
@@ -53,79 +48,67 @@ fn changes<'a>(
     tables.map(|old| (old, after.table(old.id)))
 }
 
-/// Whether a statement tries to run without a lock against writers.
-pub(crate) fn may_run_online(session: &Session, ddl: &Ddl) -> bool {
+/// Whether nothing else in its transaction relies on a schema change. It can then give up its locks, and do long work without them.
+pub(crate) fn runs_alone(session: &Session) -> bool {
     let is_requested = || session.settings.all().get(ONLINE_DDL).is_some_and(|value| value == "on");
-    let always_locks = match ddl {
-        Ddl::Drop(drop) => drop.kind == ObjectKind::Table,
-        other => matches!(other, Ddl::Truncate(_) | Ddl::CreateTrigger(_)),
-    };
-    !always_locks
-        && !session.is_nested()
-        && session.open.as_ref().is_some_and(|open| {
-            // A builder's steps outlive a rollback to a savepoint.
-            let is_allowed = || open.savepoints.is_empty() && is_requested();
-            !open.changes_schema() && (open.store.is_single_statement() || is_allowed())
-        })
+    // A builder's steps outlive a rollback to a savepoint.
+    session.open.as_ref().filter(|open| open.savepoints.is_empty() && !open.changes_schema()).is_some_and(
+        |open| {
+            if session.is_nested() {
+                session.nesting.may_detach
+            } else {
+                open.store.is_single_statement() || is_requested()
+            }
+        },
+    )
 }
 
-/// Whether the transactions that have written the changed tables can still commit afterwards.
+/// Whether a statement may add an index or a constraint to existing rows.
+pub(crate) fn may_run_online(ddl: &Ddl) -> bool {
+    let may_scan = |action: &Action| match action {
+        Action::AddColumn { column, .. } => {
+            column.not_null && column.value.is_none() || !column.constraints.is_empty()
+        }
+        other => matches!(
+            other,
+            Action::AddConstraint(_) | Action::AlterColumn { action: AlterColumn::SetNotNull, .. }
+        ),
+    };
+    matches!(ddl, Ddl::CreateIndex(_))
+        || matches!(ddl, Ddl::AlterTable(alter) if alter.actions.iter().any(may_scan))
+}
+
+/// Whether writers can enforce a statement's additions under the old definitions of their tables.
 pub(super) fn can_stay_online(
     open: &Open,
-    shared: &Shared,
     before: &Catalog,
     after: &Catalog,
     changed: &BTreeSet<ObjectId>,
-    has_deferred: bool,
 ) -> bool {
-    let has_hidden = shared.database.has_feature(Feature::AtomicSchemaChanges);
     changes(before, after, changed).all(|(old, new)| {
         let Some(new) = new else { return false };
-        let can_stage = || {
-            let adds_only_indexes = old.keeps_to_rules_of(new)
-                && new.columns.iter().skip(old.columns.len()).all(|column| column.is_computed());
-            // A row that is routed to a partition has only the columns of the root.
-            let adds_routed_column = old.is_partition()
-                && new.columns.iter().skip(old.columns.len()).any(|column| column.is_visible());
-            // A builder sees no rows of the transaction.
-            let scanned = new.foreign_keys.iter().map(|key| key.to).chain([old.id]);
-            let mut scanned = scanned.flat_map(|table| before.descendants(table));
-            keeps_columns(old, new)
-                && !scanned.any(|table| open.store.written_tables().any(|written| written == table.id))
-                && !adds_routed_column
-                && (has_hidden || adds_only_indexes)
-                && !open.store.locks.tables.has_used(old.id, LockMode::RowShare)
-        };
-        // Only a lock protects what a block has read from being discarded.
-        (open.store.is_single_statement() || !open.store.locks.tables.has_used(old.id, LockMode::AccessShare))
-            && !is_replaced(old, new, before, after)
-            && !after.has_new_triggers(new, before)
-            && !before.logs_too_little_for(old, new)
-            && (has_hidden || dropped_indexes(old, new).all(|index| index.is_automatic))
-            && (!has_deferred || can_stage())
+        // A row that is routed to a partition has only the columns of the root.
+        let adds_routed_column = old.is_partition()
+            && new.columns.iter().skip(old.columns.len()).any(|column| column.is_visible());
+        // A builder sees no rows of the transaction.
+        let scanned = new.foreign_keys.iter().map(|key| key.to).chain([old.id]);
+        let mut scanned = scanned.flat_map(|table| before.descendants(table));
+        keeps_columns(old, new)
+            && (&old.rows.keyspace, &old.parents) == (&new.rows.keyspace, &new.parents)
+            && !adds_routed_column
+            && !scanned.any(|table| open.store.written_tables().any(|written| written == table.id))
+            // Only a lock protects what a block has read from being discarded.
+            && !open.store.locks.tables.weak.has(old.id, LockMode::AccessShare)
     })
 }
 
-/// Before a block's second schema change: locks the tables that the first has changed online, because the second may rely on that change.
-pub(super) async fn lock_online_change(session: &mut Session) -> Result<()> {
-    let open = session.transaction();
-    if open.has_unlocked_change {
-        let (before, after) = (open.written_by.clone(), open.catalog.clone());
-        let changed = open.changed.clone();
-        lock_changed_tables(session, &before, &after, &changed).await?;
-        renew_snapshot(session).await?;
-    }
-    Ok(())
-}
-
-/// Does the work that an online statement has left. `before` is the catalog that it ran on.
-pub(super) async fn finish_online(session: &mut Session, before: &Catalog, has_deferred: bool) -> Result<()> {
+/// Does the work that an online statement has left, and takes its locks. `before` is the catalog that it ran on.
+pub(super) async fn finish_online(session: &mut Session, before: &Catalog) -> Result<()> {
+    require_schema_locks(session)?;
     let owner = session.shared.database.random();
-    let open = session.transaction();
-    open.has_unlocked_change = !open.store.is_single_statement();
-    let mut done = if has_deferred { build_additions(session, before, owner).await } else { Ok(()) };
-    if done.is_ok() && session.shared.database.has_feature(Feature::AtomicSchemaChanges) {
-        done = retire_indexes(session, before, owner).await;
+    let mut done = build_additions(session, before, owner).await;
+    if done.is_ok() {
+        done = lock_own_changes(session).await;
     }
     if done.is_err() {
         let own = std::mem::take(&mut session.transaction().ddl.staged);
@@ -161,17 +144,15 @@ async fn stage_table(
     owner: u64,
 ) -> Result<Option<Table>> {
     let Some(mut table) = with_additions(old, new, owner) else { return Ok(None) };
-    let objects = table.hidden.as_ref().map(|hidden| hidden.objects.clone()).unwrap_or_default();
     let is_large =
         table.indexes.len() > old.indexes.len() && is_worth_loading(&*shared.database, old).await?;
-    table.hidden.take_if(|_| !shared.database.has_feature(Feature::AtomicSchemaChanges));
 
     for index in &mut table.indexes[old.indexes.len()..] {
         index.load_state = if is_large { LoadState::Loading } else { LoadState::None };
         // Writers may use it until it is discarded.
         open.ddl.keyspaces.made.retain(|keyspace| **keyspace != *index.keyspace);
     }
-    open.ddl.staged.push(Staged { table: old.id, owner, objects });
+    open.ddl.staged.push(Staged { table: old.id, owner });
     Ok(Some(table))
 }
 
@@ -190,10 +171,8 @@ async fn build_staged(
             current.iter_mut().for_each(Table::discard_hidden);
             current.zip(before.table(table.id)).is_some_and(|(current, old)| is_same(&current, old))
         };
-        let is_published = |table: &&Table| {
-            table.hidden.is_some()
-                && catalog.table(table.id).is_some_and(|current| current.hidden == table.hidden)
-        };
+        let is_published =
+            |table: &&Table| catalog.table(table.id).is_some_and(|current| current.hidden == table.hidden);
         let due = staged.iter().filter(|table| !is_published(table)).filter(is_unchanged);
         due.map(|table| (table.id, Some(table_record(table.clone())))).collect()
     };
@@ -201,11 +180,16 @@ async fn build_staged(
         CatalogSteps::of(session).take_step(None, &publish, RetryPolicy::UntilCancelled).await?;
     }
 
-    let mut builds: Vec<Build> = Vec::new();
+    let (mut builds, mut enforcing) = (Vec::<Build>::new(), Vec::new());
     for table in staged {
+        let keys = table.foreign_keys.iter().filter(|key| table.hides(key.id));
+        enforcing.extend(
+            keys.flat_map(|key| before.descendants(key.to)).map(|parent| parent.id).chain([table.id]),
+        );
         let known = before.table(table.id).map_or(0, |old| old.indexes.len());
         builds.extend(table.indexes[known..].iter().map(|index| (table.id, index.id)));
     }
+    wait_for_older_writers(session, &enforcing).await?;
     build_indexes(session, &builds).await?;
 
     for (old, new) in tables {

@@ -1,8 +1,12 @@
 //! Table locks, and `LOCK TABLE`. `docs/internals/schema-changes.md` describes the protocol.
 
+pub(crate) mod databases;
+mod records;
 pub(crate) mod schema_changes;
 pub(crate) mod strong;
+pub(crate) mod turns;
 mod users;
+pub(crate) mod wait;
 pub(crate) mod weak;
 
 pub(crate) use users::Registration;
@@ -11,47 +15,17 @@ pub use users::TableUsers;
 use crate::{Session, StatementResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use strong::request_tables;
+use strong::{request_tables, retain_unlocked};
 use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, Relation};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_exec::locks::TableRequest;
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{LockMode, LockTables};
+use wait::{Wait, not_available};
 use weak::use_tables;
 
-/// How long a request waits for a conflicting lock.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Wait {
-    No,
-    /// Up to `lock_timeout`.
-    Yes,
-    /// A few seconds. The holder may be waiting for all running commits, and no deadlock detection sees that.
-    AtCommit,
-}
-
-/// A table, and the partitioned tables whose weak locks count for it too.
-fn with_roots(table: ObjectId, catalog: &Catalog) -> Vec<ObjectId> {
-    let partition = catalog.table(table).filter(|table| table.is_partition());
-    let roots = partition.map(|table| catalog.ancestors(table)).unwrap_or_default();
-    std::iter::once(table).chain(roots.into_iter().map(|root| root.id)).collect()
-}
-
-/// Whether statements must lock the table's keys, as below cluster version 12.
-pub(super) fn is_permanent(catalog: &Catalog, table: ObjectId) -> bool {
-    catalog.access.table_locks.get(&table).is_some_and(|locks| locks.permanent().is_some())
-}
-
-fn table_name(table: ObjectId, catalog: &Catalog) -> String {
-    catalog.table(table).map_or_else(|| table.to_string(), |table| table.name.clone())
-}
-
-fn not_available(table: ObjectId, wait: Wait, catalog: &Catalog) -> SqlError {
-    let state = if wait == Wait::No { state::LOCK_NOT_AVAILABLE } else { state::SERIALIZATION_FAILURE };
-    SqlError::new(state, format!("could not obtain lock on relation \"{}\"", table_name(table, catalog)))
-}
-
-/// Authorizes the lock of a relation, and returns its tables. Those of a view need the privileges of the view's owner.
+/// Authorizes the lock of a relation, and returns it with its tables. Those of a view need the privileges of the view's owner.
 fn tables_to_lock(
     (id, only): (ObjectId, bool),
     mode: LockMode,
@@ -73,6 +47,7 @@ fn tables_to_lock(
                 } else {
                     user.as_owner_of(id, catalog)
                 };
+                tables.push(id);
                 pending.extend(view.needs.iter().map(|id| (*id, false, reader.clone())));
             }
             Some(Object::Table(_)) if only => tables.push(id),
@@ -87,30 +62,39 @@ fn tables_to_lock(
 }
 
 pub(crate) async fn lock_tables(session: &mut Session, lock: &LockTables) -> Result<StatementResult> {
-    if !session.is_nested()
-        && session.open.as_ref().is_none_or(|open| open.is_implicit && open.store.is_single_statement())
-    {
+    if !session.is_in_block() {
         return Err(SqlError::new(
             state::NO_ACTIVE_SQL_TRANSACTION,
             "LOCK TABLE can only be used in transaction blocks",
         ));
     }
-    let wait = if lock.nowait { Wait::No } else { Wait::Yes };
-    let reads_past = session.transaction().begin.at.is_some() && lock.mode == LockMode::AccessShare;
+    let mut wait = if lock.nowait { Wait::of(session).at_most(0) } else { Wait::of(session) };
+    let request = TableRequest::of(lock.mode);
 
     // After a wait, a name may belong to another table.
     loop {
         let catalog = session.statement_catalog().await?;
-        let tables = resolve_locks(session, lock, &catalog)?;
-        if reads_past
-            || !request_tables(session, tables.clone(), TableRequest::explicit(lock.mode), wait).await?
-        {
-            return Ok(StatementResult::Done("LOCK TABLE".to_owned()));
-        }
+        let mut tables = resolve_locks(session, lock, &catalog)?;
         if lock.mode <= LockMode::RowExclusive {
-            use_tables(session, &Vec::from_iter(tables.into_iter().map(|id| (id, lock.mode))), wait).await?;
+            tables.retain(|id| catalog.object(*id).is_some_and(|object| !object.is_temporary()));
+            if use_tables(session, &Vec::from_iter(tables.into_iter().map(|id| (id, lock.mode))), wait)
+                .await?
+            {
+                continue;
+            }
+            break;
+        }
+        retain_unlocked(session, &mut tables, request);
+        // A node of release 0.1.4 removes the lock records of views.
+        if turns::require_schema_locks(session).is_err() {
+            tables.retain(|id| catalog.table(*id).is_some());
+        }
+        let Some(&first) = tables.first() else { break };
+        if !request_tables(session, &tables, request, &mut wait).await? {
+            return Err(not_available(first, &catalog));
         }
     }
+    Ok(StatementResult::Done("LOCK TABLE".to_owned()))
 }
 
 fn resolve_locks(session: &Session, lock: &LockTables, catalog: &Arc<Catalog>) -> Result<Vec<ObjectId>> {

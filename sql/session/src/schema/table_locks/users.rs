@@ -1,10 +1,11 @@
 //! The sessions of a node that have taken weak table locks: the modes of queries and DML, which a session only records in its own list.
 //! A schema change finds them here. They include the sessions of jobs, which no other list has.
 
-use crate::NodeState;
+use crate::{NodeState, Session};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::store::{Activity, WeakLock};
+use trandb_sql_exec::locks::is_transaction_entry;
 
 /// See the [module](self).
 #[derive(Default)]
@@ -23,9 +24,9 @@ impl TableUsers {
 
     /// Waits until this node's sessions of a process no longer have a lock.
     pub async fn release_of(&self, (pid, lock): WeakLock) {
-        let lists = Vec::from_iter(
-            self.entries().values().filter(|user| user.pid == pid).map(|user| user.weak_locks.clone()),
-        );
+        let may_have = |user: &&Activity| user.pid == pid || is_transaction_entry(&lock);
+        let lists =
+            Vec::from_iter(self.entries().values().filter(may_have).map(|user| user.weak_locks.clone()));
         for list in lists {
             list.removal_of(&lock).await;
         }
@@ -43,13 +44,17 @@ impl TableUsers {
     }
 }
 
-impl Registration {
-    pub(super) fn new(node: Arc<NodeState>, session: Activity) -> Self {
-        let mut entries = node.table_users.entries();
-        let number = entries.last_key_value().map_or(0, |(last, _)| last + 1);
-        entries.insert(number, session);
-        drop(entries);
-        Self { node, number }
+impl Session {
+    /// Makes the session's list of weak locks visible to strong locks.
+    pub(super) fn register_table_user(&self) {
+        self.table_user.get_or_init(|| {
+            let node = self.shared.node.clone();
+            let mut entries = node.table_users.entries();
+            let number = entries.last_key_value().map_or(0, |(last, _)| last + 1);
+            entries.insert(number, self.worker_activity(self.connection));
+            drop(entries);
+            Registration { node, number }
+        });
     }
 }
 

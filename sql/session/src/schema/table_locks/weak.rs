@@ -3,302 +3,250 @@
 //! A statement lists its lock first, and checks the catalog then. A strong lock is announced first, and reads the lists then.
 //! So at least one of them notices the other.
 
-use super::strong::{exclusive, holder_records, lock_keys, request_tables};
-use super::{Registration, Wait, is_permanent, table_name, with_roots};
+use super::records::evict;
+use super::wait::{Wait, not_available};
 use crate::planning::table_uses::{UseCollector, Uses, uses_of_plan};
 use crate::planning::{Planned, Plans};
-use crate::schema::catalog_steps::{CatalogSteps, RetryPolicy};
-use crate::schema::conflicts::rows_agree;
+use crate::schema::catalog_steps::CatalogSteps;
 use crate::{Open, Session};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{AccessRecord, Catalog, Lockers, ObjectId, TEMPORARY, TableLocks};
-use trandb_sql_catalog::store::{Begin, LockMode as KeyMode, LockTarget};
-use trandb_sql_exec::kv::{Fault, Feature};
-use trandb_sql_exec::locks::{HeldTables, TableRequest, Use, holder_key, table_keys};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY, TableLocks};
+use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode as KeyMode, LockTarget};
+use trandb_sql_exec::kv::{Definitions, Fault, Feature};
+use trandb_sql_exec::locks::{
+    HeldTables, excluded_uses, holder_key, lost_table_lock, transaction_entry, with_roots,
+};
 use trandb_sql_expr::plan::{Change, Plan};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::LockMode;
 
-/// The reason why a statement cannot have its lock on a table yet.
-enum Obstacle {
-    /// The token of a strong lock.
-    Holder(u64),
-    /// The table's record is [permanent](TableLocks::permanent).
-    Keys,
-}
+/// A relation or a database, and the token of a strong lock on it.
+pub(super) type Obstacle = (ObjectId, u64);
 
-/// The records of a table and of its partitions.
-fn records(table: ObjectId, catalog: &Catalog) -> Vec<(ObjectId, &TableLocks)> {
+/// The records of a relation, and those of its partitions if the lock extends to them.
+fn records((used, mode): (ObjectId, LockMode), catalog: &Catalog) -> Vec<(ObjectId, &TableLocks)> {
     let all = &catalog.access.table_locks;
-    if all.is_empty() || !catalog.table(table).is_some_and(|table| table.is_partitioned()) {
-        return Vec::from_iter(all.get(&table).map(|locks| (table, &**locks)));
+    if mode == LockMode::AccessShare || !catalog.table(used).is_some_and(|table| table.is_partitioned()) {
+        return Vec::from_iter(all.get(&used).map(|locks| (used, &**locks)));
     }
-    let within = all.iter().filter(|(locked, _)| with_roots(**locked, catalog).contains(&table));
+    let within = all.iter().filter(|(locked, _)| with_roots(**locked, catalog).contains(&used));
     within.map(|(locked, locks)| (*locked, &**locks)).collect()
 }
 
-fn needs_keys(locks: &TableLocks, mode: LockMode) -> bool {
-    locks.permanent().is_some_and(|lockers| mode > LockMode::AccessShare || lockers == Lockers::All)
-}
-
-fn find_obstacle(
-    uses: &[(ObjectId, LockMode)],
+/// A strong lock that a weak one must wait for. One that waits for this transaction is no obstacle.
+pub(super) fn find_obstacle(
+    lock: (ObjectId, LockMode),
     held: &HeldTables,
     catalog: &Catalog,
-) -> Option<(ObjectId, LockMode, Obstacle)> {
-    for &(used, mode) in uses {
-        for (table, locks) in records(used, catalog) {
-            if needs_keys(locks, mode) && !held.covers(table, TableRequest::against_requests(mode)) {
-                return Some((table, mode, Obstacle::Keys));
-            }
-            for holder in locks.holders.iter().filter(|holder| mode >= holder.excludes.weakest()) {
-                let is_own = held.grants().any(|grant| grant.token == Some(holder.token));
-                let is_awaited = |table: &ObjectId| held.has_used(*table, holder.excludes.weakest());
-                if !is_own && !with_roots(table, catalog).iter().any(is_awaited) {
-                    return Some((table, mode, Obstacle::Holder(holder.token)));
-                }
-            }
-        }
+) -> Option<Obstacle> {
+    if catalog.access.table_locks.is_empty() {
+        return None;
     }
-    None
+    records(lock, catalog).into_iter().find_map(|(table, locks)| {
+        let holder = locks.holders.iter().find(|holder| {
+            lock.1 >= holder.excludes.weakest()
+                && held.grants().all(|grant| grant.token != Some(holder.token))
+                && !excluded_uses(table, holder.excludes, catalog)
+                    .any(|(id, excluded)| held.weak.has(id, excluded.weakest()))
+        });
+        Some((table, holder?.token))
+    })
 }
 
-fn revocations(table: ObjectId, mode: LockMode, catalog: &Catalog) -> u32 {
-    catalog.access.table_locks.get(&table).map_or(0, |locks| locks.revocations(mode))
+/// Waits until a strong lock has ended, and then for the catalog that its holder has left.
+pub(super) async fn wait_for_holder(
+    session: &Session,
+    (table, token): Obstacle,
+    mode: LockMode,
+    wait: &mut Wait,
+) -> Result<()> {
+    let _waiting = session.locks.list.add(LockTarget::table(table, mode), false);
+    let mut gate = session.shared.database.begin(Begin::lock_holder()).await?;
+    gate.join_session(&session.locks.transactions);
+    let waited = async {
+        let (keyspace, keys) = (CATALOG.into(), [holder_key(token)]);
+        loop {
+            let length = wait.for_keys()?;
+            if gate.try_lock(&keyspace, &keys, Lock::Any(KeyMode::Share), length).await?.is_some() {
+                return Ok(());
+            }
+            if length.is_zero() {
+                return Err(not_available(table, &session.cached_catalog()));
+            }
+            session.check_cancelled()?;
+        }
+    };
+    let waited = waited.await;
+    gate.abort().await;
+    waited?;
+    evict(CatalogSteps::of(session), token).await
 }
 
-/// Takes the weak locks of a plan. Returns whether the statement must start again, because its catalog may be outdated.
+/// Takes the weak locks of a plan, and has its reads checked against its definitions. Returns whether the statement must start again,
+/// because its catalog is outdated.
 pub(crate) async fn use_planned(
     session: &mut Session,
     plans: &Plans,
     planned: &Arc<Planned>,
     catalog: &Catalog,
 ) -> Result<bool> {
-    let find = || uses_of_plan(planned, catalog);
-    match Arc::ptr_eq(planned, &plans.generic) {
-        true => use_tables(session, plans.summary.uses.get_or_init(find), Wait::Yes).await,
-        false => use_tables(session, &find(), Wait::Yes).await,
+    let (generic, objects) = plans.uses(catalog);
+    rely_on(session, objects.clone());
+    let wait = Wait::of(session);
+    if Arc::ptr_eq(planned, &plans.generic) {
+        use_tables(session, generic, wait).await
+    } else {
+        use_tables(session, &uses_of_plan(planned, &plans.summary.named, catalog), wait).await
     }
 }
 
-/// The same for the query or the change of a `COPY`.
-pub(crate) async fn use_copied(
+/// Does the same as [`use_planned`] for a query or a change that has no cached plan. `named` are the objects that its binder has found.
+pub(crate) async fn use_bound(
     session: &mut Session,
-    query: Option<&Plan>,
-    change: Option<&Change>,
+    (query, change): (Option<&Plan>, Option<&Change>),
+    named: &[ObjectId],
     catalog: &Catalog,
 ) -> Result<bool> {
-    let mut needed = UseCollector::new(catalog);
+    let mut needed = UseCollector::new(named, catalog);
     query.into_iter().for_each(|query| needed.plan(query));
     change.into_iter().for_each(|change| needed.change(change));
-    use_tables(session, &needed.into_uses(), Wait::Yes).await
+    let uses = needed.into_uses();
+    rely_on(session, uses.iter().map(|(id, _)| *id).chain(named.iter().copied()).collect());
+    use_tables(session, &uses, Wait::of(session)).await
 }
 
-/// Makes schema changes wait for a cursor that has just taken its snapshot, as they do for a transaction that has locked rows.
-/// False if one has begun already: a query never waits for that.
-pub(crate) async fn use_for_cursor(
-    session: &mut Session,
-    planned: &Planned,
-    catalog: &Catalog,
-) -> Result<bool> {
-    let uses = uses_of_plan(planned, catalog);
-    let uses: Uses = uses.into_iter().map(|(table, mode)| (table, mode.max(LockMode::RowShare))).collect();
-    for index in uses.iter().filter_map(|(table, _)| catalog.table(*table)).flat_map(|table| &table.indexes) {
-        if session.transaction().store.require_maintained(&index.keyspace).await.is_err() {
-            return Ok(false);
-        }
-    }
-    match use_tables(session, &uses, Wait::No).await {
-        Err(error) if error.state() == state::LOCK_NOT_AVAILABLE => Ok(false),
-        result => result.map(|is_outdated| !is_outdated),
+/// Has the reads of the running statement checked against the definitions of these objects.
+fn rely_on(session: &mut Session, objects: Arc<[ObjectId]>) {
+    let shares_catalog = session.nesting.shared_catalog.is_some();
+    let Open { store, written_by, .. } = session.transaction();
+    let of_caller = store.views.current.definitions.take().filter(|_| shares_catalog);
+    // A historical read has loaded the catalog of its snapshot.
+    if !written_by.is_past() {
+        let catalog = of_caller.map_or_else(|| written_by.clone(), |caller| caller.catalog);
+        store.views.current.definitions = Some(Definitions::new(catalog, objects));
     }
 }
 
-/// Takes the lock of a statement that writes a table.
+/// Takes the lock of a statement that writes a table. The statement must get its catalog afterwards.
 pub(crate) async fn lock_for_writing(session: &mut Session, table: ObjectId) -> Result<()> {
-    use_tables(session, &[(table, LockMode::RowExclusive)], Wait::Yes).await.map(drop)
+    use_tables(session, &[(table, LockMode::RowExclusive)], Wait::of(session)).await.map(drop)
 }
 
 /// Before a commit: takes the locks of the written tables that no plan has named.
-pub(crate) async fn lock_written_tables(session: &mut Session, wait: Wait) -> Result<()> {
+pub(crate) async fn lock_written_tables(session: &mut Session) -> Result<()> {
     let open = session.transaction();
-    let (held, catalog) = (&open.store.locks.tables, &open.written_by);
+    let (held, catalog) = (&open.store.locks.tables, open.written_by.clone());
+    let is_locked = |table: ObjectId| held.weak.has(table, LockMode::RowExclusive);
     let is_missing = |table: &ObjectId| {
-        !held.has_used(*table, LockMode::RowExclusive) || catalog.access.table_locks.contains_key(table)
+        !is_locked(*table)
+            && !held.excludes_writers(*table)
+            && catalog.table(*table).is_some_and(|table| table.schema != TEMPORARY)
+            && !with_roots(*table, &catalog).into_iter().any(is_locked)
     };
-    let tables = open.store.written_tables().filter(is_missing);
-    let shared = tables.filter(|id| catalog.table(*id).is_some_and(|table| table.schema != TEMPORARY));
-    let uses: Uses = shared.map(|table| (table, LockMode::RowExclusive)).collect();
-    if !uses.is_empty() {
-        Box::pin(use_tables(session, &uses, wait)).await?;
+    let uses: Uses =
+        open.store.written_tables().filter(is_missing).map(|id| (id, LockMode::RowExclusive)).collect();
+    if !uses.is_empty() && Box::pin(use_tables(session, &uses, Wait::of(session))).await? {
+        let now = session.committed_catalog(false).await?;
+        let differs = |(id, _): &&(ObjectId, LockMode)| catalog.table(*id) != now.table(*id);
+        uses.iter().find(differs).map_or(Ok(()), |(id, _)| Err(lost_table_lock(*id, &catalog)))?;
     }
     Ok(())
 }
 
-/// Whether a lock has yet to be listed. A query that is its whole transaction is simply ordered before a strong lock.
-fn is_unlisted(session: &Session, &(table, mode): &(ObjectId, LockMode)) -> bool {
-    session.open.as_ref().is_some_and(|open| {
-        (mode > LockMode::AccessShare || !open.store.is_single_statement())
-            && !open.store.locks.tables.has_used(table, mode)
-    })
-}
-
-/// Makes the session's list visible to strong locks.
-pub(super) fn register_table_user(session: &mut Session) {
-    if session.table_user.is_none() {
-        let activity = session.worker_activity(session.connection);
-        session.table_user = Some(Registration::new(session.shared.node.clone(), activity));
+impl Session {
+    /// The table locks of its transaction, or of the statements that it has parsed for the next one.
+    fn held_tables(&mut self) -> &mut HeldTables {
+        self.open.as_mut().map_or(&mut self.parse_locks, |open| &mut open.store.locks.tables)
     }
 }
 
-/// Takes weak locks, and returns whether the catalog may have changed since the statement began.
+/// Takes weak locks. Returns whether it has taken one under a later catalog than that of the transaction.
 pub(super) async fn use_tables(
     session: &mut Session,
     uses: &[(ObjectId, LockMode)],
     wait: Wait,
 ) -> Result<bool> {
-    let Some(open) = session.open.as_ref().filter(|open| open.begin.at.is_none()) else { return Ok(false) };
-    let is_free = open.written_by.access.table_locks.is_empty()
-        || find_obstacle(uses, &open.store.locks.tables, &open.written_by).is_none();
-    if is_free && !uses.iter().any(|used| is_unlisted(session, used)) {
-        return Ok(false);
+    let known = session.transaction().written_by.version;
+    Ok(take_weak_locks(session, uses, wait).await?.is_some_and(|version| version != known))
+}
+
+/// Returns the version of the catalog under which it has taken them. None if the session had them all.
+pub(crate) async fn take_weak_locks(
+    session: &mut Session,
+    uses: &[(ObjectId, LockMode)],
+    mut wait: Wait,
+) -> Result<Option<i64>> {
+    let held = &session.held_tables().weak;
+    if uses.iter().all(|(table, mode)| held.has(*table, *mode)) {
+        return Ok(None);
     }
     // A standby has no locks, and so none to wait for.
-    if session.shared.database.is_in_recovery()
-        || session.shared.database.is_planted(Fault::TableLocksIgnored)
-    {
-        return Ok(false);
+    let database = &session.shared.database;
+    if database.is_in_recovery() || database.is_planted(Fault::TableLocksIgnored) {
+        return Ok(None);
     }
+    let skips_queries = database.is_planted(Fault::QueriesTakeNoLocks);
 
-    register_table_user(session);
-    let mut is_outdated = false;
+    session.register_table_user();
+    let list = session.locks.weak_locks.clone();
+    if session.held_tables().transaction_entry.is_none() {
+        session.lock_number = session.lock_number.wrapping_add(1);
+        session.held_tables().transaction_entry = Some(list.insert(transaction_entry(session.lock_number)));
+    }
     loop {
-        let list = |&(table, mode): &(ObjectId, LockMode)| {
-            (table, mode, session.locks.weak_locks.insert((table, mode as u8)))
+        let held = &session.held_tables().weak;
+        let is_needed = |&&(table, mode): &&(ObjectId, LockMode)| {
+            !(held.has(table, mode) || skips_queries && mode == LockMode::AccessShare)
         };
-        let entries = Vec::from_iter(uses.iter().filter(|used| is_unlisted(session, used)).map(list));
-        let catalog = session.shared.catalog(false).await?;
-        let open = session.transaction();
-        if let Some((table, mode, obstacle)) = find_obstacle(uses, &open.store.locks.tables, &catalog) {
-            drop(entries);
-            Box::pin(resolve_obstacle(session, table, mode, obstacle, wait)).await?;
-            is_outdated = true;
-            continue;
-        }
+        let entries = Vec::from_iter(
+            uses.iter().filter(is_needed).map(|lock| (*lock, list.insert((lock.0, lock.1 as u8)))),
+        );
+        let catalog = session.lock_catalog_copy().await?;
+        let predates_waits = !session.shared.database.has_feature(Feature::SchemaLocks);
 
-        for (table, mode, listed) in entries {
-            // A strong lock waits for the keys instead, so that a stream of such statements cannot starve it in the lists.
-            if !records(table, &catalog).iter().any(|(_, locks)| needs_keys(locks, mode)) {
-                let used = Use { revocations: revocations(table, mode, &catalog), listed };
-                open.store.locks.tables.add_use(table, mode, used);
-                is_outdated |= catalog.version != open.written_by.version;
+        let held = session.held_tables();
+        held.weak.follow(&catalog, &BTreeSet::new())?;
+        let obstacle =
+            entries.iter().find_map(|(lock, _)| Some((find_obstacle(*lock, held, &catalog)?, lock.1)));
+        let Some((obstacle, mode)) = obstacle else {
+            held.weak.predates_waits |= predates_waits;
+            entries.into_iter().for_each(|(lock, entry)| held.add_use(lock, entry, &catalog));
+            return Ok(Some(catalog.version));
+        };
+
+        drop(entries);
+        // A worker can commit nothing but its statement, and should not be tied up by a migration.
+        session.decline(false)?;
+        if session.nesting.shared_catalog.is_some() {
+            // The function keeps its caller's catalog, so its snapshot must precede the change.
+            session.transaction().store.statement_snapshot().await?;
+        }
+        Box::pin(wait_for_holder(session, obstacle, mode, &mut wait)).await?;
+    }
+}
+
+impl Session {
+    /// The node's catalog for a check of locks. It is the transaction's own copy while that is current.
+    async fn lock_catalog_copy(&self) -> Result<Arc<Catalog>> {
+        match &self.open {
+            Some(open) if !open.written_by.is_past() && self.shared.has_version(open.written_by.version) => {
+                Ok(open.written_by.clone())
             }
-        }
-        if session.nesting.is_catalog_fixed && catalog.version > session.transaction().written_by.version {
-            advance_fixed_catalog(session, uses, catalog);
-        }
-        return Ok(is_outdated);
-    }
-}
-
-/// A trigger keeps the catalog of its statement, unless a migration has changed a table that only the trigger uses.
-fn advance_fixed_catalog(session: &mut Session, uses: &[(ObjectId, LockMode)], now: Arc<Catalog>) {
-    let now = session.catalog_view(now);
-    let open = session.transaction();
-    let (then, written) = (&open.written_by, open.store.written_keyspaces());
-    let generation = |catalog: &Catalog, table| catalog.table(table).map(|table| table.generation);
-    let is_migrated = |&(table, mode): &(ObjectId, LockMode)| {
-        mode > LockMode::AccessShare && generation(then, table) != generation(&now, table)
-    };
-    if !open.has_new_catalog
-        && uses.iter().any(is_migrated)
-        && then.tables_in(&written) == now.tables_in(&written)
-        && rows_agree(then, &written, &now)
-    {
-        (open.written_by, open.catalog) = (now.clone(), now);
-    }
-}
-
-async fn resolve_obstacle(
-    session: &mut Session,
-    table: ObjectId,
-    mode: LockMode,
-    obstacle: Obstacle,
-    wait: Wait,
-) -> Result<()> {
-    // A worker can commit nothing but its statement, and should not be tied up by a migration.
-    session.decline(false)?;
-    match obstacle {
-        Obstacle::Holder(token) => wait_for_holder(session, table, mode, token, wait).await,
-        Obstacle::Keys => {
-            if wait == Wait::AtCommit
-                || !session.shared.database.has_feature(Feature::ValidatedLocks)
-                || !remove_permanent(CatalogSteps::of(session), table).await
-            {
-                request_tables(session, vec![table], TableRequest::against_requests(mode), wait).await?;
-            }
-            Ok(())
+            _ => self.committed_catalog(false).await,
         }
     }
 }
 
-/// Removes a record that an earlier cluster version has left, unless the table is locked.
-async fn remove_permanent(steps: CatalogSteps<'_>, table: ObjectId) -> bool {
-    let remove = |catalog: &Catalog| {
-        Vec::from_iter(is_permanent(catalog, table).then_some((AccessRecord::id_for_locks(table), None)))
-    };
-    let key = table_keys(table, LockMode::RowExclusive, true).pop();
-    // The statement can do without it.
-    steps.take_step(key, &remove, RetryPolicy::Brief).await.is_ok()
-        && steps.shared.catalog(true).await.is_ok()
-}
-
-async fn wait_for_holder(
-    session: &mut Session,
-    table: ObjectId,
-    mode: LockMode,
-    token: u64,
-    wait: Wait,
-) -> Result<()> {
-    let _waiting = session.locks.list.add(LockTarget::table(table, mode), false);
-    let mut gate = session.shared.database.begin(Begin::lock_holder()).await?;
-    gate.join_session(&session.locks.transactions);
-    let waited =
-        lock_keys(session, Some(&mut *gate), (&[holder_key(token)], KeyMode::Share), table, wait).await;
-    gate.abort().await;
-    waited?;
-
-    // A holder removes its name before it releases its key. So this one has died or lost its lock, and must not commit.
-    let evict = |catalog: &Catalog| {
-        let tables = catalog.access.table_locks.keys().copied();
-        holder_records(tables, catalog, |locks| locks.holders.retain(|holder| holder.token != token))
-    };
-    if !evict(&*session.shared.catalog(true).await?).is_empty() {
-        CatalogSteps::of(session)
-            .take_step(exclusive(holder_key(token)), &evict, RetryPolicy::UntilCancelled)
-            .await?;
-        session.shared.catalog(true).await?;
-    }
-    Ok(())
-}
-
-/// Fails if a table lock of the transaction was revoked, according to a catalog that is at least as new as its locks.
-pub(crate) fn require_table_locks(open: &Open, catalog: &Catalog) -> Result<()> {
-    let (held, records) = (&open.store.locks.tables, &catalog.access.table_locks);
-    let revoked =
-        held.uses().filter(|(table, mode, used)| used.revocations != revocations(*table, *mode, catalog));
+/// Fails if a table lock of the transaction was lost, according to a committed catalog that is at least as new as its locks.
+pub(crate) fn require_table_locks(open: &mut Open, catalog: &Arc<Catalog>) -> Result<()> {
+    let (held, records) = (&mut open.store.locks.tables, &catalog.access.table_locks);
+    held.weak.follow(catalog, &BTreeSet::new())?;
     let evicted = held.grants().filter_map(|grant| Some((grant, grant.token?))).flat_map(|(grant, token)| {
         let is_holder =
             move |locks: &Arc<TableLocks>| locks.holders.iter().any(|holder| holder.token == token);
         grant.tables.iter().copied().filter(move |table| !records.get(table).is_some_and(is_holder))
     });
-    match revoked.map(|(table, ..)| table).chain(evicted).find(|table| catalog.table(*table).is_some()) {
-        None => Ok(()),
-        Some(table) => {
-            let name = table_name(table, catalog);
-            let message = format!("could not serialize access: the lock on table \"{name}\" was lost");
-            Err(SqlError::new(state::SERIALIZATION_FAILURE, message)
-                .detail("The transaction's node was unreachable when another transaction locked the table."))
-        }
-    }
+    let mut lost = evicted.filter(|table| catalog.object(*table).is_some());
+    lost.next().map_or(Ok(()), |table| Err(lost_table_lock(table, catalog)))
 }

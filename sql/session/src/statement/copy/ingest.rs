@@ -6,6 +6,8 @@
 use super::Load;
 use crate::errors::without_transaction;
 use crate::schema::ddl::{Definition, run_ddl};
+use crate::schema::table_locks::schema_changes::lock_own_changes;
+use crate::schema::table_locks::turns::Turns;
 use crate::{CopyIn, Session};
 use bytes::Bytes;
 use trandb_sql_catalog::definitions::{TEMPORARY, Table};
@@ -46,13 +48,24 @@ pub(super) async fn plan_large_copy(session: &mut Session, copy: &mut CopyIn, by
             if input >= INPUT_BYTES.1
                 || input >= INPUT_BYTES.0 && !database.has_memory_for(MEMORY_FACTOR * input) =>
         {
-            copy.load = Load::Settled;
+            copy.load = Load::Switched;
             switch_to_ingest(session, copy).await?;
         }
         Load::Buffered(input) => copy.load = Load::Buffered(input + bytes as u64),
-        Load::Settled => {}
+        Load::Settled | Load::Switched => {}
     }
     Ok(())
+}
+
+/// After the last rows of a switched `COPY`: waits for the queries that still read the empty table.
+pub(super) async fn finish_large_copy(session: &mut Session, copy: &CopyIn) -> Result<()> {
+    if !matches!(copy.load, Load::Switched) {
+        return Ok(());
+    }
+    session.transaction().ddl.turns = Some(Turns::new(session));
+    let locked = Box::pin(lock_own_changes(session)).await;
+    session.transaction().ddl.turns = None;
+    locked
 }
 
 async fn switch_to_ingest(session: &mut Session, copy: &mut CopyIn) -> Result<()> {
@@ -60,7 +73,7 @@ async fn switch_to_ingest(session: &mut Session, copy: &mut CopyIn) -> Result<()
     Box::pin(run_ddl(session, Definition::Rewrite(&before))).await?;
     let Table { id, rows, indexes, .. } = &*before;
     for index in std::iter::once(rows).chain(indexes) {
-        Box::pin(session.discard_writes(&index.keyspace)).await?;
+        session.transaction().store.discard(&index.keyspace).await?;
     }
     let open = session.open.as_mut().ok_or_else(without_transaction)?;
     copy.change.table = open.catalog.table(*id).ok_or_else(without_transaction)?.clone();

@@ -29,6 +29,8 @@ pub(crate) enum Load {
     Buffered(u64),
     /// The method is fixed for the rest of the statement.
     Settled,
+    /// It has switched to bulk ingest, into new keyspaces that replace the table's.
+    Switched,
 }
 
 /// The position of a batch within its `COPY`.

@@ -1,6 +1,6 @@
 //! Runs `COPY`. The rows of `COPY FROM` arrive in batches, which together are one statement.
 
-use super::ingest::plan_large_copy;
+use super::ingest::{finish_large_copy, plan_large_copy};
 use super::{CopyIn, Format, Part};
 use crate::errors::{read_only_transaction, without_transaction};
 use crate::planning::automatic_indexes::note_writes;
@@ -137,7 +137,8 @@ async fn copy_pieces(
         copy_rows(session, copy, piece, false).await?;
         bytes = rest;
     }
-    copy_rows(session, copy, bytes, is_last).await
+    copy_rows(session, copy, bytes, is_last).await?;
+    if is_last { finish_large_copy(session, copy).await } else { Ok(()) }
 }
 
 async fn copy_rows(session: &mut Session, copy: &mut CopyIn, bytes: &[u8], is_last: bool) -> Result<()> {

@@ -16,7 +16,7 @@ pub(crate) use fetch::ReturnedRows;
 pub use portals::{Portal, Rest};
 pub(crate) use query::CursorQuery;
 
-use crate::{Session, StatementResult, Status};
+use crate::{Session, StatementResult};
 use rows::CursorRows;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -168,7 +168,7 @@ impl Cursors {
 impl Session {
     /// Whether a cursor can be declared so.
     pub(super) fn check_declaration(&self, declared: &Declare) -> Result<()> {
-        if !declared.with_hold && self.status() == Status::Idle && !self.is_nested() {
+        if !declared.with_hold && !self.is_in_block() {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             return Err(SqlError::new(state::NO_ACTIVE_SQL_TRANSACTION, message));
         }
@@ -208,34 +208,19 @@ impl Session {
         format!("<unnamed portal {}>", self.routines.unnamed_cursors)
     }
 
-    /// Runs the suspended queries of the cursors that pass a test to their end.
-    async fn materialize_cursors(
-        &mut self,
-        is_due: impl Fn(&Self, &Cursor, &CursorQuery) -> bool,
-    ) -> Result<()> {
+    /// Precedes the end of a transaction: stores the remaining rows of the cursors that outlast it.
+    pub(crate) async fn materialize_held_cursors(&mut self, commits: bool) -> Result<()> {
+        let is_due = |cursor: &Cursor| {
+            matches!(cursor.source, Source::Suspended(_))
+                && (cursor.outlives_transaction || commits && cursor.is_held)
+        };
         // A query may open further cursors.
-        while let Some(name) = self.cursors.by_name.iter().find_map(|(name, cursor)| {
-            matches!(&cursor.source, Source::Suspended(query) if is_due(self, cursor, query))
-                .then(|| name.clone())
-        }) {
+        while let Some(name) =
+            self.cursors.by_name.iter().find_map(|(name, cursor)| is_due(cursor).then(|| name.clone()))
+        {
             Box::pin(self.materialize(&name)).await?;
         }
         Ok(())
-    }
-
-    /// Precedes the end of a transaction: stores the remaining rows of the cursors that outlast it.
-    pub(crate) async fn materialize_held_cursors(&mut self, commits: bool) -> Result<()> {
-        self.materialize_cursors(|_, cursor, _| cursor.outlives_transaction || commits && cursor.is_held)
-            .await
-    }
-
-    /// Takes back the transaction's writes to a keyspace. The cursors that may read them store their rows first.
-    pub(crate) async fn discard_writes(&mut self, keyspace: &Arc<str>) -> Result<()> {
-        self.materialize_cursors(|session, _, query| {
-            session.open.as_ref().is_some_and(|open| open.store.views.is_read_by(&query.view, keyspace))
-        })
-        .await?;
-        self.transaction().store.discard(keyspace).await
     }
 
     pub(crate) async fn declare(
@@ -260,7 +245,6 @@ impl Session {
         scroll: Scroll,
     ) -> Result<&mut Cursor> {
         let key_field = fields.pop_if(|field| field.is_hidden && field.name.is_empty());
-        let is_unprotected = query.as_ref().is_some_and(|query| !query.has_locks);
         let bytes = CURSOR_BYTES + self.settings_bytes() + query.as_ref().map_or(0, |query| query.bytes());
         let mut cursor = Cursor {
             fields,
@@ -282,10 +266,6 @@ impl Session {
         cursor.rows.spill_if_large(&self.shared).await?;
         self.cursors.opened += 1;
         self.cursors.by_name.insert(name.to_owned(), cursor);
-        if is_unprotected && let Err(error) = Box::pin(self.materialize(name)).await {
-            self.cursors.by_name.remove(name);
-            return Err(error);
-        }
         self.cursors.find(name)
     }
 

@@ -3,7 +3,6 @@
 use crate::Session;
 use crate::planning::Planned;
 use crate::planning::demand::Prefix;
-use crate::schema::table_locks::weak::use_for_cursor;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::store::CATALOG;
@@ -24,8 +23,6 @@ pub(crate) struct CursorQuery {
     environment: Arc<Environment>,
     params: Vec<Value>,
     pub(super) view: CursorView,
-    /// Schema changes wait for it. Otherwise it must run to its end at once.
-    pub(super) has_locks: bool,
 }
 
 /// Adds the keyspaces that a plan reads. False if they are not known.
@@ -100,9 +97,8 @@ impl Session {
         let keyspaces = add_keyspaces((*planned).as_ref(), &mut keyspaces).then_some(keyspaces);
         let is_shared = self.nesting.is_read_only;
         let view = self.transaction().store.suspend_statement(keyspaces, is_shared).await?;
-        let has_locks = use_for_cursor(self, &planned, &environment.catalog).await?;
         let (environment, params) = (environment.clone(), params.to_vec());
-        Ok((rows, Some(Box::new(CursorQuery { query, planned, environment, params, view, has_locks }))))
+        Ok((rows, Some(Box::new(CursorQuery { query, planned, environment, params, view }))))
     }
 
     /// Returns the next rows, about `count` at most, and whether the query has ended.
@@ -111,16 +107,13 @@ impl Session {
         cursor: &mut CursorQuery,
         count: usize,
     ) -> Result<(Vec<Row>, bool)> {
-        let CursorQuery { query, environment, params, view, has_locks, .. } = cursor;
+        let CursorQuery { query, environment, params, view, .. } = cursor;
         self.sequence_values.expire_reserves();
         self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
         self.transaction().store.resume_cursor(view)?;
         environment.follow_settings(self.settings.all());
         let (acting, outside) = (self.acting.clone(), self.nesting.clone());
-        (self.nesting.targets, self.nesting.cursor_catalog) =
-            (Some(Arc::default()), Some(environment.catalog.clone()));
-        // Its indexes were complete at its snapshot, even if they have been dropped since.
-        let checked_catalog = self.transaction().store.catalog.take_if(|_| *has_locks);
+        self.nesting.targets = Some(Arc::default());
         if self.authority().user() != environment.authority.user() {
             self.acting = Some(environment.authority.clone());
         }
@@ -133,9 +126,6 @@ impl Session {
         };
 
         (self.acting, self.nesting) = (acting, outside);
-        if checked_catalog.is_some() {
-            self.transaction().store.catalog = checked_catalog;
-        }
         self.transaction().store.suspend_cursor(view);
         fetched
     }

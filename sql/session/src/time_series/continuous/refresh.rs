@@ -1,7 +1,7 @@
 //! A refresh, as a series of bounded transactions. Each leaves the aggregate consistent, and may be repeated.
 
 use crate::Session;
-use crate::schema::catalog_steps::CatalogSteps;
+use crate::schema::table_locks::weak::{lock_for_writing, use_bound};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::continuous::Continuous;
@@ -95,12 +95,13 @@ impl Refresh {
         let brief = self.window.is_none().then(|| MERGE_WAIT_MS.to_string());
         session.transaction().store.lock_timeout =
             LockTimeout::new(brief.as_deref().or(session.settings.all().get("lock_timeout")));
-        let open = session.transaction();
-        let mut state = LockedState::lock(aggregate(self.id, &open.catalog)?.1, &mut open.store).await?;
-        if state.is_new() && self.window.is_some() {
-            // A commit that is already running may not know the aggregate, and so logs nothing.
-            CatalogSteps::of(session).wait_for_writers().await?;
+        lock_for_writing(session, self.id).await?;
+        let catalog = session.next_catalog().await?;
+        let continuous = aggregate(self.id, &catalog)?.1;
+        if self.window.is_some() {
+            use_bound(session, (None, None), &[continuous.source], &catalog).await?;
         }
+        let mut state = LockedState::lock(continuous, &mut session.transaction().store).await?;
         let catalog = session.statement_catalog().await?;
         session.transaction().catalog = catalog.clone();
         session.begin_statement().await?;

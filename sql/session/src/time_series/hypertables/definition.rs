@@ -3,7 +3,6 @@
 use super::{hypertable, invalid, owned_hypertable, refuse_arguments};
 use crate::natives::{Call, set_of};
 use crate::schema::ddl::edit_catalog;
-use crate::schema::table_locks::weak::lock_for_writing;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,7 +74,6 @@ async fn create(call: &mut Call<'_>, time_column: String, interval: Value) -> Re
     }
     // An unauthorized user takes no lock.
     environment.authority.require_owner(id, &environment.catalog)?;
-    lock_for_writing(call.session, id).await?;
 
     let new = NewHypertable {
         table: id,

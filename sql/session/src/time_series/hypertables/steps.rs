@@ -49,8 +49,8 @@ pub(super) async fn change_chunk(
 
 async fn run_chunk_step(session: &mut Session, table: &Table, task: &mut Task) -> Result<bool> {
     session.check_cancelled()?;
-    let catalog = session.next_catalog().await?;
     lock_for_writing(session, table.id).await?;
+    let catalog = session.next_catalog().await?;
     session.begin_statement().await?;
 
     let environment = session.environment(catalog);
