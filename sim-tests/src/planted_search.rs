@@ -72,6 +72,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::ResultsIgnorePredecessors, "busy_rows"),
     (Planted::PendingValuesUnchecked, "busy_rows"),
     (Planted::ReadsIgnorePredecessors, "busy_rows"),
+    (Planted::RolesSkipInquiry, "role_commits"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

@@ -202,6 +202,8 @@ pub enum Planted {
     PendingValuesUnchecked,
     /// A transaction reads without waiting for its predecessors.
     ReadsIgnorePredecessors,
+    /// The prepared changes of roles are discarded when their node fails, even if their transaction has committed.
+    RolesSkipInquiry,
 }
 
 /// All faults, by name.
@@ -302,6 +304,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("results-ignore-predecessors", Planted::ResultsIgnorePredecessors),
     ("pending-values-unchecked", Planted::PendingValuesUnchecked),
     ("reads-ignore-predecessors", Planted::ReadsIgnorePredecessors),
+    ("roles-skip-inquiry", Planted::RolesSkipInquiry),
 ];
 
 #[cfg(debug_assertions)]
