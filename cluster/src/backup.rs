@@ -117,7 +117,8 @@ impl Manifest {
 pub fn metadata_at(chain: &[Manifest], at: Timestamp) -> Result<Metadata, String> {
     let full = chain.first().and_then(|first| first.metadata.clone());
     let mut metadata = full.ok_or("the chain does not start with a full backup")?;
-    for entry in chain.iter().flat_map(|manifest| &manifest.changes).take_while(|entry| entry.at <= at) {
+    // A transaction's changes of users can follow later changes of keyspaces.
+    for entry in chain.iter().flat_map(|manifest| &manifest.changes).filter(|entry| entry.at <= at) {
         metadata.apply(&entry.change)?;
     }
     Ok(metadata)

@@ -16,7 +16,7 @@ use trandb_backend::{
     SqlIdentity, Startup,
 };
 use trandb_cluster::access::{
-    AccessRequest, AccessResponse, AclChange, Credentials, Login, Rules, SignedIn, UserId,
+    AccessCommand, AccessRequest, AccessResponse, Credentials, Rules, SignedIn, UserId,
 };
 use trandb_cluster::extension::Extension;
 use trandb_cluster::health::Health;
@@ -227,12 +227,11 @@ impl Authorization for TestBackend {
     delegate! {
         fn authorize_monitoring(user: Option<SignedIn>) -> Result<(), Error>;
         fn access(request: AccessRequest, context: RequestContext) -> Reply<AccessResponse>;
-        fn set_login(name: String, login: Login, context: RequestContext) -> Reply<()>;
-        fn rename_role(name: String, to: String, context: RequestContext) -> Reply<()>;
+        fn change_roles(command: AccessCommand, commit: Option<(TxnId, i64)>, context: RequestContext) -> Reply<()>;
+        fn await_roles(catalog_version: i64, context: RequestContext) -> Reply<()>;
         fn rules_for(user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>);
         fn are_rules_current(known: &Rules, signed: Option<SignedIn>, user: Option<UserId>) -> bool;
         fn is_read_only() -> bool;
-        fn change_acls(changes: Vec<AclChange>, context: RequestContext) -> Reply<()>;
     }
 }
 

@@ -44,7 +44,8 @@ pub const FALSE_EXIT: &str = "false-exit";
 
 /// Points at steps of a node: as a coordinator; as a partition's leader that has accepted or applied a commit step; and as the oracle's
 /// leader that has received a timestamp request, has issued timestamps but not responded, or is before or after reserving more. At
-/// `snapshot-going` it has sent a part of a snapshot and is about to send the next. The others are the stages of a split or merge.
+/// `snapshot-going` it has sent a part of a snapshot and is about to send the next. The others are the stages of a split or merge, and of a
+/// commit that changes roles.
 pub const STEPS: &[&str] = &[
     "one-prepared",
     "prepared",
@@ -74,6 +75,9 @@ pub const STEPS: &[&str] = &[
     "reshape-opened",
     "reshape-published",
     "reshape-cleared",
+    "roles-prepared",
+    "roles-committed",
+    "roles-resolved",
 ];
 
 /// Points after the steps of a switchover. At those that end in `-unanswered`, the primary has yet to answer.

@@ -509,6 +509,17 @@ fn chains_of_commits_on_a_busy_row_survive_the_loss_of_predecessors() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn roles_commit_with_their_transaction_when_its_node_fails() {
+    let flags = ["--scenario", "role_commits", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "roles-skip-inquiry"]].concat());
+    assert!(code == Some(1) && report.contains("a part of a transaction took effect"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn storms_find_undetected_deadlocks_of_sessions() {
     let flags = ["--scenario", "deadlocks", "--seed", "1"];
     let (ok, report) = simulate(&flags);

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::broadcast;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_cluster::access::{
-    AccessRequest, AccessResponse, AclChange, Credentials, Login, Rules, SignedIn, UserId,
+    AccessCommand, AccessRequest, AccessResponse, Credentials, Rules, SignedIn, UserId,
 };
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::extension::Extension;
@@ -174,19 +174,18 @@ impl Authorization for Startup {
         self.refuse()
     }
 
-    fn set_login(
+    fn change_roles(
         &self,
-        _name: String,
-        _login: Login,
+        _command: AccessCommand,
+        _commit: Option<(TxnId, i64)>,
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>> {
         self.refuse()
     }
 
-    fn rename_role(
+    fn await_roles(
         &self,
-        _name: String,
-        _to: String,
+        _catalog_version: i64,
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>> {
         self.refuse()
@@ -202,14 +201,6 @@ impl Authorization for Startup {
 
     fn is_read_only(&self) -> bool {
         false
-    }
-
-    fn change_acls(
-        &self,
-        _changes: Vec<AclChange>,
-        _context: RequestContext,
-    ) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(async { Err(Error::unavailable("the node has not joined its cluster yet")) })
     }
 }
 

@@ -3,10 +3,12 @@
 use super::Auditor;
 use std::net::IpAddr;
 use trandb_backend::RequestContext;
-use trandb_cluster::Error;
-use trandb_cluster::access::{AccessRequest, AclChange, Grant, Grantee, Login, USER_NAME_BYTES_MAX};
+use trandb_cluster::access::{
+    AccessCommand, AccessRequest, AclChange, Grant, Grantee, USER_NAME_BYTES_MAX, UserChange,
+};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings};
+use trandb_cluster::{Error, TxnId};
 use trandb_runtime::audit::Event;
 
 /// An administrative request as the audit log records it, without its secrets.
@@ -135,11 +137,6 @@ pub(crate) fn describe_invitations(request: &InvitationRequest) -> String {
     }
 }
 
-pub(crate) fn describe_login(name: &str, login: Login) -> String {
-    let until = numbers([("valid_until_ms", login.valid_until_ms)]);
-    format!("put user {name} login={}{until}", !login.is_disabled)
-}
-
 pub(crate) fn describe_access(request: &AccessRequest) -> String {
     match request {
         AccessRequest::List => "list".to_owned(),
@@ -175,8 +172,37 @@ pub(crate) fn describe_access(request: &AccessRequest) -> String {
     }
 }
 
+/// The changes that SQL makes. The outcome of a transaction is an event of its own.
+pub(crate) fn describe_role_changes(command: &AccessCommand, txn: Option<TxnId>) -> String {
+    let parts = command.parts().iter().filter_map(|part| match part {
+        AccessCommand::PutUser { name, roles, .. } => Some(format!(
+            "put user {name} roles={}",
+            Vec::from_iter(roles.iter().flatten().cloned()).join(",")
+        )),
+        AccessCommand::AlterUser(name, change) => Some(match change {
+            UserChange::Password(_) => format!("put user {name} password=changed"),
+            UserChange::Member(role, true) => format!("grant {role} to {name}"),
+            UserChange::Member(role, false) => format!("revoke {role} from {name}"),
+            UserChange::Connections(limit) => {
+                format!("put user {name} connections={}", limit.map_or(-1, i64::from))
+            }
+            UserChange::Disabled(is_disabled) => format!("put user {name} login={}", !is_disabled),
+            UserChange::ValidUntil(Some(until_ms)) => format!("put user {name} valid_until_ms={until_ms}"),
+            UserChange::ValidUntil(None) => format!("put user {name} valid_until_ms=none"),
+        }),
+        AccessCommand::DropUser { name } => Some(format!("drop user {name}")),
+        AccessCommand::PutRole { name, .. } => Some(format!("put role {name}")),
+        AccessCommand::DropRole { name } => Some(format!("drop role {name}")),
+        AccessCommand::Rename { name, to } => Some(format!("rename {name} to {to}")),
+        AccessCommand::ChangeAcls(changes) => Some(describe_acls(changes)),
+        _ => None,
+    });
+    let prefix = txn.map(|txn| format!("prepare {txn}: ")).unwrap_or_default();
+    prefix + &Vec::from_iter(parts).join("; ")
+}
+
 /// The grantees of a change. The statement that caused it is logged by SQL, which knows the objects' names.
-pub(crate) fn describe_acls(changes: &[AclChange]) -> String {
+fn describe_acls(changes: &[AclChange]) -> String {
     let grantees = changes.iter().map(|change| match &change.grantee {
         Grantee::Public => "public",
         Grantee::User(name) | Grantee::Role(name) => name,

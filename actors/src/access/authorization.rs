@@ -4,7 +4,7 @@ use super::{AuditInfo, Auditor, Authorizer};
 use std::sync::Arc;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::{
-    AccessRequest, Login, Permission, Proof, Right, Rules, SignedIn, UserId, is_sql_keyspace,
+    AccessCommand, Login, Permission, Proof, Right, Rules, SignedIn, UserChange, UserId, is_sql_keyspace,
 };
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG};
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
@@ -87,15 +87,17 @@ impl Authorizer<'_> {
         }
     }
 
-    /// Whether the user may change users, roles or tokens. SQL authorizes its own statements, but does not know how a user signed in: a token
-    /// is not enough to replace the password.
-    pub(crate) fn allow_access(self, context: &RequestContext, request: &AccessRequest) -> Result<(), Error> {
+    /// SQL authorizes its own statements about roles, but does not know how a user signed in: a token is not enough to replace the password.
+    pub(crate) fn allow_role_changes(
+        self,
+        context: &RequestContext,
+        command: &AccessCommand,
+    ) -> Result<(), Error> {
         let rules = self.current_rules()?;
         let user = self.user(&rules, context);
-        let is_own_password = matches!(
-            request,
-            AccessRequest::PutUser { name, password: Some(_), .. }
-                if user.and_then(|user| rules.about(user)).is_some_and(|(own, _)| own == name)
+        let is_own = |name: &str| user.and_then(|user| rules.about(user)).is_some_and(|(own, _)| own == name);
+        let is_own_password = command.parts().iter().any(
+            |part| matches!(part, AccessCommand::AlterUser(name, UserChange::Password(_)) if is_own(name)),
         );
         let knows_password = matches!(context.user, Some(SignedIn { proof: Proof::Password(_), .. }));
         let is_authorized = self.kv.principal.is_sql() && (knows_password || !is_own_password);

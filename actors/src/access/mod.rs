@@ -7,7 +7,7 @@ mod authorization;
 
 pub(crate) use admission::SqlAccess;
 pub(crate) use audit::{
-    AuditInfo, describe_access, describe_acls, describe_invitations, describe_keyspaces, describe_login,
+    AuditInfo, describe_access, describe_invitations, describe_keyspaces, describe_role_changes,
 };
 
 use crate::kv::handles;

@@ -3,17 +3,20 @@
 use super::UserAdmin;
 use crate::system::{SystemClient, unexpected_response};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use trandb_backend::RequestContext;
-use trandb_cluster::Error;
 use trandb_cluster::access::{
-    AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Hidden, Login, TokenView, UserId,
-    UserView,
+    AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Hidden, TokenView, UserId, UserView,
 };
 use trandb_cluster::keyspace::SQL_PREFIX;
-use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
+use trandb_cluster::system::{PreparedAccess, SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::version::Feature;
+use trandb_cluster::{Error, ErrorCode, TxnId, wire};
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
+
+/// The encoded size of one transaction's changes of roles, which the system group applies in one step. Beyond it the commit fails.
+const CHANGES_BYTES_MAX: usize = 2 << 20;
 
 /// Whether a role exists only to hold a user's SQL privileges of cluster version 1. It is dropped with the user.
 fn has_own_role(system: &SystemState, user: &str) -> bool {
@@ -69,9 +72,6 @@ impl UserAdmin<'_> {
             AccessRequest::List => return Ok(AccessResponse::All(view(&self.context.system()))),
             AccessRequest::PutUser { name, password, roles, external, limits } => {
                 let password = match password {
-                    Some(Hidden(text)) if text.is_empty() => {
-                        return Err(Error::invalid("the password is empty"));
-                    }
                     Some(Hidden(text)) => Some(password::keep(&text, &self.context.random).await?),
                     None => None,
                 };
@@ -119,30 +119,33 @@ impl UserAdmin<'_> {
         }
     }
 
-    /// Sets whether a user may sign in.
-    pub(crate) async fn set_login(
+    /// Applies the changes of an SQL statement at once. With a transaction and its catalog version, only prepares them.
+    pub(crate) async fn change_roles(
         self,
-        name: String,
-        login: Login,
+        command: AccessCommand,
+        commit: Option<(TxnId, i64)>,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        if !self.kv.principal.is_sql() {
-            return Err(Error::invalid("only ALTER ROLE sets NOLOGIN and VALID UNTIL"));
+        let bytes = wire::encode(&SystemCommand::Access(command.clone())).len();
+        if bytes > CHANGES_BYTES_MAX {
+            let message =
+                format!("the changes of roles have {bytes} bytes, the limit is {CHANGES_BYTES_MAX}");
+            return Err(Error::too_large(message));
         }
-        self.change_access(AccessCommand::SetLogin { name, login }, context).await.map(drop)
-    }
+        let Some((txn, catalog_version)) = commit else {
+            return self.change_access(command, context).await.map(drop);
+        };
 
-    /// Renames the user and the role of a name.
-    pub(crate) async fn rename_role(
-        self,
-        name: String,
-        to: String,
-        context: &RequestContext,
-    ) -> Result<(), Error> {
-        if !self.kv.principal.is_sql() {
-            return Err(Error::invalid("only ALTER ROLE renames a role"));
+        self.kv.rules().check_writable()?;
+        let prepare =
+            SystemCommand::PrepareAccess(Arc::new(PreparedAccess { txn, catalog_version, command }));
+        match self.propose_access(prepare, context).await {
+            // The transaction is rolled back, so they never take effect.
+            Err(error) if error.code == ErrorCode::Unknown => {
+                Err(Error::conflict(format!("the changes of roles were not prepared: {}", error.message)))
+            }
+            prepared => prepared.map(drop),
         }
-        self.change_access(AccessCommand::Rename { name, to }, context).await.map(drop)
     }
 
     /// Grants or revokes privileges on SQL objects.
@@ -162,7 +165,16 @@ impl UserAdmin<'_> {
         {
             command = AccessCommand::AnyName(Box::new(command));
         }
-        match SystemClient::of(self.kv).propose(SystemCommand::Access(command), context).await? {
+        self.propose_access(SystemCommand::Access(command), context).await
+    }
+
+    /// Proposes a command about users, waits until all reachable nodes have its effect, and returns the index of its log entry.
+    pub(crate) async fn propose_access(
+        self,
+        command: SystemCommand,
+        context: &RequestContext,
+    ) -> Result<u64, Error> {
+        match SystemClient::of(self.kv).propose(command, context).await? {
             SystemApplied::AccessChanged(epoch) => {
                 SystemClient::of(self.kv).wait_until(context, |system| system.epoch >= epoch).await;
                 SystemClient::of(self.kv).wait_for_propagation(epoch, context).await;

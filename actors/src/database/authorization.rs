@@ -1,16 +1,17 @@
 //! Checks and changes privileges.
 
 use super::Database;
-use crate::access::{AuditInfo, Auditor, Authorizer, describe_access, describe_acls, describe_login};
+use crate::access::{AuditInfo, Auditor, Authorizer, describe_access, describe_role_changes};
 use crate::admin::UserAdmin;
+use crate::txn::Txns;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_backend::{Authorization, RequestContext};
-use trandb_cluster::Error;
 use trandb_cluster::access::{
-    AccessRequest, AccessResponse, AclChange, Login, Permission, Rules, SignedIn, UserId,
+    AccessCommand, AccessRequest, AccessResponse, Permission, Rules, SignedIn, UserId,
 };
+use trandb_cluster::{Error, TxnId};
 
 impl Authorization for Database {
     fn authorize_monitoring(&self, user: Option<SignedIn>) -> Result<(), Error> {
@@ -26,39 +27,37 @@ impl Authorization for Database {
     ) -> BoxFuture<'static, Result<AccessResponse, Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let allowed = Authorizer::of(&kv).allow_access(&context, &request);
+            let allowed = Authorizer::of(&kv).allow(&context, &Permission::Users);
             let entry = AuditInfo::new("users", describe_access(&request), request.is_write());
             let run = UserAdmin::of(&kv).access(request, &context);
             Auditor::of(&kv).audited(&context, allowed, entry, run).await
         })
     }
 
-    fn set_login(
+    fn change_roles(
         &self,
-        name: String,
-        login: Login,
+        command: AccessCommand,
+        commit: Option<(TxnId, i64)>,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
         Box::pin(async move {
-            let entry = AuditInfo::new("users", describe_login(&name, login), true);
-            let run = UserAdmin::of(&kv).set_login(name, login, &context);
-            Authorizer::of(&kv).run_audited(&context, &Permission::SignedIn, entry, run).await
+            let allowed = Authorizer::of(&kv).allow_role_changes(&context, &command);
+            let entry =
+                AuditInfo::new("users", describe_role_changes(&command, commit.map(|(txn, _)| txn)), true);
+            let run = UserAdmin::of(&kv).change_roles(command, commit, &context);
+            Auditor::of(&kv).audited(&context, allowed, entry, run).await
         })
     }
 
-    fn rename_role(
+    /// Needs no right: it only waits.
+    fn await_roles(
         &self,
-        name: String,
-        to: String,
+        catalog_version: i64,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>> {
         let kv = self.kv.clone();
-        Box::pin(async move {
-            let entry = AuditInfo::new("users", format!("rename {name} to {to}"), true);
-            let run = UserAdmin::of(&kv).rename_role(name, to, &context);
-            Authorizer::of(&kv).run_audited(&context, &Permission::SignedIn, entry, run).await
-        })
+        Box::pin(async move { Txns::of(&kv).await_roles(catalog_version, &context).await })
     }
 
     /// Needs no right: SQL decides which rules it shows.
@@ -77,19 +76,5 @@ impl Authorization for Database {
 
     fn is_read_only(&self) -> bool {
         self.kv.context.routes.borrow().table.rules().check_writable().is_err()
-    }
-
-    fn change_acls(
-        &self,
-        changes: Vec<AclChange>,
-        context: RequestContext,
-    ) -> BoxFuture<'static, Result<(), Error>> {
-        let kv = self.kv.clone();
-        Box::pin(async move {
-            let entry = AuditInfo::new("users", describe_acls(&changes), true);
-            let need = if kv.principal.is_sql() { Permission::SignedIn } else { Permission::Users };
-            let run = UserAdmin::of(&kv).change_acls(changes, &context);
-            Authorizer::of(&kv).run_audited(&context, &need, entry, run).await
-        })
     }
 }

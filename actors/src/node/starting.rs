@@ -29,7 +29,7 @@ use crate::replica::{SystemMachine, checkpoint_loop};
 use crate::retention::keep_log_short;
 use crate::snapshot_throttle::SnapshotThrottle;
 use crate::sql_peers::ANNOUNCEMENTS_MAX;
-use crate::txn::{Resolver, TxnIds};
+use crate::txn::{Resolver, TxnIds, Txns};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -227,6 +227,9 @@ impl Starting {
             Task::new("version_fence", Restart, &context, upgrade::follow_version),
             Task::new("clocks", Restart, &context, watch_clocks),
             Task::new("start_time", StopNode, &kv, |kv| async move { TxnIds::of(&kv).record_start().await }),
+            Task::new("prepared_roles", Restart, &kv, |kv| async move {
+                Txns::of(&kv).resolve_abandoned_roles().await
+            }),
             Task::new("readiness", Restart, &context, readiness::watch),
             Task::new("replica_monitor", Restart, &context, monitor::watch),
             Task::new("loads", Restart, &context, publish_loads),

@@ -21,14 +21,27 @@ impl Replication<'_> {
         let held = SystemClient::of(self.kv)
             .change_jobs(JobCommand::Hold { name: hold, from: None, lasts_ms }, context)
             .await?;
-        let at = Timestamp::from_millis(self.kv.timestamp(context).await?.millis() + 1);
-        while self.kv.timestamp(context).await? <= at {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-
-        // The state after the timestamp has every keyspace with data in the snapshot, but may lack one that was dropped since.
-        let state = SystemClient::of(self.kv).current_state(context).await?;
         let (mut metadata, mut journal_next) = (held.metadata(), held.jobs.journal.next());
+        let (at, state) = loop {
+            let at = Timestamp::from_millis(self.kv.timestamp(context).await?.millis() + 1);
+            while self.kv.timestamp(context).await? <= at {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+
+            // The state after the timestamp has every keyspace with data in the snapshot, but may lack one that was dropped since.
+            let state = SystemClient::of(self.kv).resolved_state(context).await?;
+            // The snapshot needs a prefix of the journal, in which a transaction's changes of users can follow later changes of keyspaces.
+            if state
+                .jobs
+                .journal
+                .since(journal_next)
+                .into_iter()
+                .flatten()
+                .is_sorted_by_key(|entry| entry.at > at)
+            {
+                break (at, state);
+            }
+        };
         let entries = state.jobs.journal.since(journal_next).ok_or_else(history_is_gone)?;
         for entry in entries.take_while(|entry| entry.at <= at) {
             metadata.apply(&entry.change).map_err(Error::internal)?;

@@ -122,7 +122,7 @@ impl Replication<'_> {
         let until = Instant::now() + WAIT;
         loop {
             let now = self.kv.timestamp(context).await?;
-            let state = SystemClient::of(self.kv).current_state(context).await?;
+            let state = SystemClient::of(self.kv).resolved_state(context).await?;
             let partitions = partitions_since(&state, journal_next)?;
             let entry = state.jobs.journal.since(journal_next).and_then(|mut entries| entries.next());
             let before_entry = entry.map_or(Timestamp::MAX, |entry| Timestamp(entry.at.0.saturating_sub(1)));

@@ -7,9 +7,11 @@ use crate::sql_catalog::CatalogReader;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use trandb_backend::{CATALOG_OBJECTS, RequestContext};
+use trandb_cluster::access::AccessCommand;
 use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::keyspace::SQL_CATALOG;
+use trandb_cluster::metadata::MetadataChange;
 use trandb_cluster::replication::ReplicationResponse;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, Timestamp};
@@ -36,6 +38,12 @@ impl Replication<'_> {
         context: &RequestContext,
     ) -> Result<(), Error> {
         check_served(standby_version)?;
+        if let ReplicationResponse::Metadata(change) = response
+            && matches!(**change, MetadataChange::Access(_, AccessCommand::All(_)))
+            && standby_version < ClusterVersion::V13.number()
+        {
+            return Err(needs_version(ClusterVersion::V13, "a change of roles through SQL"));
+        }
         if let ReplicationResponse::Changes { versions, position, origin, .. } = response
             && let Some((at, refusal)) =
                 self.first_too_new((versions, None), standby_version, context).await?

@@ -13,7 +13,7 @@ use trandb_cluster::health::Unfit;
 use trandb_cluster::jobs::{Hold, JobCommand, LossReason};
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::{Epoch, Error, ErrorCode, NodeId, PartitionId, Timestamp};
+use trandb_cluster::{Epoch, Error, ErrorCode, NodeId, PartitionId, Timestamp, TxnId};
 
 /// The longest wait of one change for the backups and standbys to catch up with the journal.
 const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -31,11 +31,24 @@ handles! {
 }
 
 impl SystemClient<'_> {
-    /// Proposes a command to the system group, and returns the result of applying it.
+    /// Proposes a command to the system group, and returns the result of applying it. A change of users waits for those that are prepared.
     ///
     /// # Errors
     /// `unavailable` while the system group has no leader, `unknown` if it did not respond.
     pub(crate) async fn propose(
+        self,
+        command: SystemCommand,
+        context: &RequestContext,
+    ) -> Result<SystemApplied, Error> {
+        loop {
+            match self.propose_once(command.clone(), context).await? {
+                SystemApplied::Blocked(txn, epoch) => _ = self.state_after(txn, epoch, context).await?,
+                applied => return Ok(applied),
+            }
+        }
+    }
+
+    async fn propose_once(
         self,
         command: SystemCommand,
         context: &RequestContext,
@@ -111,6 +124,26 @@ impl SystemClient<'_> {
             Some(epoch) => self.state_with(context, |state| state.epoch >= epoch).await,
             None => self.change_jobs(JobCommand::Tick, context).await,
         }
+    }
+
+    /// The same, with the changes of users of all transactions that have committed before this call.
+    pub(crate) async fn resolved_state(self, context: &RequestContext) -> Result<Arc<SystemState>, Error> {
+        let state = self.current_state(context).await?;
+        match &state.prepared_access {
+            Some(prepared) => self.state_after(prepared.txn, state.epoch, context).await,
+            None => Ok(state),
+        }
+    }
+
+    /// Waits until the changes of users that a transaction has prepared in this epoch are resolved.
+    pub(crate) async fn state_after(
+        self,
+        txn: TxnId,
+        epoch: Epoch,
+        context: &RequestContext,
+    ) -> Result<Arc<SystemState>, Error> {
+        let state = self.state_with(context, |state| state.epoch >= epoch && !state.has_prepared(txn)).await;
+        state.map_err(|_| Error::unavailable(format!("transaction {txn} is still changing users or roles")))
     }
 
     async fn state_with(

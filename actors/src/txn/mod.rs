@@ -22,6 +22,7 @@ mod peers;
 mod plan;
 mod requests;
 mod resolver;
+mod roles;
 mod spill;
 mod sql_handle;
 mod staging;

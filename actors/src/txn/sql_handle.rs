@@ -236,6 +236,22 @@ impl SqlHandle {
         Admission::of(&self.kv).allow_session(context)?;
         Txns::of(&self.kv).txn_local(&TxnRequest::Commit { txn: self.txn }, context).await.map(drop)
     }
+
+    async fn decide(&self) -> Result<(), Error> {
+        // A commit is idempotent: a retry returns the outcome of the first attempt.
+        let context = self.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
+        loop {
+            match self.try_commit(&context).await {
+                Err(error)
+                    if error.code == ErrorCode::Unavailable
+                        && Instant::now() + RETRY_PAUSE < context.deadline =>
+                {
+                    Box::pin(sleep(RETRY_PAUSE)).await;
+                }
+                result => return result,
+            }
+        }
+    }
 }
 
 impl Transaction for SqlHandle {
@@ -346,7 +362,7 @@ impl Transaction for SqlHandle {
 
     fn commit(
         &mut self,
-        CommitOptions { result, siblings, lease }: CommitOptions,
+        CommitOptions { result, siblings, lease, changes_roles }: CommitOptions,
     ) -> Pending<'_, Result<(), Error>> {
         boxed(|| async move {
             if let Some(lease) = lease {
@@ -357,18 +373,9 @@ impl Transaction for SqlHandle {
             {
                 (open.logged_result, open.siblings) = (result, siblings);
             }
-            // A commit is idempotent: a retry returns the outcome of the first attempt.
-            let context = self.context(REQUEST_MAX + COMMIT_MAX_EACH * self.written);
-            loop {
-                match self.try_commit(&context).await {
-                    Err(error)
-                        if error.code == ErrorCode::Unavailable
-                            && Instant::now() + RETRY_PAUSE < context.deadline =>
-                    {
-                        Box::pin(sleep(RETRY_PAUSE)).await;
-                    }
-                    result => return result,
-                }
+            match changes_roles {
+                true => Box::pin(Txns::of(&self.kv).commit_with_roles(self.txn, self.decide())).await,
+                false => self.decide().await,
             }
         })
     }

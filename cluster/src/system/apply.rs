@@ -25,6 +25,9 @@ impl SystemState {
         if let Err(refusal) = self.check_fence(&command) {
             return SystemApplied::Refused(refusal);
         }
+        if let Some(blocked) = self.blocked_by_prepared(&command) {
+            return blocked;
+        }
         let epoch = Epoch(index);
         let applied = match command {
             SystemCommand::Found {
@@ -88,6 +91,12 @@ impl SystemState {
             }
             SystemCommand::Access(command) => {
                 self.change_access(epoch, index, command).map(|()| SystemApplied::AccessChanged(epoch))
+            }
+            SystemCommand::PrepareAccess(prepared) => {
+                self.prepare_access(epoch, prepared).map(|()| SystemApplied::AccessChanged(epoch))
+            }
+            SystemCommand::ResolveAccess(txn, committed) => {
+                self.resolve_access(epoch, txn, committed).map(|()| SystemApplied::AccessChanged(self.epoch))
             }
             SystemCommand::Stamped(timestamp, command) => {
                 self.jobs.now = self.jobs.now.max(timestamp);

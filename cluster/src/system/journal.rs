@@ -56,10 +56,14 @@ impl SystemState {
     }
 
     pub(super) fn record(&mut self, change: MetadataChange) {
+        self.record_at(self.jobs.now, change);
+    }
+
+    pub(super) fn record_at(&mut self, at: Timestamp, change: MetadataChange) {
         if self.version() < ClusterVersion::V4 {
             return;
         }
-        self.jobs.journal.push(JournalEntry { at: self.jobs.now, change });
+        self.jobs.journal.push(JournalEntry { at, change });
         self.truncate_journal();
         while self.retained_partitions() > self.journal_limits().1 {
             self.jobs.journal.discard_oldest();
@@ -124,7 +128,8 @@ impl SystemState {
             SystemCommand::MakeKeyspace(_)
             | SystemCommand::MakeTableKeyspace { .. }
             | SystemCommand::AlterKeyspace { .. }
-            | SystemCommand::Access(_) => None,
+            | SystemCommand::Access(_)
+            | SystemCommand::PrepareAccess(_) => None,
             _ => return false,
         };
         let running = self.jobs.holds.iter().filter(|(name, hold)| self.is_in_use(name, hold, now));

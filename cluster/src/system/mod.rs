@@ -10,6 +10,9 @@ mod jobs;
 mod journal;
 mod keyspaces;
 mod layout;
+mod prepared_access;
+#[cfg(test)]
+mod prepared_access_tests;
 mod regions;
 mod slots;
 mod standby;
@@ -21,7 +24,9 @@ use crate::forgotten::Forgotten;
 pub use crate::keyspace::DEFAULT_KEYSPACE;
 pub use admission::{Admission, Invitation, Invitee, JoinCredentials};
 pub use dropped_names::DroppedNames;
+pub use prepared_access::PreparedAccess;
 
+use crate::TxnId;
 use crate::access::{Access, AccessCommand};
 use crate::colocation::TableHome;
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
@@ -149,6 +154,9 @@ pub struct SystemState {
     /// From cluster version 12 on.
     #[serde(default, skip_serializing_if = "Revocations::is_empty")]
     pub revocations: Arc<Revocations>,
+    /// From cluster version 13 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prepared_access: Option<Arc<PreparedAccess>>,
 }
 
 impl SystemState {
@@ -305,6 +313,10 @@ pub enum SystemCommand {
     },
     /// No commit that relies on these locks gets a later timestamp. Needs cluster version 12.
     RevokeLocks(Revocation),
+    /// Holds a transaction's changes of users and roles. Refused unless they apply. Needs cluster version 13.
+    PrepareAccess(Arc<PreparedAccess>),
+    /// Applies them if the transaction has a commit timestamp, and otherwise discards them. It can be repeated. Needs cluster version 13.
+    ResolveAccess(TxnId, Option<Timestamp>),
 }
 
 impl SystemCommand {
@@ -363,6 +375,8 @@ pub enum SystemApplied {
     LayoutChanged(Epoch),
     /// All revocations, with the new one.
     LocksRevoked(Arc<Revocations>),
+    /// The command had no effect, because this transaction's changes of users are prepared in this epoch.
+    Blocked(TxnId, Epoch),
 }
 
 crate::messages!(rare: SystemCommand);

@@ -133,12 +133,18 @@ impl SystemState {
         let mut previous = self.active_job(id)?.standby.primary_access.take();
         let mut own = self.access.clone();
         // Users are matched by name. A renamed one keeps its ID and password, unless an administrator of the standby has the new name.
-        if let MetadataChange::Access(_, command) = &change
-            && let AccessCommand::Rename { name, to } = command.unwrapped()
-            && let Ok(renamed) = own.renamed(name, to)
-        {
-            own = Arc::new(renamed);
-            previous = previous.map(|previous| previous.renamed(name, to).map_or(previous, Arc::new));
+        let commands = if let MetadataChange::Access(_, command) = &change { command.parts() } else { &[] };
+        for command in commands {
+            if let AccessCommand::DropUser { name } = command {
+                // A later command may take its name.
+                Arc::make_mut(&mut own).users.remove(name);
+                previous.iter_mut().for_each(|previous| _ = Arc::make_mut(previous).users.remove(name));
+            } else if let AccessCommand::Rename { name, to } = command
+                && let Ok(renamed) = own.renamed(name, to)
+            {
+                own = Arc::new(renamed);
+                previous = previous.map(|previous| previous.renamed(name, to).map_or(previous, Arc::new));
+            }
         }
         let next = own.mirroring(previous.as_deref(), &primary);
         let stored = Access { roles: BTreeMap::new(), ..primary };

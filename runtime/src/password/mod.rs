@@ -67,6 +67,9 @@ fn is_md5_hash(text: &str) -> bool {
 /// # Errors
 /// `invalid` for a malformed verifier and for an MD5 hash: either would become the password itself.
 pub async fn keep(text: &str, random: &Random) -> Result<Password, Error> {
+    if text.is_empty() {
+        return Err(Error::invalid("the password is empty"));
+    }
     if is_md5_hash(text) {
         return Err(Error::invalid(
             "MD5 password hashes are not supported: give the password or a SCRAM verifier",

@@ -36,6 +36,7 @@ mod placements;
 mod predecessors;
 mod regions;
 mod replication_slot;
+mod role_commits;
 mod rollback;
 mod round_trips;
 pub mod scale;
@@ -92,6 +93,7 @@ pub const SCENARIOS: &[Scenario] = &[
     busy_rows::SCENARIO,
     predecessors::SCENARIO,
     exclusion::SCENARIO,
+    role_commits::SCENARIO,
     tokens::SCENARIO,
     placements::SCENARIO,
     lost_locks::SCENARIO,

@@ -191,8 +191,9 @@ impl Shared {
             .database
             .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
             .await?;
+        let known_version = known.version;
         let found = match read_version(&mut store).await {
-            Ok(version) if version == known.version => Ok(known),
+            Ok(version) if version == known_version => Ok(known),
             Ok(_) => load(&mut store, &known).await.map(Arc::new),
             Err(error) => Err(error),
         };
@@ -200,6 +201,10 @@ impl Shared {
         store.abort().await;
 
         let current = (self.with_corrections(found?), at);
+        if current.0.version != known_version {
+            // The record of a role that the cluster does not have yet would pass for that of a dropped one.
+            self.database.await_roles(current.0.version).await?;
+        }
         self.copy().install(&current, epoch);
         Ok(current)
     }

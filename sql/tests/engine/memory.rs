@@ -6,8 +6,8 @@ use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use trandb_api::Timestamp;
 use trandb_api::txn::{BeginOptions, CommitOptions, Isolation, ScanKind, Transaction};
+use trandb_api::{Timestamp, TxnId};
 use trandb_coordinator::memory::{Access, MemoryCluster};
 use trandb_sql::catalog::Object;
 use trandb_sql::encoding::{LARGE_VALUES, Loaded};
@@ -522,10 +522,15 @@ impl AccessControl for Memory {
         authority.get_or_insert_with(derive).clone()
     }
 
-    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
+    /// It does not wait for the commit: the tests on real nodes cover that.
+    fn change_roles(&self, changes: Vec<RoleChange>, _: Option<(TxnId, i64)>) -> BoxFuture<'_, Result<()>> {
         let mut state = self.state();
-        state.roles.apply(change);
+        changes.into_iter().for_each(|change| state.roles.apply(change));
         state.authority = None;
+        ready(Ok(()))
+    }
+
+    fn await_roles(&self, _catalog_version: i64) -> BoxFuture<'_, Result<()>> {
         ready(Ok(()))
     }
 

@@ -74,7 +74,8 @@ fn nologin_and_valid_until_bind_every_protocol_on_every_node() {
         &[
             ("ALTER USER ada NOLOGIN", "55000"),
             ("ALTER USER ada VALID UNTIL '2999-01-01'", "55000"),
-            ("CREATE ROLE early; ALTER USER ada NOLOGIN", "40003"),
+            ("CREATE ROLE early; ALTER USER ada NOLOGIN", "55000"),
+            ("SELECT count(*) FROM pg_roles WHERE rolname = 'early'", "0"),
         ],
     );
     sign_in(node, "ada");

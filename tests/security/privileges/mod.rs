@@ -6,6 +6,7 @@ mod history;
 mod logins;
 mod noninterference;
 mod owners;
+mod role_commits;
 mod storage;
 mod table_locks;
 

@@ -3,8 +3,8 @@
 use crate::request::RequestContext;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_cluster::Error;
-use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Login, Rules, SignedIn, UserId};
+use trandb_cluster::access::{AccessCommand, AccessRequest, AccessResponse, Rules, SignedIn, UserId};
+use trandb_cluster::{Error, TxnId};
 
 /// Checks and changes privileges.
 pub trait Authorization {
@@ -18,19 +18,19 @@ pub trait Authorization {
         context: RequestContext,
     ) -> BoxFuture<'static, Result<AccessResponse, Error>>;
 
-    /// Sets whether a user may sign in, for `NOLOGIN` and `VALID UNTIL`. Only SQL may call it.
-    fn set_login(
+    /// Applies the changes of users, roles and privileges that SQL has authorized. With a transaction and the catalog version that it writes,
+    /// only prepares them: its outcome decides them.
+    fn change_roles(
         &self,
-        name: String,
-        login: Login,
+        command: AccessCommand,
+        commit: Option<(TxnId, i64)>,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>>;
 
-    /// Renames the user and the role of a name. Only SQL may call it.
-    fn rename_role(
+    /// Waits until this node's rules have the changes of roles that were committed with the SQL catalog up to this version.
+    fn await_roles(
         &self,
-        name: String,
-        to: String,
+        catalog_version: i64,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>>;
 
@@ -42,11 +42,4 @@ pub trait Authorization {
 
     /// Whether the cluster refuses writes, for example as a standby.
     fn is_read_only(&self) -> bool;
-
-    /// Grants or revokes privileges on SQL objects.
-    fn change_acls(
-        &self,
-        changes: Vec<AclChange>,
-        context: RequestContext,
-    ) -> BoxFuture<'static, Result<(), Error>>;
 }

@@ -138,7 +138,12 @@ impl Locks<'_> {
     }
 
     /// Asks a node which transactions have ended. None if it does not answer.
-    async fn ended_holders(self, node: NodeId, txns: &[TxnId], within: Duration) -> Option<Vec<TxnId>> {
+    pub(in crate::txn) async fn ended_holders(
+        self,
+        node: NodeId,
+        txns: &[TxnId],
+        within: Duration,
+    ) -> Option<Vec<TxnId>> {
         let (started, ended) = if node == self.context.node {
             self.local_ended_holders(txns).await?
         } else {

@@ -38,6 +38,8 @@ pub struct CommitOptions {
     pub siblings: Vec<TxnId>,
     /// See [`CatalogLease`].
     pub lease: Option<CatalogLease>,
+    /// The system group holds its changes of users and roles, so the commit resolves them before it returns.
+    pub changes_roles: bool,
 }
 
 /// Limits the time in which an SQL commit may be decided.

@@ -104,6 +104,33 @@ pub enum AccessCommand {
     },
     /// A command whose new name may be any SQL identifier. Needs cluster version 12.
     AnyName(Box<Self>),
+    /// Applies commands in order, all or none. Only the final state needs a user manager, and new names are as in [`Self::AnyName`].
+    /// It and the following kinds need cluster version 13.
+    All(Vec<Self>),
+    /// Precedes the creation of a user or role. Refused if a user has the name.
+    RequireNew {
+        /// The name.
+        name: String,
+        /// Whether a role must have it, or must not.
+        is_role: bool,
+    },
+    /// Changes one attribute of the user of this name.
+    AlterUser(String, UserChange),
+}
+
+/// See [`AccessCommand::AlterUser`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UserChange {
+    /// Replaces the password.
+    Password(Password),
+    /// Sets whether the user has this role.
+    Member(String, bool),
+    /// See [`UserLimits::connections`].
+    Connections(Option<u32>),
+    /// See [`Login::is_disabled`].
+    Disabled(bool),
+    /// See [`Login::valid_until_ms`].
+    ValidUntil(Option<u64>),
 }
 
 impl AccessCommand {
@@ -118,6 +145,11 @@ impl AccessCommand {
     /// The command itself, without [`Self::AnyName`].
     pub fn unwrapped(&self) -> &Self {
         if let Self::AnyName(inner) = self { inner.unwrapped() } else { self }
+    }
+
+    /// The commands of [`Self::All`], or else the command itself.
+    pub fn parts(&self) -> &[Self] {
+        if let Self::All(commands) = self { commands } else { std::slice::from_ref(self.unwrapped()) }
     }
 }
 
@@ -146,61 +178,9 @@ impl Access {
     /// The reason why the change was refused. The state is then unchanged.
     pub fn apply(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
         self.check_new_name(&command)?;
-        self.apply_checked(index, command)
-    }
-
-    fn apply_checked(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
         let mut next = self.clone();
-        match command {
-            AccessCommand::AnyName(inner) => return self.apply_checked(index, *inner),
-            AccessCommand::PutUser { name, password, roles, external, limits, .. } => {
-                let UserLimits { requests_per_second, bytes_per_second, connections, memory_bytes } =
-                    limits.unwrap_or_default();
-                let connections = connections.map(u64::from);
-                if [requests_per_second, bytes_per_second, connections, memory_bytes].contains(&Some(0)) {
-                    return Err("a limit must be at least 1".to_owned());
-                }
-                let user = next.put_user(name, password, roles)?;
-                user.external = external.unwrap_or(user.external);
-                user.limits = limits.unwrap_or(user.limits);
-            }
-            AccessCommand::CreateFirstAdmin { name, password } if self.users.is_empty() => {
-                return self.apply(index, AccessCommand::put_admin(name, password));
-            }
-            AccessCommand::CreateFirstAdmin { .. } => return Err("the cluster has users already".to_owned()),
-            AccessCommand::SetLogin { name, login } => {
-                next.users.get_mut(&name).ok_or_else(|| format!("there is no user {name}"))?.login = login;
-            }
-            AccessCommand::Rename { name, to } => next = self.renamed(&name, &to)?,
-            AccessCommand::DropUser { name } => {
-                let user = next.users.remove(&name).ok_or_else(|| format!("there is no user {name}"))?;
-                next.tokens.retain(|_, token| token.user != user.id);
-                next.acls.users.remove(&user.id);
-            }
-            AccessCommand::PutRole { name, grants, was } => next.put_role(name, grants, was)?,
-            AccessCommand::DropRole { name } => {
-                if let Some((user, _)) = next.users.iter().find(|(_, user)| user.roles.contains(&name)) {
-                    return Err(format!("the user {user} has the role {name}"));
-                }
-                next.roles.remove(&name).ok_or_else(|| match next.has_role(&name) {
-                    true => format!("the role {name} is built in and cannot be dropped"),
-                    false => format!("there is no role {name}"),
-                })?;
-                next.acls.roles.remove(&name);
-            }
-            AccessCommand::ChangeAcls(changes) => next.change_acls(changes)?,
-            AccessCommand::MakeToken { user, digest, ends_ms, now_ms } => {
-                next.tokens.retain(|_, token| token.ends_ms.is_none_or(|end| now_ms < end));
-                if next.tokens.len() >= TOKENS_MAX {
-                    return Err(format!("there are {TOKENS_MAX} tokens, which is the limit"));
-                }
-                let user = next.users.get(&user).ok_or_else(|| format!("there is no user {user}"))?.id;
-                next.tokens.insert(index, UserToken { digest, user, ends_ms });
-            }
-            AccessCommand::DropToken { id } => {
-                next.tokens.remove(&id).ok_or_else(|| format!("there is no token {id}"))?;
-            }
-        }
+        next.change(index, command)?;
+
         // A user manager must remain: otherwise either access could never be changed again, or the cluster would be open to all.
         let can_sign_in = |user: &&User| {
             let has_token =
@@ -217,6 +197,93 @@ impl Access {
             });
         }
         *self = next;
+        Ok(())
+    }
+
+    /// After an error the state may be partly changed.
+    fn change(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
+        match command {
+            AccessCommand::AnyName(inner) => return self.change(index, *inner),
+            AccessCommand::PutUser { name, password, roles, external, limits, .. } => {
+                let UserLimits { requests_per_second, bytes_per_second, connections, memory_bytes } =
+                    limits.unwrap_or_default();
+                let connections = connections.map(u64::from);
+                if [requests_per_second, bytes_per_second, connections, memory_bytes].contains(&Some(0)) {
+                    return Err("a limit must be at least 1".to_owned());
+                }
+                let user = self.put_user(name, password, roles)?;
+                user.external = external.unwrap_or(user.external);
+                user.limits = limits.unwrap_or(user.limits);
+            }
+            AccessCommand::CreateFirstAdmin { name, password } if self.users.is_empty() => {
+                return self.apply(index, AccessCommand::put_admin(name, password));
+            }
+            AccessCommand::CreateFirstAdmin { .. } => return Err("the cluster has users already".to_owned()),
+            AccessCommand::SetLogin { name, login } => {
+                self.users.get_mut(&name).ok_or_else(|| format!("there is no user {name}"))?.login = login;
+            }
+            AccessCommand::Rename { name, to } => *self = self.renamed(&name, &to)?,
+            AccessCommand::DropUser { name } => {
+                let user = self.users.remove(&name).ok_or_else(|| format!("there is no user {name}"))?;
+                self.tokens.retain(|_, token| token.user != user.id);
+                self.acls.users.remove(&user.id);
+            }
+            AccessCommand::PutRole { name, grants, was } => self.put_role(name, grants, was)?,
+            AccessCommand::DropRole { name } => {
+                if let Some((user, _)) = self.users.iter().find(|(_, user)| user.roles.contains(&name)) {
+                    return Err(format!("the user {user} has the role {name}"));
+                }
+                self.roles.remove(&name).ok_or_else(|| match self.has_role(&name) {
+                    true => format!("the role {name} is built in and cannot be dropped"),
+                    false => format!("there is no role {name}"),
+                })?;
+                self.acls.roles.remove(&name);
+            }
+            AccessCommand::ChangeAcls(changes) => self.change_acls(changes)?,
+            AccessCommand::MakeToken { user, digest, ends_ms, now_ms } => {
+                self.tokens.retain(|_, token| token.ends_ms.is_none_or(|end| now_ms < end));
+                if self.tokens.len() >= TOKENS_MAX {
+                    return Err(format!("there are {TOKENS_MAX} tokens, which is the limit"));
+                }
+                let user = self.users.get(&user).ok_or_else(|| format!("there is no user {user}"))?.id;
+                self.tokens.insert(index, UserToken { digest, user, ends_ms });
+            }
+            AccessCommand::DropToken { id } => {
+                self.tokens.remove(&id).ok_or_else(|| format!("there is no token {id}"))?;
+            }
+            AccessCommand::All(commands) => {
+                for command in commands {
+                    let command = AccessCommand::AnyName(Box::new(command));
+                    self.check_new_name(&command)?;
+                    self.change(index, command)?;
+                }
+            }
+            AccessCommand::RequireNew { name, is_role } => {
+                if self.users.contains_key(&name) || self.has_role(&name) != is_role {
+                    return Err(format!("the user or role {name} was created or dropped concurrently"));
+                }
+            }
+            AccessCommand::AlterUser(name, change) => self.alter_user(&name, change)?,
+        }
+        Ok(())
+    }
+
+    fn alter_user(&mut self, name: &str, change: UserChange) -> Result<(), String> {
+        if let UserChange::Member(role, true) = &change
+            && !self.has_role(role)
+        {
+            return Err(format!("there is no role {role}"));
+        }
+        let user = self.users.get_mut(name).ok_or_else(|| format!("there is no user {name}"))?;
+        match change {
+            UserChange::Password(password) => user.password = Some(password),
+            UserChange::Member(role, true) => _ = user.roles.insert(role),
+            UserChange::Member(role, false) => _ = user.roles.remove(&role),
+            UserChange::Connections(Some(0)) => return Err("a limit must be at least 1".to_owned()),
+            UserChange::Connections(limit) => user.limits.connections = limit,
+            UserChange::Disabled(is_disabled) => user.login.is_disabled = is_disabled,
+            UserChange::ValidUntil(until_ms) => user.login.valid_until_ms = until_ms,
+        }
         Ok(())
     }
 

@@ -19,7 +19,9 @@ mod rename;
 mod request;
 
 pub use acl::{ACL_ENTRIES_MAX, Acl, AclChange, Acls, Grantee};
-pub use change::{AccessCommand, GRANTS_MAX, ROLES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
+pub use change::{
+    AccessCommand, GRANTS_MAX, ROLES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX, UserChange,
+};
 pub use login::Login;
 pub use request::{AccessRequest, AccessResponse, AccessView, Credentials, Hidden, TokenView, UserView};
 

@@ -35,7 +35,7 @@ impl Failure {
     }
 
     /// Whether the statement certainly had no effect.
-    pub(super) fn is_definite(&self) -> bool {
+    pub(crate) fn is_definite(&self) -> bool {
         let unknown = [SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN, SqlState::TRANSACTION_RESOLUTION_UNKNOWN];
         self.state.as_ref().is_some_and(|state| !unknown.contains(state))
     }

@@ -97,7 +97,7 @@ impl Roles {
                 self.users.remove(&name);
                 self.acls.remove(&Grantee::User(name));
             }
-            RoleChange::PutRole { name, grants, .. } => drop(self.roles.insert(name, grants)),
+            RoleChange::CreateRole(name) => drop(self.roles.insert(name, Vec::new())),
             RoleChange::DropRole(name) => {
                 self.roles.remove(&name);
                 self.acls.remove(&Grantee::Role(name));
@@ -195,15 +195,8 @@ pub enum RoleChange {
     },
     /// Drops a user.
     DropUser(String),
-    /// Creates a role, or replaces its key-value grants.
-    PutRole {
-        /// Its name.
-        name: String,
-        /// All of its grants.
-        grants: Vec<Grant>,
-        /// Its previous grants. The change fails if they differ.
-        was: Vec<Grant>,
-    },
+    /// Creates a role without key-value grants.
+    CreateRole(String),
     /// Drops a role.
     DropRole(String),
     /// Changes access control lists atomically.

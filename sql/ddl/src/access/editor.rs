@@ -145,7 +145,7 @@ impl Editor<'_> {
     }
 
     /// Stores the record of a role. Another record may still have its name: that of a role which was dropped through another protocol,
-    /// or renamed by a transaction whose commit then failed.
+    /// or renamed by a commit that then failed, below cluster version 13.
     pub(super) fn put_record(&mut self, id: ObjectId, role: Role) {
         let (directory, mut next) = (self.directory(), Some((id, role)));
         while let Some((id, role)) = next.take() {

@@ -86,7 +86,7 @@ impl Editor<'_> {
             || self.rights().manages_roles && options.member_of.iter().any(|role| role.name == ADMIN);
         self.defer(match needs_user(options) {
             true => put_user(name, options, Some(is_admin.then(|| ADMIN.to_owned()).into_iter().collect())),
-            false => RoleChange::PutRole { name: name.to_owned(), grants: Vec::new(), was: Vec::new() },
+            false => RoleChange::CreateRole(name.to_owned()),
         })
         .await?;
         if self.has_catalog {

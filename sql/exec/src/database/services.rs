@@ -6,8 +6,8 @@ use futures_util::future::BoxFuture;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_api::Timestamp;
 use trandb_api::txn::{BeginOptions, Transaction};
+use trandb_api::{Timestamp, TxnId};
 use trandb_memory::{Account, Owner};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
@@ -310,8 +310,14 @@ pub trait VersionGates: Send + Sync {
 pub trait AccessControl: Send + Sync {
     /// The current privileges of the user whose statements these are. No other method checks them.
     fn authority(&self) -> Arc<Authority>;
-    /// Changes users, roles or privileges, at once and outside of any transaction.
-    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>>;
+    /// Changes users, roles or privileges, all or none. With a transaction and the catalog version that it writes, they change when it commits.
+    fn change_roles(
+        &self,
+        changes: Vec<RoleChange>,
+        commit: Option<(TxnId, i64)>,
+    ) -> BoxFuture<'_, Result<()>>;
+    /// Waits until [`Self::authority`] has the changes that were committed with the catalog up to this version.
+    fn await_roles(&self, catalog_version: i64) -> BoxFuture<'_, Result<()>>;
     /// Writes a statement to the audit log, with the error if it was refused.
     fn audit(&self, statement: &str, refusal: Option<&SqlError>);
 }

@@ -4,9 +4,10 @@ use super::store::{REQUEST_MAX, Source};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_backend::Backend;
-use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Proof, Rules, SignedIn, UserId};
-use trandb_cluster::{Error, ErrorCode};
-use trandb_sql::kv::{AccessControl, translated};
+use trandb_cluster::access::{self, Access, AccessCommand, Proof, Rules, SignedIn, UserChange, UserId};
+use trandb_cluster::{Error, ErrorCode, TxnId};
+use trandb_runtime::password;
+use trandb_sql::kv::{AccessControl, Feature, VersionGates, translated};
 use trandb_sql::privileges::{
     Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, Roles, User,
 };
@@ -27,9 +28,36 @@ impl AccessControl for Source {
         self.current_authority()
     }
 
-    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
-        let source = self.clone();
-        Box::pin(async move { source.apply_role_change(change).await })
+    fn change_roles(
+        &self,
+        changes: Vec<RoleChange>,
+        commit: Option<(TxnId, i64)>,
+    ) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mut commands = Vec::new();
+            for change in changes {
+                commands.extend(self.commands_of(change).await?);
+            }
+            let command = match (&commands[..], commit) {
+                ([], None) => return Ok(()),
+                ([markers @ AccessCommand::ChangeAcls(_)], None) => markers.clone(),
+                _ if self.has_feature(Feature::SchemaLocks) => AccessCommand::All(commands),
+                _ => {
+                    return Err(SqlError::new(
+                        state::FEATURE_NOT_SUPPORTED,
+                        "changing roles needs cluster version 13",
+                    )
+                    .hint("Upgrade all nodes, and run `trandb cluster upgrade finalize`."));
+                }
+            };
+            let change = |context| self.backend.change_roles(command.clone(), commit, context);
+            self.with_retries(REQUEST_MAX, change).await.map_err(refused)
+        })
+    }
+
+    fn await_roles(&self, catalog_version: i64) -> BoxFuture<'_, Result<()>> {
+        let resolved = self.backend.await_roles(catalog_version, self.user.context(REQUEST_MAX));
+        Box::pin(async move { resolved.await.map_err(translated) })
     }
 
     fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
@@ -53,59 +81,52 @@ impl Source {
         authority
     }
 
-    pub(crate) async fn apply_role_change(&self, change: RoleChange) -> Result<()> {
-        let (rules, _) = self.backend.rules_for(None);
-        let users = &rules.access().users;
-        let request = match change {
-            RoleChange::PutUser { name, roles, .. } if roles.is_some() == users.contains_key(&name) => {
-                return Err(changed_concurrently(&name));
-            }
-            RoleChange::PutUser { name, password, roles, connections } => {
-                let had = users.get(&name).map(|user| user.limits).unwrap_or_default();
-                let limits = connections.map(|connections| access::UserLimits { connections, ..had });
-                let (password, roles) =
-                    (password.map(Hidden), roles.map(|roles| roles.into_iter().collect()));
-                AccessRequest::PutUser { name, password, roles, external: None, limits }
-            }
-            RoleChange::Membership { user: name, role, is_member } => {
-                let mut roles = users.get(&name).ok_or_else(|| changed_concurrently(&name))?.roles.clone();
-                roles.remove(&role);
-                let roles = Some(roles.into_iter().chain(is_member.then_some(role)).collect());
-                AccessRequest::PutUser { name, password: None, roles, external: None, limits: None }
-            }
-            RoleChange::Login { user: name, is_disabled, valid_until } => {
-                let old = users.get(&name).ok_or_else(|| changed_concurrently(&name))?.login;
-                let login = access::Login {
-                    is_disabled: is_disabled.unwrap_or(old.is_disabled),
-                    valid_until_ms: valid_until.map_or(old.valid_until_ms, unix_ms),
-                };
-                if login == old {
-                    return Ok(());
-                }
-                let change = |context| self.backend.set_login(name.clone(), login, context);
-                return self.with_retries(REQUEST_MAX, change).await.map_err(refused);
-            }
-            RoleChange::Rename { name, to } => {
-                let change = |context| self.backend.rename_role(name.clone(), to.clone(), context);
-                return self.with_retries(REQUEST_MAX, change).await.map_err(refused);
-            }
-            RoleChange::DropUser(name) => AccessRequest::DropUser { name },
-            RoleChange::PutRole { name, grants, was } => AccessRequest::PutRole {
-                name,
-                grants: stored_grants(grants)?,
-                was: Some(stored_grants(was)?),
-            },
-            // A user's own role may have been dropped with it.
-            RoleChange::DropRole(name) if !rules.access().has_role(&name) => return Ok(()),
-            RoleChange::DropRole(name) => AccessRequest::DropRole { name },
-            RoleChange::Acls(changes) => {
-                let changes = changes.into_iter().map(stored_change).collect::<Result<Vec<_>>>()?;
-                let change = |context| self.backend.change_acls(changes.clone(), context);
-                return self.with_retries(REQUEST_MAX, change).await.map_err(refused);
-            }
+    /// The commands name only the attributes that change, so they keep a concurrent change of the others. They carry no plain password.
+    async fn commands_of(&self, change: RoleChange) -> Result<Vec<AccessCommand>> {
+        let alter = |user: &str, changes: [Option<UserChange>; 2]| {
+            Vec::from_iter(
+                changes.into_iter().flatten().map(|change| AccessCommand::AlterUser(user.to_owned(), change)),
+            )
         };
-        let change = |context| self.backend.access(request.clone(), context);
-        self.with_retries(REQUEST_MAX, change).await.map(drop).map_err(refused)
+        Ok(match change {
+            RoleChange::PutUser { name, password, roles, connections } => {
+                let password = match password {
+                    Some(text) => Some(password::keep(&text, &self.options.random).await.map_err(refused)?),
+                    None => None,
+                };
+                let mut commands = alter(
+                    &name,
+                    [password.map(UserChange::Password), connections.map(UserChange::Connections)],
+                );
+                if let Some(own) = &roles {
+                    let new = AccessCommand::RequireNew { name: name.clone(), is_role: own.contains(&name) };
+                    let (password, external, limits) = (None, None, None);
+                    let put =
+                        AccessCommand::PutUser { name, password, roles, external, limits, any_name: true };
+                    commands.splice(..0, [new, put]);
+                }
+                commands
+            }
+            RoleChange::Membership { user, role, is_member } => {
+                vec![AccessCommand::AlterUser(user, UserChange::Member(role, is_member))]
+            }
+            RoleChange::Login { user, is_disabled, valid_until } => {
+                let valid_until = valid_until.map(|micros| UserChange::ValidUntil(unix_ms(micros)));
+                alter(&user, [is_disabled.map(UserChange::Disabled), valid_until])
+            }
+            RoleChange::Rename { name, to } => vec![AccessCommand::Rename { name, to }],
+            RoleChange::DropUser(name) => vec![AccessCommand::DropUser { name }],
+            RoleChange::CreateRole(name) => vec![
+                AccessCommand::RequireNew { name: name.clone(), is_role: false },
+                AccessCommand::PutRole { name, grants: Vec::new(), was: None },
+            ],
+            RoleChange::DropRole(name) => vec![AccessCommand::DropRole { name }],
+            RoleChange::Acls(changes) => {
+                vec![AccessCommand::ChangeAcls(
+                    changes.into_iter().map(stored_change).collect::<Result<_>>()?,
+                )]
+            }
+        })
     }
 }
 
@@ -146,13 +167,6 @@ pub(crate) fn background_user(backend: &dyn Backend) -> Option<(Option<SignedIn>
             .find(|signed| backend.rules_for(*signed).1.is_some())?;
         Some((signed, name.clone()))
     })
-}
-
-fn changed_concurrently(name: &str) -> SqlError {
-    SqlError::new(
-        state::SERIALIZATION_FAILURE,
-        format!("the user \"{name}\" was created or dropped concurrently"),
-    )
 }
 
 fn refused(error: Error) -> SqlError {

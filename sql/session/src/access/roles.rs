@@ -1,21 +1,20 @@
 //! Runs the statements about roles and privileges.
 //!
-//! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and are made just before it commits.
+//! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and its commit decides them.
 //! A statement that ends the session's own credentials runs outside of any transaction instead.
-//!
-//! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain, and the error says so.
 
 use crate::errors::{concurrent_change, inside_transaction_block};
 use crate::large_objects::statements::{change_large_object, release_large_objects};
 use crate::schema::ddl::{Definition, run_ddl};
 use crate::{Open, Session, Shared, StatementResult};
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{AccessData, Catalog, Mark, Object, ObjectId};
 use trandb_sql_catalog::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles};
 use trandb_sql_catalog::store::Signal;
 use trandb_sql_ddl::access::{Editor, needs_catalog, role_name};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{
     Access, AlterDatabase, Ddl, Ident, ObjectKind, SetValue, SettingChange, Statement,
 };
@@ -31,18 +30,14 @@ fn pending(catalog: &Catalog) -> Vec<(ObjectId, RoleChange)> {
     all
 }
 
-/// Whether a change only adds markers, which have no effect without their records.
-fn only_marks(change: &RoleChange) -> bool {
-    let is_marker =
-        |granted: &Privileges| [Privileges::ROLE_MARKER, Privileges::ROW_SECURITY_MARKER].contains(granted);
-    matches!(change, RoleChange::Acls(all) if all.iter().all(|one| one.revoke.is_empty() && one.converted.is_none() && one.grant.values().all(is_marker)))
-}
-
-/// The error of a commit that has failed after it changed the cluster's users. It must not pass for a rollback, after which clients retry.
-pub(crate) fn roles_remain(cause: &SqlError) -> SqlError {
-    SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, "the commit failed after it had changed roles")
-        .detail(cause.to_string())
-        .hint("Check the roles and their memberships before you run the transaction again.")
+/// Whether a change only hides values from key-value clients. It must be in effect before the commit stores these.
+fn only_hides(change: &RoleChange) -> bool {
+    let hides = |one: &AclChange| {
+        one.revoke.is_empty()
+            && one.converted.is_none()
+            && one.grant.values().all(|granted| *granted == Privileges::ROW_SECURITY_MARKER)
+    };
+    matches!(change, RoleChange::Acls(all) if all.iter().all(hides))
 }
 
 /// Closes the tables with row-level security to key-value clients. One that has lost it is opened by a later commit, since this one
@@ -217,9 +212,7 @@ async fn change_cluster(session: &mut Session, statement: &Access) -> Result<()>
     if changes.len() < changed.len() {
         return Err(needs_catalog());
     }
-    for (_, change) in changes {
-        database.change_role(change).await?;
-    }
+    database.change_roles(changes.into_iter().map(|(_, change)| change).collect(), None).await?;
     for notice in notices {
         session.notices.push(
             notice
@@ -230,27 +223,31 @@ async fn change_cluster(session: &mut Session, statement: &Access) -> Result<()>
     Ok(())
 }
 
-/// Makes the transaction's changes to the cluster's users. The catalog's version is locked.
-pub(crate) async fn apply_role_changes(open: &mut Open, shared: &Shared) -> Result<()> {
+/// Prepares the transaction's changes to the cluster's users. The catalog's version is locked.
+pub(crate) async fn prepare_role_changes(open: &mut Open, shared: &Shared) -> Result<()> {
     let database = &shared.database;
     let (catalogs, authority) = ([&*open.written_by, &*open.catalog], database.authority());
     let markers = [
         row_security_markers(catalogs, &open.changed, authority.roles()),
         dropped_column_markers(catalogs, authority.roles()),
     ];
-    for change in markers.into_iter().flatten() {
-        database.change_role(change).await?;
+    let (records, changes): (Vec<_>, Vec<_>) = pending(&open.catalog).into_iter().unzip();
+    records.into_iter().for_each(|record| Arc::make_mut(&mut open.catalog).remove(record));
+    let (hiding, changes): (Vec<_>, Vec<_>) = changes.into_iter().partition(only_hides);
+    for change in markers.into_iter().flatten().chain(hiding) {
+        database.change_roles(vec![change], None).await?;
     }
-    for (record, change) in pending(&open.catalog) {
-        Arc::make_mut(&mut open.catalog).remove(record);
-        let is_marker = only_marks(&change);
-        database.change_role(change).await?;
-        open.has_changed_roles |= !is_marker;
+    if !changes.is_empty() {
+        open.store.prepare_roles(changes.clone(), open.catalog.version).await?;
     }
 
     // A node that lags behind the cluster may have taken a role's record for that of a dropped one.
-    let authority = database.authority();
-    let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if authority.roles().holder_of(*id, &role.name).is_some());
+    let roles = LazyCell::new(|| {
+        let mut roles = Roles::clone(database.authority().roles());
+        changes.into_iter().for_each(|change| roles.apply(change));
+        roles
+    });
+    let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if roles.holder_of(*id, &role.name).is_some());
     if open.changed.iter().filter(|id| open.catalog.object(**id).is_none()).any(is_in_use) {
         Err(concurrent_change())
     } else {

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::future::ready;
 use std::sync::Arc;
-use trandb_api::Timestamp;
 use trandb_api::txn::{BeginOptions, Transaction};
+use trandb_api::{Timestamp, TxnId};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
     Activity, KeyspaceHome, Mutation, PackedPuts, Page, Placement, ReadScope, Snapshot, WeakLock,
@@ -141,8 +141,12 @@ impl AccessControl for Unavailable {
         self.authority.clone()
     }
 
-    fn change_role(&self, _change: RoleChange) -> BoxFuture<'static, Result<()>> {
+    fn change_roles(&self, _: Vec<RoleChange>, _: Option<(TxnId, i64)>) -> BoxFuture<'_, Result<()>> {
         Box::pin(ready(Err(SqlError::unsupported("users and roles"))))
+    }
+
+    fn await_roles(&self, _catalog_version: i64) -> BoxFuture<'_, Result<()>> {
+        Box::pin(ready(Ok(())))
     }
 
     /// It can change nothing. The calling statement is audited by its own session.

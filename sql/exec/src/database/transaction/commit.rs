@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use std::sync::{Arc, OnceLock};
 use trandb_api::txn::{CATALOG_LEASE_MS, CatalogLease, CommitOptions};
 use trandb_api::{ErrorCode, Timestamp};
-use trandb_sql_catalog::definitions::ObjectId;
+use trandb_sql_catalog::definitions::{ObjectId, RoleChange};
 use trandb_sql_catalog::store::{Isolation, Lease, Mutation, is_reference};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -103,6 +103,17 @@ impl KvTransaction {
         if holds == Some(false) { Err(lost_locks()) } else { Ok(()) }
     }
 
+    /// Checks changes of roles, and makes them depend on the commit. Call it at most once.
+    pub(crate) async fn prepare_roles(
+        &mut self,
+        changes: Vec<RoleChange>,
+        catalog_version: i64,
+    ) -> Result<()> {
+        let txn = self.coordinator().await?.id();
+        self.changes_roles = true;
+        self.database.change_roles(changes, Some((txn, catalog_version))).await
+    }
+
     /// Makes all writes durable and visible, together.
     pub(crate) async fn commit(&mut self) -> Result<()> {
         let Some(coordinator) = &self.coordinator else { return Ok(()) };
@@ -149,7 +160,8 @@ impl KvTransaction {
         };
         let refusal = deadline.is_some().then(|| Arc::new(OnceLock::new()));
         let lease = deadline.zip(refusal.clone()).map(|(deadline, refusal)| deadline.into_lease(refusal));
-        let options = CommitOptions { result, siblings: self.siblings(), lease };
+        let options =
+            CommitOptions { result, siblings: self.siblings(), lease, changes_roles: self.changes_roles };
         coordinator.commit(options).await.map_err(|error| match error.code {
             ErrorCode::Unavailable => SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message),
             ErrorCode::Conflict if let Some(refusal) = refusal.as_ref().and_then(|refusal| refusal.get()) => {

@@ -54,6 +54,8 @@ pub struct KvTransaction {
     /// See [`Transaction::set_pipelined`].
     pub(crate) is_pipelined: bool,
     has_doubled_limits: bool,
+    /// See [`Self::prepare_roles`].
+    changes_roles: bool,
     /// The IDs of the keyspaces that it has written to. A dropped keyspace has no name any more.
     keyspaces: LazyMap<Arc<str>, u32>,
     /// The timestamp of the first snapshot scan of each keyspace.
@@ -101,6 +103,7 @@ impl KvTransaction {
             revokes_locks: false,
             is_pipelined: false,
             has_doubled_limits: false,
+            changes_roles: false,
             keyspaces: LazyMap::default(),
             first_scans: LazyMap::default(),
             token_read: None,

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_api::txn::Control;
+use trandb_sql_catalog::privileges::RoleChange;
 use trandb_sql_catalog::store::Snapshot;
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -103,6 +104,15 @@ impl SqlTransaction {
     /// Doubles the size limits, to allow for automatic indexes. Repeating it has no effect.
     pub fn double_limits(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(self.destinations.kv.control(Control::DoubleLimits))
+    }
+
+    /// Checks changes of roles, and makes them depend on the commit, which must follow and write this version of the catalog.
+    pub fn prepare_roles(
+        &mut self,
+        changes: Vec<RoleChange>,
+        catalog_version: i64,
+    ) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.destinations.kv.prepare_roles(changes, catalog_version))
     }
 
     /// Refuses to commit if another transaction commits a reference to one of these keys that `ReadMode::Current` does not show now.
