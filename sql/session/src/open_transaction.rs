@@ -40,8 +40,6 @@ pub(crate) struct Open {
     pub(crate) ddl: DdlState,
     /// It is a block whose first schema change has run online.
     pub(crate) has_unlocked_change: bool,
-    /// Its commit has begun to change the cluster's users.
-    pub(crate) has_changed_roles: bool,
     pub(crate) savepoints: Vec<Savepoint>,
     pub(crate) descriptors: Descriptors,
     /// Its pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.

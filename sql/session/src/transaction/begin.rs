@@ -139,7 +139,6 @@ impl Session {
             logged: Default::default(),
             ddl: Default::default(),
             has_unlocked_change: false,
-            has_changed_roles: false,
             savepoints: Vec::new(),
             descriptors: Default::default(),
             channel_actions: ChannelActions::default(),

@@ -5,7 +5,7 @@
 //!
 //! The locks only make conflicting changes wait. They can be lost with a leader, so correctness rests on comparing footprints.
 
-use crate::access::roles::apply_role_changes;
+use crate::access::roles::prepare_role_changes;
 use crate::errors::{concurrent_change, without_transaction};
 use crate::{Open, Session};
 use bytes::Bytes;
@@ -101,7 +101,7 @@ impl Session {
     /// Writes the changed records and the next version. The version is locked.
     pub(super) async fn write_catalog(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        apply_role_changes(open, &self.shared).await?;
+        prepare_role_changes(open, &self.shared).await?;
         if bump_version(&mut open.store).await? != open.catalog.version {
             return Err(concurrent_change());
         }

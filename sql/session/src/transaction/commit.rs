@@ -1,7 +1,6 @@
 //! Ends transactions: commit, failure and rollback.
 
 use super::constraints::explain_conflict;
-use crate::access::roles::roles_remain;
 use crate::open_transaction::DdlState;
 use crate::replication::decoding::slots::drop_slots_of;
 use crate::schema::online::Staged;
@@ -81,12 +80,10 @@ impl Session {
             let is_ok = prepared.is_ok();
             prepared = Box::pin(self.confirm(prepared, is_ok)).await;
         }
-        let has_changed_roles = self.open.as_ref().is_some_and(|open| open.has_changed_roles);
-        let failed = |error| if has_changed_roles { roles_remain(&error) } else { error };
         if let Err(error) = prepared {
             drop(running);
             self.roll_back().await;
-            return Err(failed(error));
+            return Err(error);
         }
         let Some(mut open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
@@ -139,7 +136,7 @@ impl Session {
                 companion.abort().await;
             }
             self.clean_up(staged, tables).await;
-            return Err(failed(error));
+            return Err(error);
         }
         self.has_new_settings |= self.settings.all() != session_settings.all();
         self.settings.restore(session_settings);
