@@ -10,9 +10,11 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
+use trandb_cluster::access::AccessCommand;
 use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::HistoryScan;
 use trandb_cluster::jobs::{HOLD_MS_DEFAULT, JobCommand, standby_keyspace};
+use trandb_cluster::metadata::MetadataChange;
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::timeline::Origin;
 use trandb_cluster::version::ClusterVersion;
@@ -27,12 +29,11 @@ const POLL_PER_PARTITION: Duration = Duration::from_micros(250);
 /// The key of the [`StandbyPosition`] in the standby's hidden keyspace.
 pub(crate) const STANDBY_POSITION: &[u8] = b"position";
 
-/// Refuses a standby below the previous cluster version, which could misread the data.
-fn check_standby_version(version: u32) -> Result<(), Error> {
-    let needed = ClusterVersion::PREVIOUS;
+/// Refuses a standby below the cluster version that `subject` needs, which could misread the data.
+fn check_standby_version(version: u32, needed: ClusterVersion, subject: &str) -> Result<(), Error> {
     if version < needed.number() {
         return Err(Error::with_remedy(format!(
-            "following this primary needs cluster version {needed}, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
+            "{subject} needs cluster version {needed}, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
         )));
     }
     Ok(())
@@ -89,7 +90,7 @@ impl Replication<'_> {
                 Err(Error::invalid(format!("{at} is in the future")))
             }
             ReplicationRequest::Copy { partition, at, start, version } => {
-                check_standby_version(version)?;
+                check_standby_version(version, ClusterVersion::PREVIOUS, "following this primary")?;
                 let page = self.kv.partition_page(partition, start, (None, at), context).await?;
                 Ok(ReplicationResponse::Copy(page))
             }
@@ -98,8 +99,13 @@ impl Replication<'_> {
             }
             ReplicationRequest::Changes { from, origin, journal_next, version, .. } => {
                 SystemClient::of(self.kv).check_standby_position(from.at, origin, context).await?;
-                check_standby_version(version)?;
+                check_standby_version(version, ClusterVersion::PREVIOUS, "following this primary")?;
                 let response = self.next_changes(from, journal_next, context).await?;
+                if let ReplicationResponse::Metadata(change) = &response
+                    && matches!(**change, MetadataChange::Access(_, AccessCommand::All(_)))
+                {
+                    check_standby_version(version, ClusterVersion::V13, "a change of roles through SQL")?;
+                }
                 Ok(if origin.is_some() {
                     ReplicationResponse::Verified(Box::new(response))
                 } else {
@@ -133,7 +139,7 @@ impl Replication<'_> {
         let until = Instant::now() + WAIT;
         loop {
             let now = self.kv.timestamp(context).await?;
-            let state = SystemClient::of(self.kv).current_state(context).await?;
+            let state = SystemClient::of(self.kv).resolved_state(context).await?;
             let partitions = partitions_since(&state, journal_next)?;
             let entry = state.jobs.journal.since(journal_next).and_then(|mut entries| entries.next());
             let before_entry = entry.map_or(Timestamp::MAX, |entry| Timestamp(entry.at.0.saturating_sub(1)));

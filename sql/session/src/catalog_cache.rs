@@ -241,6 +241,7 @@ impl Shared {
             .database
             .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
             .await?;
+        let known_version = known.version;
         let found = async {
             let keys = vec![VERSION.into(), ANNOUNCED.into()];
             let mut values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await?;
@@ -254,6 +255,10 @@ impl Shared {
         store.abort().await;
 
         let current = found?;
+        if current.catalog.version != known_version {
+            // The record of a role that the cluster does not have yet would pass for that of a dropped one.
+            self.database.await_roles(current.catalog.version).await?;
+        }
         self.install(current.clone(), epoch);
         Ok(current)
     }

@@ -39,8 +39,6 @@ pub(crate) struct Open {
     pub(crate) changed: Arc<BTreeSet<ObjectId>>,
     pub(crate) logged: ChangeLogState,
     pub(crate) ddl: DdlState,
-    /// Its commit has begun to change the cluster's users.
-    pub(crate) has_changed_roles: bool,
     pub(crate) savepoints: Vec<Savepoint>,
     pub(crate) descriptors: Descriptors,
     /// Its pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.

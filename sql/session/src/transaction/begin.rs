@@ -142,7 +142,6 @@ impl Session {
             changed: Arc::default(),
             logged: Default::default(),
             ddl: Default::default(),
-            has_changed_roles: false,
             savepoints: Vec::new(),
             descriptors: Default::default(),
             channel_actions: ChannelActions::default(),

@@ -63,7 +63,7 @@ impl Session {
             Box::pin(async move {
                 let (shared, locks, weak) = &*commit;
                 let now = shared.verified_catalog(true).await?;
-                locks.require_held(&*shared.database).await?;
+                locks.require_held().await?;
                 weak.clone().follow(&now.catalog, &BTreeSet::new())?;
                 require_whole_reads(weak, now.announced.as_deref(), &now.catalog)?;
                 Ok(now.at)

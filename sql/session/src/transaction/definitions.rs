@@ -57,7 +57,7 @@ impl Session {
             return self.catalog(false).await;
         }
         if self.locks.are_held() {
-            Box::pin(self.locks.verify(&*self.shared.database)).await?;
+            Box::pin(self.locks.verify()).await?;
         }
         if self.open.as_ref().is_some_and(|open| open.has_new_catalog) {
             Box::pin(self.follow_other_changes()).await?;
