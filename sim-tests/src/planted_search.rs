@@ -73,6 +73,9 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::PendingValuesUnchecked, "busy_rows"),
     (Planted::ReadsIgnorePredecessors, "busy_rows"),
     (Planted::RolesSkipInquiry, "role_commits"),
+    (Planted::QueriesTakeNoLocks, "paused_statements"),
+    (Planted::IndexBuildSkipsWait, "paused_statements"),
+    (Planted::DefinitionsUnchecked, "paused_statements"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

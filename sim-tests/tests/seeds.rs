@@ -509,6 +509,23 @@ fn chains_of_commits_on_a_busy_row_survive_the_loss_of_predecessors() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn a_paused_statement_keeps_definitions_that_fit_its_rows() {
+    let flags = ["--scenario", "paused_statements", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    for (fault, violation) in [
+        ("queries-take-no-locks", "a change did not wait for a reader"),
+        ("index-build-skips-wait", "an index lacks a row"),
+        ("definitions-unchecked", "a row was read with an old type"),
+    ] {
+        let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
+        assert!(code == Some(1) && report.contains(violation), "{fault}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn roles_commit_with_their_transaction_when_its_node_fails() {
     let flags = ["--scenario", "role_commits", "--seed", "1"];
     let (ok, report) = simulate(&flags);

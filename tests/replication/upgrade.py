@@ -46,7 +46,7 @@ def slots_continue_under_load(lab):
         for writer in writers:
             writer.start()
         upgrade_nodes(lab, lab.cluster)
-        pair.source.sql("INSERT INTO slow VALUES (9); DELETE FROM slow WHERE id = 9", "ALTER TABLE history ADD CHECK (account >= 0)")
+        pair.source.sql("INSERT INTO slow VALUES (9); DELETE FROM slow WHERE id = 9", "CREATE TABLE unpublished ()")
 
         # This transaction begins at the previous cluster version, and commits at the new one.
         with pair.source.through(1).connect() as spanning:

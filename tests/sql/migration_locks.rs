@@ -3,10 +3,11 @@
 use crate::harness::{Cluster, eventually};
 use crate::sql::row_locks::{ask, ask_blocked, pid, run, start, wait_for_blockers};
 use crate::sql::statements::connect;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 #[test]
 #[ignore = "ci"]
-fn a_schema_change_in_a_block_holds_back_writers_but_no_query() {
+fn a_schema_change_in_a_block_holds_back_the_statements_that_conflict_with_its_lock() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "CREATE TABLE u (id int PRIMARY KEY); CREATE INDEX by_n ON t (n)");
     run(&mut a, "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'");
@@ -29,8 +30,7 @@ fn a_schema_change_in_a_block_holds_back_writers_but_no_query() {
         run(&mut a, &format!("BEGIN; {change}"));
         assert_eq!(ask(&mut b, "UPDATE t SET n = 10 WHERE id = 1 RETURNING id"), write, "{change}");
         assert_eq!(ask(&mut b, "SELECT id FROM t WHERE id = 1 FOR SHARE"), lock, "{change}");
-        // PostgreSQL's queries would wait too.
-        assert_eq!(ask(&mut b, "SELECT sum(n) FROM t"), "60", "{change}");
+        assert_eq!(ask(&mut b, "SELECT min(id) FROM t"), lock, "{change}");
         run(&mut a, "ROLLBACK");
     }
 }
@@ -249,13 +249,74 @@ fn a_routed_row_gets_the_default_of_a_column_that_is_being_added() {
 
 #[test]
 #[ignore = "ci"]
-fn an_open_writer_fails_if_single_statements_replace_its_column() {
+fn a_backfill_between_single_statements_gets_the_rows_of_an_open_writer() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; INSERT INTO t VALUES (4, 40)");
-    for statement in ["ALTER TABLE t ADD m int", "UPDATE t SET m = n", "ALTER TABLE t DROP n"] {
+    assert_eq!(ask_blocked(&mut b, "ALTER TABLE t ADD m int", &mut a, "COMMIT"), ["", ""]);
+    for statement in ["UPDATE t SET m = n", "ALTER TABLE t DROP n"] {
         run(&mut b, statement);
     }
-    assert_eq!(ask(&mut a, "COMMIT"), "40001");
+    assert_eq!(ask(&mut a, "SELECT m FROM t WHERE id = 4"), "40");
+}
+
+/// In PostgreSQL, the queries would wait until the report has ended.
+#[test]
+#[ignore = "ci"]
+fn a_single_statement_behind_a_report_lets_other_statements_pass() {
+    let (cluster, mut report, mut changer) = start();
+    let mut other = connect(&cluster.nodes[2].ports.postgres);
+    run(&mut report, "BEGIN; SELECT FROM t");
+    let (waiter, holder) = (pid(&mut changer), pid(&mut report));
+    run(&mut changer, "SET lock_timeout = '700ms'");
+    assert_eq!(ask(&mut changer, "ALTER TABLE t ADD m int DEFAULT 7"), "55P03");
+    run(&mut changer, "RESET lock_timeout");
+
+    let changing = std::thread::spawn(move || ask(&mut changer, "ALTER TABLE t ADD m int DEFAULT 7"));
+    wait_for_blockers(&mut other, &waiter, &[&holder]);
+    assert_eq!(ask(&mut other, "UPDATE t SET n = 0 WHERE id = 1; SELECT sum(n) FROM t"), "50");
+    assert_eq!(ask(&mut report, "SELECT t FROM t WHERE id = 1; COMMIT"), "(1,0,)");
+    assert_eq!(changing.join().expect("it ends"), "");
+    assert_eq!(ask(&mut other, "SELECT sum(m) FROM t"), "21");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_single_statement_gets_through_on_a_table_that_is_never_idle() {
+    let (cluster, mut changer, _) = start();
+    let stop = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        for (node, seconds) in [(0, 0.7), (1, 0.9), (2, 1.1)] {
+            let (mut reader, stop) = (connect(&cluster.nodes[node].ports.postgres), &stop);
+            run(&mut reader, "BEGIN; SELECT FROM t");
+            scope.spawn(move || {
+                while !stop.load(Ordering::Relaxed) {
+                    run(&mut reader, &format!("SELECT pg_sleep({seconds}); COMMIT; BEGIN; SELECT FROM t"));
+                }
+            });
+        }
+        run(&mut changer, "SET lock_timeout = '40s'");
+        let answer = ask(&mut changer, "ALTER TABLE t ADD m int");
+        stop.store(true, Ordering::Relaxed);
+        assert_eq!(answer, "");
+    });
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_database_is_not_dropped_or_renamed_while_a_session_of_another_node_uses_it() {
+    let (cluster, mut admin, _) = start();
+    run(&mut admin, "CREATE DATABASE shop");
+    let url = format!("postgres://ada@{}/shop", cluster.nodes[2].ports.postgres);
+    let mut user = postgres::Client::connect(&url, postgres::NoTls).expect("connects");
+    run(&mut user, "CREATE TABLE orders AS SELECT 1 AS id");
+    for statement in ["DROP DATABASE shop", "ALTER DATABASE shop RENAME TO store"] {
+        assert_eq!(ask(&mut admin, statement), "55006");
+        assert_eq!(ask(&mut user, "SELECT id FROM orders"), "1");
+    }
+
+    run(&mut admin, "DROP DATABASE shop WITH (FORCE)");
+    run(&mut admin, "CREATE DATABASE shop");
+    assert!(user.batch_execute("CREATE TABLE stray ()").is_err());
 }
 
 #[test]
@@ -264,7 +325,7 @@ fn a_hidden_index_makes_no_statement_skip_a_row() {
     let (cluster, mut a, mut b) = start();
     let mut writer = connect(&cluster.nodes[2].ports.postgres);
     run(&mut a, "INSERT INTO t VALUES (5, 30)");
-    run(&mut a, "BEGIN; SELECT FROM t WHERE id = 3 FOR UPDATE");
+    run(&mut a, "BEGIN; UPDATE t SET code = 3 WHERE id = 3");
     let (builder, holder) = (pid(&mut b), pid(&mut a));
     std::thread::scope(|scope| {
         let build = scope.spawn(|| ask(&mut b, "CREATE UNIQUE INDEX ON t (n)"));

@@ -20,22 +20,20 @@ fn wait_for_row(client: &mut Client, query: &str) {
 
 #[test]
 #[ignore = "ci"]
-fn open_transactions_fail_only_if_they_break_a_new_constraint() {
-    let (_cluster, [mut changer, mut good, mut bad]) = start();
+fn a_new_constraint_waits_for_open_writers_and_checks_their_rows() {
+    let (_cluster, [mut changer, mut writer, _]) = start();
     run(&mut changer, "CREATE TABLE u (n int PRIMARY KEY); INSERT INTO u VALUES (10), (20), (30), (40)");
     for (change, write, state) in [
         ("CREATE UNIQUE INDEX ON t (n)", "INSERT INTO t VALUES (4, 10)", "23505"),
         ("ALTER TABLE t ALTER n SET NOT NULL", "INSERT INTO t VALUES (4)", "23502"),
-        ("ALTER TABLE t ADD CHECK (n > 0)", "UPDATE t SET n = 0 WHERE id = 1", "23514"),
+        ("ALTER TABLE t ADD CHECK (n > 0)", "INSERT INTO t VALUES (4, 0)", "23514"),
         ("ALTER TABLE t ADD FOREIGN KEY (n) REFERENCES u", "INSERT INTO t VALUES (4, 7)", "23503"),
         ("ALTER TABLE t ADD m int DEFAULT 40 REFERENCES u", "DELETE FROM u WHERE n = 40", "23503"),
-        ("DROP INDEX t_n_idx", "INSERT INTO t VALUES (4, 40)", ""),
+        ("ALTER TABLE t ADD UNIQUE (n)", "INSERT INTO t VALUES (4, 40)", ""),
     ] {
-        run(&mut good, "BEGIN; INSERT INTO t VALUES (3, 30)");
-        run(&mut bad, &format!("BEGIN; {write}"));
-        run(&mut changer, change);
-        assert_eq!(ask(&mut bad, "COMMIT"), state, "{change}");
-        assert_eq!(ask(&mut good, "COMMIT; DELETE FROM t WHERE n = 30 RETURNING id"), "3", "{change}");
+        run(&mut writer, &format!("BEGIN; {write}"));
+        assert_eq!(ask_blocked(&mut changer, change, &mut writer, "COMMIT"), [state, ""], "{change}");
+        run(&mut writer, "DELETE FROM t WHERE id = 4");
     }
 }
 
@@ -80,10 +78,7 @@ fn a_snapshot_fails_rather_than_find_a_replaced_table_empty() {
         "DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)",
     ] {
         for query in ["SELECT count(*) FROM t", "SELECT id FROM t WHERE id = 1"] {
-            assert_eq!(
-                ask(&mut reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t"),
-                "2"
-            );
+            run(&mut reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM other");
             run(&mut changer, change);
             assert_eq!(ask(&mut reader, "SELECT * FROM other"), "1", "{change}");
             assert_eq!(ask(&mut reader, query), "40001", "{change}");
@@ -115,7 +110,7 @@ fn a_replaced_table_keeps_its_placement_and_reports_its_lost_history() {
 fn other_sessions_do_not_see_uncommitted_changes_of_a_type() {
     let (_cluster, [mut changer, mut other, _]) = start();
     run(&mut changer, "CREATE TYPE e AS ENUM ('a'); CREATE TABLE c AS SELECT 'a'::e AS v");
-    for change in ["ALTER TYPE e RENAME VALUE 'a' TO 'b'", "DROP TABLE c; DROP TYPE e"] {
+    for change in ["ALTER TYPE e RENAME VALUE 'a' TO 'b'", "ALTER TYPE e RENAME TO f"] {
         run(&mut changer, &format!("BEGIN; CREATE TYPE new AS ENUM ('x'); {change}"));
         assert_eq!(ask(&mut other, "SELECT v FROM c WHERE v = 'a'::e"), "a");
         assert_eq!(ask(&mut other, "SELECT 'x'::new"), "42704");
@@ -152,16 +147,15 @@ fn a_build_waits_for_a_running_commit() {
     let (cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut other, "CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES t INITIALLY DEFERRED)");
     run(&mut writer, "BEGIN; INSERT INTO child VALUES (1, 3)");
+    let (builder, committer) = (pid(&mut changer), pid(&mut writer));
     run(&mut other, "INSERT INTO t VALUES (3)");
     run(&mut other, "BEGIN; SELECT FROM t FOR UPDATE");
     // The commit has looked at the catalog when it waits for the parent's lock.
     let committing = std::thread::spawn(move || run(&mut writer, "COMMIT"));
     let waits = || cluster.nodes[0].metric("trandb_txn_lock_wait_seconds_count", &[]);
-    let wait_for_steps =
-        |steps| eventually("the commit waits", || if waits() > steps { Ok(()) } else { Err("not yet") });
-    wait_for_steps(1.0);
+    eventually("the commit waits", || if waits() > 1.0 { Ok(()) } else { Err("not yet") });
     let building = std::thread::spawn(move || run(&mut changer, "CREATE UNIQUE INDEX ON child (parent)"));
-    wait_for_steps(8.0);
+    wait_for_blockers(&mut other, &builder, &[&committer]);
     run(&mut other, "COMMIT");
     committing.join().and(building.join()).expect("both succeed");
     assert_eq!(ask(&mut other, "INSERT INTO child VALUES (2, 3)"), "23505");
@@ -211,13 +205,9 @@ fn a_renamed_database_keeps_its_tables_and_types() {
 #[ignore = "ci"]
 fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
     let (_cluster, [mut changer, mut writer, _]) = start();
-    run(&mut changer, "DELETE FROM t; ALTER TABLE t DROP n");
-    run(&mut writer, "BEGIN; INSERT INTO t VALUES (1)");
-    run(&mut changer, "ALTER TABLE t ADD n int DEFAULT 7");
-    assert_eq!(ask(&mut writer, "COMMIT; SELECT n FROM t"), "7");
-
-    // These need the rows, so they wait.
-    for (column, expected) in [("GENERATED ALWAYS AS (id) STORED", "1"), ("NOT NULL", "23502")] {
+    for (column, expected) in
+        [("DEFAULT 7", "7"), ("GENERATED ALWAYS AS (id) STORED", "1"), ("NOT NULL", "23502")]
+    {
         run(&mut changer, "DELETE FROM t; ALTER TABLE t DROP n");
         run(&mut writer, "BEGIN; INSERT INTO t VALUES (1)");
         let [added, _] =
@@ -479,15 +469,14 @@ fn no_node_reads_an_index_after_its_drop() {
 
 #[test]
 #[ignore = "ci"]
-fn a_running_statement_outlasts_the_drop_of_an_index_unless_it_reads_it() {
+fn the_drop_of_an_index_waits_for_a_running_statement() {
     let (_cluster, [mut changer, mut other, _]) = start();
     let write = "INSERT INTO u SELECT 2, 20 FROM pg_advisory_xact_lock(1); COMMIT";
     let read = "SELECT id FROM u WHERE n = (SELECT 30 FROM pg_advisory_xact_lock(1))";
-    let later_row = "INSERT INTO u VALUES (3, 30)";
-    for (statement, change, then, expected) in [
-        (write, "ALTER TABLE u DROP CONSTRAINT k", "SELECT", ""),
-        (write, "ALTER TABLE u DROP n", "SELECT", ""),
-        (read, "ALTER TABLE u DROP CONSTRAINT k", later_row, "40001"),
+    for (statement, change) in [
+        (write, "ALTER TABLE u DROP CONSTRAINT k"),
+        (write, "ALTER TABLE u DROP n"),
+        (read, "ALTER TABLE u DROP CONSTRAINT k"),
     ] {
         run(
             &mut changer,
@@ -498,13 +487,13 @@ fn a_running_statement_outlasts_the_drop_of_an_index_unless_it_reads_it() {
         std::thread::scope(|scope| {
             let answer = scope.spawn(|| ask(&mut other, statement));
             wait_for_blockers(&mut changer, &waiter, &[&holder]);
-            for step in [change, then, "SELECT pg_advisory_unlock(1)"] {
-                run(&mut changer, step);
-            }
-            assert_eq!(answer.join().expect("no panic"), expected, "{statement} beside {change}");
+            run(&mut changer, "SET lock_timeout = '300ms'");
+            assert_eq!(ask(&mut changer, change), "55P03", "{statement} beside {change}");
+            run(&mut changer, "RESET lock_timeout; SELECT pg_advisory_unlock(1)");
+            assert_eq!(answer.join().expect("no panic"), "", "{statement} beside {change}");
         });
         run(&mut other, "ROLLBACK");
-        assert_eq!(ask(&mut changer, "SELECT count(*) FROM u; DROP TABLE u"), "1");
+        run(&mut changer, &format!("{change}; DROP TABLE u"));
     }
 }
 

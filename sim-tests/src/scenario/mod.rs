@@ -32,6 +32,7 @@ mod overlapping_address_changes;
 mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
+mod paused_statements;
 mod placements;
 mod predecessors;
 mod regions;
@@ -94,6 +95,7 @@ pub const SCENARIOS: &[Scenario] = &[
     predecessors::SCENARIO,
     exclusion::SCENARIO,
     role_commits::SCENARIO,
+    paused_statements::SCENARIO,
     tokens::SCENARIO,
     placements::SCENARIO,
     lost_locks::SCENARIO,

@@ -128,7 +128,7 @@ pub(super) const TABLES: &[Definition] = &[
         relid: Oid = table,
         index_relid: Oid = index,
         command: Text = "CREATE INDEX",
-        phase: Text = "building index",
+        phase: Text = if done == 0 { "waiting for writers before build" } else { "building index" },
         lockers_total: Int8,
         lockers_done: Int8,
         current_locker_pid: Int8,

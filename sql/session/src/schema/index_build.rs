@@ -117,20 +117,23 @@ pub(super) async fn enable_index_inserts(session: &Session, builds: &[Build]) ->
     Ok(loaded)
 }
 
-/// Fills indexes that all writers know.
-pub(super) async fn build_indexes(session: &Session, builds: &[Build]) -> Result<()> {
-    let loaded = enable_index_inserts(session, builds).await?;
-    for &build in builds {
-        let is_loaded =
-            if loaded.contains(&build) { Box::pin(load_index(session, build)).await } else { Ok(false) };
-        let filled = match is_loaded {
-            Ok(false) => fill_pages(session, build, Backfill::Rows).await,
-            other => other.map(drop),
-        };
-        session.shared.node.builds.all().remove(&build.1);
-        filled?;
-    }
-    Ok(())
+/// Fills published indexes, once the older writers of the tables `enforcing` have ended.
+pub(super) async fn build_indexes(session: &Session, builds: &[Build], enforcing: &[ObjectId]) -> Result<()> {
+    let progress = &session.shared.node.builds;
+    progress.all().extend(builds.iter().map(|&(table, index)| (index, (table, 0))));
+    let built = async {
+        wait_for_older_writers(session, enforcing).await?;
+        let loaded = enable_index_inserts(session, builds).await?;
+        for &build in builds {
+            if !(loaded.contains(&build) && Box::pin(load_index(session, build)).await?) {
+                fill_pages(session, build, Backfill::Rows).await?;
+            }
+        }
+        Ok(())
+    };
+    let built = built.await;
+    progress.all().retain(|index, (table, _)| !builds.contains(&(*table, *index)));
+    built
 }
 
 /// Between two steps of a build: returns the environment for the table's rows.

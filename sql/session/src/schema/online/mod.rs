@@ -15,7 +15,7 @@ pub(crate) use discard::strip_abandoned;
 
 use super::catalog_steps::{CatalogSteps, Records, RetryPolicy, table_record};
 use super::ddl::open_schema;
-use super::index_build::{Build, build_indexes, wait_for_older_writers};
+use super::index_build::{Build, build_indexes};
 use super::index_load::is_worth_loading;
 use super::table_locks::schema_changes::lock_own_changes;
 use super::table_locks::turns::require_schema_locks;
@@ -189,8 +189,7 @@ async fn build_staged(
         let known = before.table(table.id).map_or(0, |old| old.indexes.len());
         builds.extend(table.indexes[known..].iter().map(|index| (table.id, index.id)));
     }
-    wait_for_older_writers(session, &enforcing).await?;
-    build_indexes(session, &builds).await?;
+    build_indexes(session, &builds, &enforcing).await?;
 
     for (old, new) in tables {
         let outer = session.act_as_owner_of(new.id, after);
