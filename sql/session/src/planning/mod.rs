@@ -15,6 +15,7 @@ pub(crate) mod tokens;
 
 pub(super) use summary::Summary;
 
+use crate::schema::table_locks::weak::wait_for_named;
 use crate::Session;
 use crate::schema::constraint_validity::invalidated_constraints;
 use automatic_indexes::Watch;
@@ -314,6 +315,19 @@ impl Session {
             }
         }
         Ok((generic, binder))
+    }
+
+    /// After a statement has failed to bind: waits for an open schema change of a relation that it names. Returns whether there was one.
+    pub(crate) async fn wait_for_change(&mut self, statement: &Statement, params: Vec<Type>) -> Result<bool> {
+        if self.nesting.keeps_catalog() || self.cached_catalog().access.table_locks.is_empty() {
+            return Ok(false);
+        }
+        let environment = self.environment(self.catalog(false).await?);
+        let named = {
+            let binder = Binder::new(&environment, params).with_variables();
+            bind(statement, &binder).err().map(|_| binder.body.named_objects.take()).unwrap_or_default()
+        };
+        wait_for_named(self, &named).await
     }
 
     /// Plans a statement. Also returns the types of its parameters.

@@ -293,7 +293,7 @@ impl Session {
         })
     }
 
-    /// Prepares a statement whose columns the client will rely on. As in PostgreSQL, its tables stay locked until the end of the batch.
+    /// Prepares a statement whose columns and parameters the client will rely on. As in PostgreSQL, its tables stay locked until the end of the batch.
     ///
     /// # Errors
     /// Those of [`Self::prepare`], and of a wait for a lock.
@@ -324,7 +324,7 @@ impl Session {
     async fn lock_parsed(&mut self, prepared: &Prepared, wait: Wait) -> Result<bool> {
         let planned = |(key, plans): &(PlanKey, Arc<Plans>)| (key.stamp.0, plans.clone());
         let plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(planned);
-        let Some((version, plans)) = plan.filter(|_| prepared.fields.is_some()) else { return Ok(true) };
+        let Some((version, plans)) = plan.filter(|_| prepared.fields.is_some() || !prepared.params.is_empty()) else { return Ok(true) };
         Ok(take_weak_locks(self, &plans.summary.relations, wait)
             .await?
             .is_none_or(|locked_at| locked_at == version))
@@ -390,11 +390,15 @@ impl Session {
                 authority = Authority::internal();
                 found = self.plan_as(parsed, &catalog, &authority, params.clone());
             }
-            // Another node may have just created the missing object.
+            // Another node may have just created the missing object, or an open transaction may be about to.
             if found.as_ref().is_err_and(|error| {
                 error.state().starts_with("42") || error.state() == state::INVALID_SCHEMA_NAME
             }) {
-                let newer = self.catalog(true).await?;
+                let mut newer = self.catalog(true).await?;
+                while Box::pin(self.wait_for_change(parsed, params.clone())).await? {
+                    self.follow_other_changes().await?;
+                    newer = self.catalog(true).await?;
+                }
                 if newer.version != catalog.version {
                     found = self.plan_as(parsed, &newer, &authority, params);
                     catalog = newer;

@@ -4,11 +4,18 @@ use super::Planned;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Object, ObjectId, Table};
 use trandb_sql_expr::plan::{Assignments, Change, ChangeKind, Expr, Kind, Plan, SubplanKind};
-use trandb_sql_types::parse::ast::LockMode;
+use trandb_sql_types::parse::ast::{LockMode, TriggerTiming};
 use trandb_sql_types::value::Value;
 
 /// Permanent relations, each with its mode. In a mode above `ACCESS SHARE`, a partitioned table stands for its partitions.
 pub(crate) type Uses = Vec<(ObjectId, LockMode)>;
+
+/// The foreign keys that a change checks or follows.
+enum Affected<'a> {
+    None,
+    By(&'a Assignments),
+    All,
+}
 
 pub(crate) struct UseCollector<'a> {
     catalog: &'a Catalog,
@@ -88,26 +95,32 @@ impl<'a> UseCollector<'a> {
         let table = &*change.table;
         self.add_tree(table, LockMode::RowExclusive);
 
-        let assigns = |assignments: &Assignments, columns: &[u32]| {
+        // A trigger can assign any column, and a generated one follows others. The columns of a descendant have other numbers.
+        let assigns = |member: &Table, assignments: &Assignments, columns: &[u32]| {
             let mut places = assignments.iter().flat_map(|(places, _)| places);
-            places.any(|place| table.columns.get(*place).is_some_and(|column| columns.contains(&column.id)))
+            member.id != table.id
+                || member.triggers.iter().any(|trigger| trigger.timing == TriggerTiming::Before)
+                || columns.iter().any(|id| member.column(*id).is_some_and(|column| column.generated.is_some()))
+                || places.any(|place| table.columns.get(*place).is_some_and(|column| columns.contains(&column.id)))
         };
-        match &change.kind {
-            ChangeKind::Insert { conflict, .. } => {
-                self.parents(table, &|_| true);
-                if let Some(assignments) = conflict.as_ref().and_then(|conflict| conflict.update.as_ref()) {
-                    self.children(table, &|key| assigns(assignments, &key.to_columns));
+        for member in self.catalog.descendants(table.id) {
+            // A key of the whole partitioned table is judged at its root.
+            let is_own = |key: &ForeignKey| member.id == table.id || key.parent.is_none();
+            let is_target = |key: &ForeignKey| member.id == table.id || key.to == member.id;
+            let (parents, children) = match &change.kind {
+                ChangeKind::Insert { conflict, .. } => {
+                    (Affected::All, conflict.as_ref().and_then(|it| it.update.as_ref()).map_or(Affected::None, Affected::By))
                 }
-            }
-            ChangeKind::Update { assignments, .. } => {
-                self.parents(table, &|key| assigns(assignments, &key.columns));
-                self.children(table, &|key| assigns(assignments, &key.to_columns));
-            }
-            ChangeKind::Delete { .. } => self.children(table, &|_| true),
-            ChangeKind::Merge { .. } => {
-                self.parents(table, &|_| true);
-                self.children(table, &|_| true);
-            }
+                ChangeKind::Update { assignments, .. } => (Affected::By(assignments), Affected::By(assignments)),
+                ChangeKind::Delete { .. } => (Affected::None, Affected::All),
+                ChangeKind::Merge { .. } => (Affected::All, Affected::All),
+            };
+            let affects = |keys: &Affected, columns: &[u32]| match keys {
+                Affected::By(assignments) => assigns(member, assignments, columns),
+                other => matches!(other, Affected::All),
+            };
+            self.parents(member, &|key| is_own(key) && affects(&parents, &key.columns));
+            self.children(member, &|key| is_target(key) && affects(&children, &key.to_columns));
         }
     }
 
@@ -131,7 +144,7 @@ impl<'a> UseCollector<'a> {
             if !key.on_delete.changes() && !key.on_update.changes() {
                 modes.entry(from.id).or_insert(LockMode::RowShare);
             } else if modes.insert(from.id, LockMode::RowExclusive) != Some(LockMode::RowExclusive) {
-                pending.extend(references(&from));
+                pending.extend(self.catalog.descendants(from.id).into_iter().flat_map(|member| references(member)));
             }
         }
         modes.into_iter().for_each(|(table, mode)| self.add(table, mode));

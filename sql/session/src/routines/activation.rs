@@ -7,20 +7,22 @@ use super::code::Code;
 use super::inline::{InlinedCalls, InlinedFunction, inline_calls, may_inline};
 use crate::planning::demand::Demand;
 use crate::planning::prepared::PlanKey;
+use crate::schema::table_locks::weak::rely_on;
 use crate::statement_result::Typed;
-use crate::{Prepared, Session};
+use crate::{Open, Prepared, Session};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use trandb_memory::Charge;
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_exec::locks::changed_definition;
 use trandb_sql_exec::operators::Outer;
 use trandb_sql_expr::eval::eval_integers;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Declared, Variables};
-use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::data_types::Type;
@@ -172,11 +174,41 @@ pub(crate) struct Activation<'a> {
     recent: Option<Vec<Option<Arc<Cached>>>>,
     /// The size of the rows that it holds, once there are any.
     held: Option<(usize, Charge)>,
+    /// The catalog to which the types of its variables belong.
+    known: Option<Arc<Catalog>>,
+}
+
+/// The type that a value of the catalog `known` has in a transaction's present one. A record keeps its fields.
+///
+/// # Errors
+/// `40001` if another transaction has changed these.
+pub(super) fn present_type(ty: Type, value: &Value, known: &Catalog, open: &Open) -> Result<Type> {
+    let Some((definer, now)) = known.type_definer(ty.oid()).zip(open.catalog.type_of(ty.oid())) else {
+        return Ok(ty);
+    };
+    if *value == Value::Null || ty.attributes() == now.attributes() {
+        return Ok(now);
+    }
+    let is_own = open.changed.contains(&definer) || known.type_of(ty.oid()).and_then(Type::attributes) == now.attributes();
+    if is_own { Ok(ty) } else { Err(changed_definition(definer, known)) }
 }
 
 impl<'a> Activation<'a> {
     pub(super) fn new(session: &'a mut Session, code: &'a Code) -> Self {
-        Self { session, code, values: Vec::new(), types: Vec::new(), state: None, recent: None, held: None }
+        let known = session.open.as_ref().map(|open| open.catalog.clone());
+        Self { session, code, values: Vec::new(), types: Vec::new(), state: None, recent: None, held: None, known }
+    }
+
+    /// After its transaction may have moved to a later catalog: gives the variables their present types.
+    pub(crate) fn follow_types(&mut self) -> Result<()> {
+        let Some((open, known)) = self.session.open.as_ref().zip(self.known.as_mut()) else { return Ok(()) };
+        if !Arc::ptr_eq(known, &open.catalog) {
+            let known = std::mem::replace(known, open.catalog.clone());
+            for ((ty, _), value) in self.types.iter_mut().zip(&self.values) {
+                *ty = present_type(*ty, value, &known, open)?;
+            }
+        }
+        Ok(())
     }
 
     /// Sets the parameters, and returns the type of the result.
@@ -334,6 +366,11 @@ impl<'a> Activation<'a> {
         if let Some(value) = self.inlined(simple, expr, environment)? {
             return Ok(Some((value, expr.ty)));
         }
+        // After another session's schema change, it runs as a statement, which is bound again.
+        let bound_at = environment.catalog.version;
+        if Box::pin(self.session.next_catalog()).await?.version > bound_at {
+            return self.follow_types().map(|()| None);
+        }
         let value = Box::pin(self.compute(expr)).await?;
         let returned = self
             .session
@@ -349,6 +386,16 @@ impl<'a> Activation<'a> {
         let environment = self.environment();
         let session = &mut *self.session;
         session.begin_statement().await?;
+        let mut routines = Vec::new();
+        expr.any(&mut |part| {
+            if let Kind::Subplan(subplan) = &part.kind
+                && let SubplanKind::Routine(call) = &subplan.what
+            {
+                routines.push(call.routine.id);
+            }
+            false
+        });
+        rely_on(session, routines.into());
         session.describe_statement(
             Arc::default(),
             expr.any(&mut |part| part.subplan().is_some()),
@@ -358,7 +405,7 @@ impl<'a> Activation<'a> {
         self.session.end_statement();
         let value = value?;
         self.session.apply_side_effects(&environment).await?;
-        Ok(value)
+        self.follow_types().map(|()| value)
     }
 
     pub(crate) async fn evaluate(&mut self, sql: &Sql) -> Result<Typed> {

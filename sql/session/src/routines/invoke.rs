@@ -1,5 +1,6 @@
 //! One call of a routine: its role, its settings and its limits.
 
+use super::activation::present_type;
 use super::code::{Body, Code};
 use super::registry::native_of;
 use super::{Activation, plpgsql};
@@ -220,7 +221,8 @@ impl Session {
 
         let (result, tag) =
             (self.invoke_directly(Invocation::Function(&call, &args), environment).await?, "CALL".to_owned());
-        Ok(match (result, fields_of(call.types.returns.0)) {
+        let returns = present_type(call.types.returns.0, &result, &environment.catalog, self.require_open()?)?;
+        Ok(match (result, fields_of(returns)) {
             (Value::Record(row), Some(fields)) => {
                 StatementResult::Rows { fields, rows: vec![row.to_vec()], tag, names: None, taken: 0 }
             }

@@ -191,7 +191,7 @@ impl Activation<'_> {
             };
             let outcome = self.session.run_nested(prepared, &cached.variables, &self.values, demand).await;
             self.session.apply_zone_settings();
-            outcome.map_err(|error| {
+            outcome.and_then(|outcome| self.follow_types().map(|()| outcome)).map_err(|error| {
                 if self.code.routine.language_name() == "sql" {
                     error
                 } else {
@@ -210,7 +210,8 @@ impl Activation<'_> {
     ) -> BoxFuture<'s, Result<Outcome>> {
         boxed(|| async move {
             self.step().await?;
-            self.change_session().run_dynamic(text, params, demand).await
+            let outcome = self.change_session().run_dynamic(text, params, demand).await?;
+            self.follow_types().map(|()| outcome)
         })
     }
 }

@@ -192,6 +192,7 @@ pub(super) async fn fill_page(
         return fill_next(database, table, index, page, (&computed, environment), None).await;
     }
     let mut reader = session.auxiliary();
+    reader.building_for.clone_from(&session.building_for);
     reader.begin(Some(Isolation::RepeatableRead), Some(true), true, None).await?;
     let next = fill_next(database, table, index, page, (&computed, environment), Some(&mut *reader)).await;
     reader.end_reading().await;

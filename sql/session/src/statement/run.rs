@@ -155,7 +155,15 @@ impl Session {
     ) -> Result<(Ready, Executed)> {
         let mut restarts = 0;
         loop {
-            let mut ready = self.plan_statement(prepared, statement, params).await?;
+            let mut ready = match self.plan_statement(prepared, statement, params).await {
+                Err(error)
+                    if error.state().starts_with("42")
+                        && boxed(|| self.wait_for_change(statement, prepared.params.clone())).await? =>
+                {
+                    continue;
+                }
+                planned => planned?,
+            };
             if use_planned(self, &ready.plans, &ready.planned, &ready.environment.catalog).await? {
                 continue;
             }

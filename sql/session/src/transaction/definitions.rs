@@ -4,6 +4,7 @@
 //! opposite case: a snapshot that is older than the catalog.
 
 use crate::Session;
+use crate::schema::table_locks::weak::lock_written_tables;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Column, Index, Object, Table};
@@ -60,11 +61,15 @@ impl Session {
             Box::pin(self.locks.verify()).await?;
         }
         if self.open.as_ref().is_some_and(|open| open.has_new_catalog) {
+            Box::pin(lock_written_tables(self)).await?;
             Box::pin(self.follow_other_changes()).await?;
             return self.open_catalog();
         }
         let catalog = self.catalog(false).await?;
-        self.follow(&catalog)?;
+        if self.open.as_ref().is_some_and(|open| open.written_by.version < catalog.version) {
+            Box::pin(lock_written_tables(self)).await?;
+            self.follow(&catalog)?;
+        }
         Ok(catalog)
     }
 

@@ -8,9 +8,10 @@ use crate::database::Fault;
 use crate::kv::catalog::{load, read_version};
 use crate::locks::{Changes, changed_definition};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Catalog, ObjectId};
+use trandb_sql_catalog::definitions::{AccessData, Catalog, ObjectId};
+use trandb_sql_catalog::privileges::{Authority, User};
 use trandb_sql_catalog::store::{Begin, CATALOG, ReadAt, ReadMode, ReadScope};
-use trandb_sql_types::error::{Result, SqlReason};
+use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// The definitions that a statement was planned with.
@@ -18,6 +19,8 @@ use trandb_sql_types::parse::ast::LockMode;
 pub struct Definitions {
     /// The committed catalog.
     pub catalog: Arc<Catalog>,
+    /// The cluster's users.
+    users: Arc<Authority>,
     /// The relations and routines that the statement uses.
     objects: Arc<[ObjectId]>,
     fits_snapshot: bool,
@@ -26,8 +29,28 @@ pub struct Definitions {
 }
 
 impl Definitions {
-    pub fn new(catalog: Arc<Catalog>, objects: Arc<[ObjectId]>) -> Self {
-        Self { fits_version: catalog.version, catalog, objects, fits_snapshot: false }
+    pub fn new(catalog: Arc<Catalog>, users: Arc<Authority>, objects: Arc<[ObjectId]>) -> Self {
+        Self { fits_version: catalog.version, catalog, users, objects, fits_snapshot: false }
+    }
+
+    /// Fails if a role has lost a membership or an attribute before a later snapshot.
+    fn require_roles(&self, now: &Catalog, users: &Authority) -> Result<()> {
+        let then = &*self.catalog;
+        let has_lost_role = |(name, old): (&String, &User)| {
+            users.roles().users.get(name).is_some_and(|new| !old.roles.is_subset(&new.roles))
+        };
+        let is_altered = |id: ObjectId| match (then.access_data(id), now.access_data(id)) {
+            (Some(AccessData::Role(old)), Some(AccessData::Role(new))) => old != new,
+            _ => false,
+        };
+        if now.version > then.version
+            && (then.changed_ids(now).into_iter().any(is_altered)
+                || !std::ptr::eq(&*self.users, users) && self.users.roles().users.iter().any(has_lost_role))
+        {
+            let message = "could not serialize access due to a concurrent change of roles";
+            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message).because(SqlReason::OutdatedDefinition));
+        }
+        Ok(())
     }
 
     fn require_in_force(&self, now: &Catalog, is_snapshot: bool) -> Result<()> {
@@ -74,7 +97,9 @@ impl SqlTransaction {
 
         let (mut own, resources) = (own.clone(), resources.clone());
         if is_snapshot {
-            own.require_in_force(&*Box::pin(self.catalog_of_snapshot(&own.catalog)).await?, true)?;
+            let now = Box::pin(self.catalog_of_snapshot(&own.catalog)).await?;
+            own.require_in_force(&now, true)?;
+            own.require_roles(&now, &resources.database().authority())?;
             own.fits_snapshot = true;
         } else if let now = resources.current_catalog().await?
             && now.version > own.fits_version

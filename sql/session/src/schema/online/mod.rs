@@ -85,8 +85,10 @@ pub(super) fn can_stay_online(
     after: &Catalog,
     changed: &BTreeSet<ObjectId>,
 ) -> bool {
+    // A builder would wait for the transaction's own table locks.
+    let has_locks = open.store.locks.tables.grants().any(|grant| grant.token.is_some());
     changes(before, after, changed).all(|(old, new)| {
-        let Some(new) = new else { return false };
+        let Some(new) = new.filter(|_| !has_locks) else { return false };
         // A row that is routed to a partition has only the columns of the root.
         let adds_routed_column = old.is_partition()
             && new.columns.iter().skip(old.columns.len()).any(|column| column.is_visible());

@@ -57,13 +57,10 @@ impl Wait {
         self.timeout.step().map(Some)
     }
 
-    /// How long the next request for keys waits. It is the last one if that is zero.
-    pub(super) fn for_keys(&mut self) -> Result<Duration> {
-        if self.steps.is_some() && self.limits_keys {
-            Ok(self.step()?.unwrap_or_default())
-        } else {
-            self.timeout.wait()
-        }
+    /// How long the next request for keys waits, and what remains if that time passes. It is the last request if the time is zero.
+    pub(super) fn for_keys(mut self) -> Result<(Duration, Self)> {
+        let is_limited = self.steps.is_some() && self.limits_keys;
+        Ok((if is_limited { self.step()?.unwrap_or_default() } else { self.timeout.wait()? }, self))
     }
 }
 

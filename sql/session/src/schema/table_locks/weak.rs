@@ -15,10 +15,10 @@ use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY, TableLocks};
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode as KeyMode, LockTarget};
 use trandb_sql_exec::kv::{Definitions, Fault, Feature};
 use trandb_sql_exec::locks::{
-    HeldTables, excluded_uses, holder_key, lost_table_lock, transaction_entry, with_roots,
+    HeldTables, changed_definition, excluded_uses, holder_key, lost_table_lock, transaction_entry, with_roots,
 };
 use trandb_sql_expr::plan::{Change, Plan};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, SqlReason};
 use trandb_sql_types::parse::ast::LockMode;
 
 /// A relation or a database, and the token of a strong lock on it.
@@ -63,17 +63,18 @@ pub(super) async fn wait_for_holder(
 ) -> Result<()> {
     let _waiting = session.locks.list.add(LockTarget::table(table, mode), false);
     let mut gate = session.shared.database.begin(Begin::lock_holder()).await?;
-    gate.join_session(&session.locks.transactions);
+    gate.join_session(session.building_for.as_ref().unwrap_or(&session.locks.transactions));
     let waited = async {
         let (keyspace, keys) = (CATALOG.into(), [holder_key(token)]);
         loop {
-            let length = wait.for_keys()?;
+            let (length, rest) = wait.for_keys()?;
             if gate.try_lock(&keyspace, &keys, Lock::Any(KeyMode::Share), length).await?.is_some() {
                 return Ok(());
             }
             if length.is_zero() {
                 return Err(not_available(table, &session.cached_catalog()));
             }
+            *wait = rest;
             session.check_cancelled()?;
         }
     };
@@ -117,14 +118,15 @@ pub(crate) async fn use_bound(
 }
 
 /// Has the reads of the running statement checked against the definitions of these objects.
-fn rely_on(session: &mut Session, objects: Arc<[ObjectId]>) {
+pub(crate) fn rely_on(session: &mut Session, objects: Arc<[ObjectId]>) {
     let shares_catalog = session.nesting.shared_catalog.is_some();
+    let users = session.shared.database.authority();
     let Open { store, written_by, .. } = session.transaction();
     let of_caller = store.views.current.definitions.take().filter(|_| shares_catalog);
     // A historical read has loaded the catalog of its snapshot.
     if !written_by.is_past() {
         let catalog = of_caller.map_or_else(|| written_by.clone(), |caller| caller.catalog);
-        store.views.current.definitions = Some(Definitions::new(catalog, objects));
+        store.views.current.definitions = Some(Definitions::new(catalog, users, objects));
     }
 }
 
@@ -133,7 +135,7 @@ pub(crate) async fn lock_for_writing(session: &mut Session, table: ObjectId) -> 
     use_tables(session, &[(table, LockMode::RowExclusive)], Wait::of(session)).await.map(drop)
 }
 
-/// Before a commit: takes the locks of the written tables that no plan has named.
+/// Before a commit, and before the transaction moves to a later catalog: takes the locks of the written tables that no plan has named.
 pub(crate) async fn lock_written_tables(session: &mut Session) -> Result<()> {
     let open = session.transaction();
     let (held, catalog) = (&open.store.locks.tables, open.written_by.clone());
@@ -167,8 +169,29 @@ pub(super) async fn use_tables(
     uses: &[(ObjectId, LockMode)],
     wait: Wait,
 ) -> Result<bool> {
-    let known = session.transaction().written_by.version;
-    Ok(take_weak_locks(session, uses, wait).await?.is_some_and(|version| version != known))
+    let version = session.transaction().written_by.version;
+    let is_later = take_weak_locks(session, uses, wait).await?.is_some_and(|locked_at| locked_at != version);
+    // A function keeps its caller's catalog, whose storage may be gone.
+    if is_later && session.nesting.shared_catalog.is_some() {
+        let (known, now) = (session.transaction().written_by.clone(), session.cached_catalog());
+        let rows = |catalog: &Catalog, id| catalog.table(id).map(|table| table.rows.keyspace.clone());
+        let is_replaced = |id: &ObjectId| rows(&known, *id).is_some_and(|then| Some(then) != rows(&now, *id));
+        if let Some(table) = uses.iter().map(|(id, _)| *id).find(is_replaced) {
+            return Err(changed_definition(table, &known).because(SqlReason::OutdatedDefinition));
+        }
+    }
+    Ok(is_later)
+}
+
+/// After a statement has failed to bind: waits for a strong lock on one of the objects that it has named. Returns whether there was one.
+pub(crate) async fn wait_for_named(session: &mut Session, named: &[ObjectId]) -> Result<bool> {
+    let (catalog, held) = (session.cached_catalog(), session.held_tables());
+    let obstacle = named.iter().find_map(|id| find_obstacle((*id, LockMode::AccessShare), held, &catalog));
+    let Some(obstacle) = obstacle.filter(|_| !session.shared.database.is_in_recovery()) else {
+        return Ok(false);
+    };
+    session.decline(false)?;
+    wait_for_holder(session, obstacle, LockMode::AccessShare, &mut Wait::of(session)).await.map(|()| true)
 }
 
 /// Returns the version of the catalog under which it has taken them. None if the session had them all.
@@ -186,7 +209,9 @@ pub(crate) async fn take_weak_locks(
     if database.is_in_recovery() || database.is_planted(Fault::TableLocksIgnored) {
         return Ok(None);
     }
-    let skips_queries = database.is_planted(Fault::QueriesTakeNoLocks);
+    if database.is_planted(Fault::QueriesTakeNoLocks) && uses.iter().all(|(_, mode)| *mode == LockMode::AccessShare) {
+        return Ok(None);
+    }
 
     session.register_table_user();
     let list = session.locks.weak_locks.clone();
@@ -196,12 +221,8 @@ pub(crate) async fn take_weak_locks(
     }
     loop {
         let held = &session.held_tables().weak;
-        let is_needed = |&&(table, mode): &&(ObjectId, LockMode)| {
-            !(held.has(table, mode) || skips_queries && mode == LockMode::AccessShare)
-        };
-        let entries = Vec::from_iter(
-            uses.iter().filter(is_needed).map(|lock| (*lock, list.insert((lock.0, lock.1 as u8)))),
-        );
+        let needed = uses.iter().filter(|(table, mode)| !held.has(*table, *mode));
+        let entries = Vec::from_iter(needed.map(|lock| (*lock, list.insert((lock.0, lock.1 as u8)))));
         let catalog = session.lock_catalog_copy().await?;
         let predates_waits = !session.shared.database.has_feature(Feature::SchemaLocks);
 
