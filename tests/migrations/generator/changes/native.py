@@ -9,7 +9,7 @@ INDEX = "CREATE INDEX by_amount ON items (amount)"
 
 PLACEMENT = [
     native("AlterTableAction.SetOptions.reference", "ALTER TABLE items SET (placement = 'reference')", setup=INDEX),
-    native("AlterTableAction.SetOptions.range", "ALTER TABLE items SET (placement = 'range')", setup=INDEX),
+    native("Ddl.CreateIndex.range_placement", INDEX, layout="WITH (placement = 'range')"),
     native("AlterTableAction.ResetOptions.placement", "ALTER TABLE items RESET (placement)", layout="WITH (placement = 'reference')"),
     native("AlterTableAction.AddColumn.reference", "ALTER TABLE items ADD note text", "UPDATE items SET note = 'noted' WHERE id = 1",
            layout="WITH (placement = 'reference')"),

@@ -137,8 +137,9 @@ PARTITIONS = [
     partitioned("AlterTableAction.AttachPartition.index", ("ALTER INDEX by_amount ATTACH PARTITION of_low", "ALTER INDEX by_amount ATTACH PARTITION of_high"),
                 setup="CREATE INDEX by_amount ON ONLY items (amount); CREATE INDEX of_low ON low (amount); CREATE INDEX of_high ON high (amount)"),
     partitioned("AlterTableAction.DetachPartition", f"{ALTER} DETACH PARTITION top", (CHANGED_ROW, "UPDATE top SET amount = 1"), setup=ATTACHED, violation=IN_TOP),
+    # PostgreSQL would add this check by itself.
     partitioned("AlterTableAction.DetachPartition.concurrently", f"{ALTER} DETACH PARTITION top CONCURRENTLY", (CHANGED_ROW, "UPDATE top SET amount = 701"),
-                setup=ATTACHED, allows_block=False),
+                setup=f"{ATTACHED}; ALTER TABLE top ADD CHECK (amount IS NOT NULL AND amount >= 500 AND amount < 900)", allows_block=False),
     partitioned("Ddl.Drop.partition", "DROP TABLE top", setup=ATTACHED),
     partitioned("Ddl.Truncate.partition", "TRUNCATE low", NEW_ROW),
     partitioned("AlterTableAction.AddColumn.partitioned", f"{ALTER} ADD note text", "UPDATE items SET note = 'noted'"),
