@@ -14,7 +14,7 @@ from pathlib import Path
 
 import psycopg
 from generator import coverage
-from generator.campaign import Campaign
+from generator.campaign import Campaign, Search
 from generator.changes import CHANGES
 from generator.judge import agree, brief
 from generator.runner import Failure, Run
@@ -90,14 +90,23 @@ def changes_succeed_alone(lab):
 
 
 def postgres_passes(lab):
-    """The control. It omits the pauses at which PostgreSQL lets an old snapshot find a rewritten table empty."""
+    """The control. It omits the interleavings in which the judge demands more than PostgreSQL gives."""
 
     def is_wanted(one):
         reads_late = one.pause.name.startswith("snapshot_") or one.pause.name in ("trigger_of_other_table", "volatile_function_before_read")
         has_old_snapshot = one.level != "read_committed" and (reads_late or one.pause.follows)
-        return not (one.change.is_native or has_old_snapshot or one.pause.name == "stable_function_before_read")
+        return not (one.needs_serial_order or has_old_snapshot or one.pause.name == "stable_function_before_read")
 
     run_campaign(lab, new_postgres(lab), postgres_passes, is_wanted)
+
+
+def an_empty_table_is_wrong(lab):
+    """PostgreSQL shows one to a snapshot that is older than a rewrite."""
+    pattern = r"^(Ddl\.Truncate|Ddl\.Drop\.table|AlterColumn\.SetType\.rewrite)/\w+/(snapshot_of_other_table/repeatable_read|stable_function_before_read/read_committed/auto)"
+    interleavings = select(SEED, "all", pattern)
+    with new_campaign(lab, new_postgres(lab), an_empty_table_is_wrong, Search) as search:
+        search.play_all(interleavings)
+    assert set(search.wrong) == set(interleavings), f"only {len(search.wrong)} of {len(interleavings)} were rejected"
 
 
 def on_one_node(lab):
@@ -123,6 +132,7 @@ if __name__ == "__main__":
             every_kind_of_change_is_generated,
             changes_succeed_alone,
             postgres_passes,
+            an_empty_table_is_wrong,
             on_one_node,
             on_three_nodes,
             on_three_nodes_with_spread_data,

@@ -1,21 +1,11 @@
 #!/usr/bin/env python3
 """The generator of `interleavings.py` finds planted faults. Only a debug node has them."""
 
-from generator.campaign import Campaign
+from generator.campaign import Search
 from generator.selection import select
 from interleavings import NODE_SETTINGS, SEED, main, new_campaign
 
 SAMPLE = 12
-
-
-class Search(Campaign):
-    """Expects wrong outcomes, and prints only their reasons."""
-
-    def report(self, failures, interleaving, text):
-        if failures is self.broken:
-            return super().report(failures, interleaving, text)
-        failures.append(interleaving)
-        print(f"{interleaving.name}: {text.splitlines()[0]}")
 
 
 def assert_found(lab, test, pattern):

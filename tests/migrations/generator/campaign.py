@@ -126,3 +126,13 @@ class Campaign:
             print(f"{remark}: {names.total()}, as in {' '.join(sorted(names)[:40])}")
         print(", ".join(f"{verdict}: {count}" for verdict, count in [*sorted(self.verdicts.items()), ("wrong", len(self.wrong)), ("not run", len(self.broken))]))
         assert not self.wrong and not self.broken, "failed:\n" + "\n".join(one.name for one in self.wrong + self.broken)
+
+
+class Search(Campaign):
+    """Expects wrong outcomes, and prints only their reasons."""
+
+    def report(self, failures, interleaving, text):
+        if failures is self.broken:
+            return super().report(failures, interleaving, text)
+        failures.append(interleaving)
+        print(f"{interleaving.name}: {text.splitlines()[0]}\n", end="")

@@ -3,7 +3,7 @@
 It must equal PostgreSQL's for the same interleaving or for a serial order. A transaction may instead fail with 40001, and the others must then
 have the outcome of a run without it. For a native change, the serial orders are run on TranDB itself.
 
-Unlike in PostgreSQL, a snapshot that is older than a rewrite must not find the table empty.
+Unlike in PostgreSQL, a snapshot that is older than a rewrite must not find the table empty, and a new child table permits no write skew.
 """
 
 import functools
@@ -54,7 +54,7 @@ class Judge:
     def references(self, without=frozenset()):
         """Yields each acceptable outcome of a run without some transactions, with its kind."""
         interleaving = self.interleaving
-        if not interleaving.change.is_native and not self.loses_rows(outcome := self.interleaved(without)):
+        if not interleaving.needs_serial_order and not self.loses_rows(outcome := self.interleaved(without)):
             yield "same interleaving", outcome
 
         has_old_snapshot = interleaving.pause.has_early_snapshot and interleaving.level != "read_committed" and PAUSED not in without
@@ -69,7 +69,7 @@ class Judge:
         """Returns the reason for which the outcome is acceptable, or raises `Wrong`."""
         if found.state["index scan"] != found.state["sequential scan"]:
             raise Wrong("an index scan differs from a sequential scan")
-        if self.postgres and agree(found, self.postgres) and not self.loses_rows(self.postgres):
+        if not self.interleaving.needs_serial_order and agree(found, self.postgres) and not self.loses_rows(self.postgres):
             return "same interleaving"
 
         aborted = frozenset(found.failed_with(SERIALIZATION_FAILURE, DEADLOCK))

@@ -28,15 +28,14 @@ class Pause:
     follows: str = ""
     # Whether it reads on both sides of the change, with two snapshots at READ COMMITTED.
     rereads: bool = False
+    # Whether the write is reduced to its inserts, which change no row that the transaction has read.
+    meets_phantom: bool = False
+    # Whether its snapshot precedes the change, although no result before the change shows that.
+    has_early_snapshot: bool = False
 
     @property
     def allows_autocommit(self):
         return len(self.before + self.after) == 1
-
-    @property
-    def has_early_snapshot(self):
-        """Whether a query has ended before the change, and so has fixed the snapshot of a transaction that has only one."""
-        return bool(self.before) and not self.lock and not self.follows and not self.before[-1].startswith("DECLARE")
 
 
 def function(name, body, volatility="VOLATILE", returns="text"):
@@ -100,8 +99,9 @@ PAUSES = [
     Pause("between_reads", ("{read}",), ("{read}", "{update_third}", "{insert}"), rereads=True),
     Pause("between_writes", ("{update_third}",), ("{insert}", "{read}"), rereads=True),
     Pause("reader_before_commit", ("{read}",), ("INSERT INTO journal VALUES ('read')",)),
+    Pause("reader_before_phantom", ("{read}",), ("INSERT INTO journal VALUES ('read')",), meets_phantom=True),
     Pause("writer_before_commit", ("{insert}", "{update_third}")),
-    Pause("snapshot_of_other_table", (OTHER_TABLE,), ("{read}",)),
+    Pause("snapshot_of_other_table", (OTHER_TABLE,), ("{read}",), has_early_snapshot=True),
     Pause("snapshot_before_write", (OTHER_TABLE,), ("{update_third}", "{insert}")),
     Pause("prepared_statement", (), ("EXECUTE listing",), prelude=("PREPARE listing AS {read}", "EXECUTE listing")),
     Pause("query_behind_block", ("{read}",), follows="block"),

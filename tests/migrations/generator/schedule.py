@@ -67,6 +67,11 @@ class Interleaving:
         has_form = (self.form == "single" or self.change.allows_block) and self.pause.follows in ("", self.form)
         return is_judgeable and has_form and (self.pause.allows_autocommit or not self.is_autocommit)
 
+    @property
+    def needs_serial_order(self):
+        """Whether PostgreSQL's own outcome is no reference. It commits a write skew with a table that joins the one that was read."""
+        return self.change.is_native or (self.pause.meets_phantom and self.level == "serializable")
+
     def level_of(self, transaction):
         is_rival = transaction == "write" and self.level == "serializable"
         return self.level if transaction == PAUSED or is_rival else "read_committed"
@@ -87,6 +92,9 @@ class Interleaving:
     def migration(self):
         """The steps of the change, and those of a write in a later transaction."""
         changes, write = as_tuple(self.change.statements), () if self.pause.holder_writes else as_tuple(self.change.write)
+        if self.pause.meets_phantom:
+            write = tuple(statement for statement in write if statement.startswith("INSERT")) or write
+
         if self.form == "single":
             change = sum((steps(MIGRATOR, f"change {number}", [one], changes) for number, one in enumerate(changes, 1)), ())
         else:
