@@ -134,6 +134,7 @@ def idle_workers_and_jobs_do_not_use_a_database(scene):
     scene.database.sql(TABLE, "UPDATE sales SET cents = -1")
     for change in database_changes(scene):
         scene.database.sql(
+            "CREATE EXTENSION timescaledb",
             "CREATE TABLE samples (time timestamptz NOT NULL)",
             "SELECT create_hypertable('samples', 'time')",
             "SELECT add_retention_policy('samples', drop_after => interval '1 day', schedule_interval => interval '1 second')",

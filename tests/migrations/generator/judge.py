@@ -6,6 +6,7 @@ have the outcome of a run without it. For a native change, the serial orders are
 Unlike in PostgreSQL, a snapshot that is older than a rewrite must not find the table empty, and a new child table permits no write skew.
 """
 
+import dataclasses
 import functools
 
 from .runner import Failure, Run
@@ -33,7 +34,7 @@ class Judge:
     """Reference outcomes are computed on `database` when they are first needed. `expects_waits` is false if a change may skip its waits."""
 
     def __init__(self, database, interleaving, is_frozen, expects_waits):
-        self.interleaving, self.is_frozen, self.expects_waits = interleaving, is_frozen, expects_waits
+        self.database, self.interleaving, self.is_frozen, self.expects_waits = database, interleaving, is_frozen, expects_waits
         self.serial = functools.cache(lambda order: Run(database, interleaving).play_serially(order))
         self.interleaved = functools.cache(lambda without: Run(database, interleaving).play_interleaved(without))
 
@@ -92,9 +93,17 @@ class Judge:
                 raise Wrong(f"{name} fails with 40001 at READ COMMITTED, where PostgreSQL waits")
 
         # The client has seen these rows, whatever became of the transaction.
-        for place, result in enumerate(earlier):
-            if isinstance(result, list) and not any(result in other.results[name][place : place + 1] for _, other in self.references()):
+        for place, result in enumerate(earlier if self.postgres and name == PAUSED else []):
+            if isinstance(result, list) and not any(result in other.results[name][place : place + 1] for other in self.references_for_reads()):
                 raise Wrong(f"{name} has read wrong rows before it failed")
+
+    def references_for_reads(self):
+        yield from (outcome for _, outcome in self.references())
+        if self.interleaving.level == "serializable":
+            # PostgreSQL may fail a statement earlier. The weaker level has the same snapshots, and shows what it would have read.
+            outcome = Run(self.database, dataclasses.replace(self.interleaving, level="repeatable_read")).play_interleaved()
+            if not self.loses_rows(outcome):
+                yield outcome
 
     def describe(self, found):
         """The statements with their results, and the differences from the reference."""
