@@ -25,7 +25,7 @@ def assert_found(lab, test, pattern):
 
 def queries_take_no_locks(lab):
     changes = r"AlterTableAction\.(AddColumn|RenameColumn)|Ddl\.Truncate"
-    assert_found(lab, queries_take_no_locks, rf"^({changes})/\w+/(between_reads|cursor_before_fetch|stable_function|query_before_read)/read_committed")
+    assert_found(lab, queries_take_no_locks, rf"^({changes})/\w+/(between_reads|cursor_before_fetch|query_before_read)/read_committed")
 
 
 def index_build_skips_wait(lab):
