@@ -46,14 +46,14 @@ def slots_continue_under_load(lab):
         for writer in writers:
             writer.start()
         upgrade_nodes(lab, lab.cluster)
-        pair.source.sql("INSERT INTO slow VALUES (9); DELETE FROM slow WHERE id = 9", "CREATE TABLE unpublished ()")
+        pair.source.sql("INSERT INTO slow VALUES (9); DELETE FROM slow WHERE id = 9")
 
         # This transaction begins at the previous cluster version, and commits at the new one.
         with pair.source.through(1).connect() as spanning:
             spanning.execute("BEGIN; UPDATE slow SET rank = -rank; UPDATE slow SET rank = 3 + rank WHERE id < 3; DELETE FROM slow WHERE id = 3")
             lab.cluster.trandb("cluster", "upgrade", "finalize", "--yes")
             spanning.execute("INSERT INTO slow VALUES (3, 3); COMMIT")
-        pair.source.sql("SELECT pg_sleep(2)")
+        pair.source.sql("ALTER TABLE history ADD CHECK (account >= 0)", "SELECT pg_sleep(2)")
         stop.set()
         for writer in writers:
             writer.join()
