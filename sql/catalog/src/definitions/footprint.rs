@@ -73,6 +73,8 @@ impl Footprint {
             footprint.writes.extend(names(object).into_iter().filter(|name| !old_names.contains(name)));
 
             pending.extend(after.requirements(object));
+            let policies = after.table(id).into_iter().flat_map(|table| &table.security.policies);
+            pending.extend(policies.flat_map(|policy| &policy.roles));
             // Other changes see an existing foreign key, and have to write its table to remove it.
             let old_keys = before.table(id).map_or(&[][..], |table| &table.foreign_keys);
             let keys = after.table(id).into_iter().flat_map(|table| &table.foreign_keys);

@@ -232,7 +232,8 @@ impl<'a> Changes<'a> {
                 == Some(AccessShare)
                 || is_snapshot && self.grown.contains(id)
         };
-        let routines = named.iter().filter_map(|id| before.object(*id)).filter(|it| matches!(it, Object::Function(_)));
+        let routines =
+            named.iter().filter_map(|id| before.object(*id)).filter(|it| matches!(it, Object::Function(_)));
         let row_types = routines.flat_map(|routine| before.requirements(routine));
         let relation = named.iter().copied().chain(row_types).find(is_changed);
         if relation.is_some() || self.redefined.is_empty() {

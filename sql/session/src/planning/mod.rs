@@ -15,9 +15,9 @@ pub(crate) mod tokens;
 
 pub(super) use summary::Summary;
 
-use crate::schema::table_locks::weak::wait_for_named;
 use crate::Session;
 use crate::schema::constraint_validity::invalidated_constraints;
+use crate::schema::table_locks::weak::wait_for_named;
 use automatic_indexes::Watch;
 use demand::Demand;
 use std::sync::{Arc, OnceLock};

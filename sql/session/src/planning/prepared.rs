@@ -324,7 +324,11 @@ impl Session {
     async fn lock_parsed(&mut self, prepared: &Prepared, wait: Wait) -> Result<bool> {
         let planned = |(key, plans): &(PlanKey, Arc<Plans>)| (key.stamp.0, plans.clone());
         let plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(planned);
-        let Some((version, plans)) = plan.filter(|_| prepared.fields.is_some() || !prepared.params.is_empty()) else { return Ok(true) };
+        let Some((version, plans)) =
+            plan.filter(|_| prepared.fields.is_some() || !prepared.params.is_empty())
+        else {
+            return Ok(true);
+        };
         Ok(take_weak_locks(self, &plans.summary.relations, wait)
             .await?
             .is_none_or(|locked_at| locked_at == version))

@@ -2,9 +2,9 @@
 
 use super::Planned;
 use std::collections::BTreeMap;
-use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Object, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Object, ObjectId, Table, TriggerTiming};
 use trandb_sql_expr::plan::{Assignments, Change, ChangeKind, Expr, Kind, Plan, SubplanKind};
-use trandb_sql_types::parse::ast::{LockMode, TriggerTiming};
+use trandb_sql_types::parse::ast::LockMode;
 use trandb_sql_types::value::Value;
 
 /// Permanent relations, each with its mode. In a mode above `ACCESS SHARE`, a partitioned table stands for its partitions.
@@ -100,18 +100,24 @@ impl<'a> UseCollector<'a> {
             let mut places = assignments.iter().flat_map(|(places, _)| places);
             member.id != table.id
                 || member.triggers.iter().any(|trigger| trigger.timing == TriggerTiming::Before)
-                || columns.iter().any(|id| member.column(*id).is_some_and(|column| column.generated.is_some()))
-                || places.any(|place| table.columns.get(*place).is_some_and(|column| columns.contains(&column.id)))
+                || columns
+                    .iter()
+                    .any(|id| member.column(*id).is_some_and(|column| column.generated.is_some()))
+                || places
+                    .any(|place| table.columns.get(*place).is_some_and(|column| columns.contains(&column.id)))
         };
         for member in self.catalog.descendants(table.id) {
             // A key of the whole partitioned table is judged at its root.
             let is_own = |key: &ForeignKey| member.id == table.id || key.parent.is_none();
             let is_target = |key: &ForeignKey| member.id == table.id || key.to == member.id;
             let (parents, children) = match &change.kind {
-                ChangeKind::Insert { conflict, .. } => {
-                    (Affected::All, conflict.as_ref().and_then(|it| it.update.as_ref()).map_or(Affected::None, Affected::By))
+                ChangeKind::Insert { conflict, .. } => (
+                    Affected::All,
+                    conflict.as_ref().and_then(|it| it.update.as_ref()).map_or(Affected::None, Affected::By),
+                ),
+                ChangeKind::Update { assignments, .. } => {
+                    (Affected::By(assignments), Affected::By(assignments))
                 }
-                ChangeKind::Update { assignments, .. } => (Affected::By(assignments), Affected::By(assignments)),
                 ChangeKind::Delete { .. } => (Affected::None, Affected::All),
                 ChangeKind::Merge { .. } => (Affected::All, Affected::All),
             };
@@ -144,7 +150,9 @@ impl<'a> UseCollector<'a> {
             if !key.on_delete.changes() && !key.on_update.changes() {
                 modes.entry(from.id).or_insert(LockMode::RowShare);
             } else if modes.insert(from.id, LockMode::RowExclusive) != Some(LockMode::RowExclusive) {
-                pending.extend(self.catalog.descendants(from.id).into_iter().flat_map(|member| references(member)));
+                pending.extend(
+                    self.catalog.descendants(from.id).into_iter().flat_map(|member| references(member)),
+                );
             }
         }
         modes.into_iter().for_each(|(table, mode)| self.add(table, mode));

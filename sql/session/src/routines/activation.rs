@@ -189,14 +189,24 @@ pub(super) fn present_type(ty: Type, value: &Value, known: &Catalog, open: &Open
     if *value == Value::Null || ty.attributes() == now.attributes() {
         return Ok(now);
     }
-    let is_own = open.changed.contains(&definer) || known.type_of(ty.oid()).and_then(Type::attributes) == now.attributes();
+    let is_own = open.changed.contains(&definer)
+        || known.type_of(ty.oid()).and_then(Type::attributes) == now.attributes();
     if is_own { Ok(ty) } else { Err(changed_definition(definer, known)) }
 }
 
 impl<'a> Activation<'a> {
     pub(super) fn new(session: &'a mut Session, code: &'a Code) -> Self {
         let known = session.open.as_ref().map(|open| open.catalog.clone());
-        Self { session, code, values: Vec::new(), types: Vec::new(), state: None, recent: None, held: None, known }
+        Self {
+            session,
+            code,
+            values: Vec::new(),
+            types: Vec::new(),
+            state: None,
+            recent: None,
+            held: None,
+            known,
+        }
     }
 
     /// After its transaction may have moved to a later catalog: gives the variables their present types.

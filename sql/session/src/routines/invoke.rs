@@ -221,7 +221,8 @@ impl Session {
 
         let (result, tag) =
             (self.invoke_directly(Invocation::Function(&call, &args), environment).await?, "CALL".to_owned());
-        let returns = present_type(call.types.returns.0, &result, &environment.catalog, self.require_open()?)?;
+        let returns =
+            present_type(call.types.returns.0, &result, &environment.catalog, self.require_open()?)?;
         Ok(match (result, fields_of(returns)) {
             (Value::Record(row), Some(fields)) => {
                 StatementResult::Rows { fields, rows: vec![row.to_vec()], tag, names: None, taken: 0 }

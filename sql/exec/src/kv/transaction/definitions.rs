@@ -48,7 +48,9 @@ impl Definitions {
                 || !std::ptr::eq(&*self.users, users) && self.users.roles().users.iter().any(has_lost_role))
         {
             let message = "could not serialize access due to a concurrent change of roles";
-            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message).because(SqlReason::OutdatedDefinition));
+            return Err(
+                SqlError::new(state::SERIALIZATION_FAILURE, message).because(SqlReason::OutdatedDefinition)
+            );
         }
         Ok(())
     }

@@ -125,7 +125,8 @@ async fn lock_keys(
     for (mode, keys) in by_mode.into_iter().rev() {
         for keys in keys.chunks(KEYS_PER_REQUEST) {
             loop {
-                let ((length, rest), held) = (wait.for_keys()?, &mut session.transaction().store.locks.tables);
+                let ((length, rest), held) =
+                    (wait.for_keys()?, &mut session.transaction().store.locks.tables);
                 let companion = held.companion.as_mut().ok_or_else(without_transaction)?;
                 if companion.try_lock(&CATALOG.into(), keys, Lock::Any(mode), length).await?.is_some() {
                     break;

@@ -209,7 +209,9 @@ pub(crate) async fn take_weak_locks(
     if database.is_in_recovery() || database.is_planted(Fault::TableLocksIgnored) {
         return Ok(None);
     }
-    if database.is_planted(Fault::QueriesTakeNoLocks) && uses.iter().all(|(_, mode)| *mode == LockMode::AccessShare) {
+    if database.is_planted(Fault::QueriesTakeNoLocks)
+        && uses.iter().all(|(_, mode)| *mode == LockMode::AccessShare)
+    {
         return Ok(None);
     }
 
