@@ -115,7 +115,7 @@ def assert_refreshed(db):
 
 def check_open_writers(cluster, db):
     """Transactions that are open while an aggregate is created, refreshed or dropped commit, and none of their rows is missed."""
-    with cluster.connect(1) as writer:
+    with ThreadPoolExecutor(1) as pool, cluster.connect(1) as writer:
         for level in "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE":
             for meanwhile in (
                 lambda: create_aggregate(db, "late", HOURLY),
@@ -125,8 +125,10 @@ def check_open_writers(cluster, db):
                 writer.execute(f"BEGIN ISOLATION LEVEL {level}")
                 writer.execute("UPDATE readings SET value = value + 1 WHERE time = %s", (START,))
                 writer.execute("SAVEPOINT before")
-                meanwhile()
+                change = pool.submit(meanwhile)
+                time.sleep(0.5)
                 writer.execute("SELECT 1; ROLLBACK TO before; COMMIT")
+                change.result()
                 refresh(db, "late")
                 assert_same(db, "TABLE late", db, PLAIN_HOURLY)
             db.execute("DROP MATERIALIZED VIEW late")

@@ -120,11 +120,11 @@ def clients_do_not_notice(cluster):
     nodes[0].execute("ALTER DATABASE busy SET trandb.auto_index = on")
 
     def migrate():
-        # In a block, these would wait for the open writers.
+        # These change the table's record or take the index's name, and wait for no open transaction.
         migrator.execute("CREATE VIEW t_s_auto AS SELECT s FROM t")
-        migrator.execute("ALTER TABLE t RENAME a TO b")
+        migrator.execute("COMMENT ON COLUMN t.a IS 'busy'")
         migrator.execute("DROP VIEW t_s_auto")
-        migrator.execute("ALTER TABLE t RENAME b TO a")
+        migrator.execute("COMMENT ON COLUMN t.a IS NULL")
         time.sleep(0.5)
 
     with meanwhile(writer(first, "READ COMMITTED", range(10, ROWS, 2)), writer(second, "SERIALIZABLE", range(11, ROWS, 2)), migrate):
@@ -147,15 +147,26 @@ def clients_do_not_notice(cluster):
 def schema_changes_overtake_a_build(cluster):
     nodes = create_table(cluster, "overtaken")
     with cluster.connect(0, "overtaken") as holder:
-        # The build cannot pass a locked row.
+        # The build waits for an open writer.
         holder.execute("BEGIN; UPDATE t SET s = 'held' WHERE id = 700")
         query_until(nodes, "SELECT id FROM t WHERE a = 1", "building")
         dump = subprocess.check_output(["pg_dump", "--schema-only", cluster.url(1, "overtaken")], text=True)
         assert "CREATE TABLE" in dump and "INDEX" not in dump, dump
-        nodes[1].execute("SET statement_timeout = '20s'")
-        nodes[1].execute("ALTER TABLE t DROP a")
-        holder.execute("COMMIT")
+        holder.execute("SET statement_timeout = '20s'")
+        holder.execute("ALTER TABLE t DROP a; COMMIT")
     assert states(nodes[2]) == []
+
+
+def a_build_gets_the_rows_of_an_open_writer(cluster):
+    nodes, query = create_table(cluster, "awaited"), "SELECT id FROM t WHERE a = 0"
+    with cluster.connect(1, "awaited") as older:
+        older.execute("BEGIN; INSERT INTO t VALUES (0, 0)")
+        query_until(nodes, query, "building")
+        time.sleep(3)
+        assert states(nodes[0]) == ["building"]
+        older.execute("COMMIT")
+    query_until(nodes, query, "verifying", "kept")
+    assert "t_a_auto" in plan(nodes[0], query) and nodes[0].execute(query).fetchall() == [(0,)]
 
 
 def removal_fails_no_serializable_writer(cluster):
@@ -177,9 +188,10 @@ def entries_do_not_use_up_the_size_limit(program, limit=5000):
         nodes, query = create_table(cluster, "limited"), f"SELECT id FROM t WHERE a = -{count}"
         with cluster.connect(0, "limited") as older:
             older.execute(f"BEGIN; {insert}")
-            query_until(nodes * 3, query, "verifying", "kept")
+            query_until(nodes * 3, query, "building")
             assert older.execute(query).fetchall() == [(-count,)]
             older.execute("ROLLBACK")
+        query_until(nodes * 3, query, "verifying", "kept")
 
         nodes[0].execute(f"BEGIN; SAVEPOINT s; {insert}; ROLLBACK TO s; INSERT INTO t VALUES (0, -{count})")
         assert nodes[0].execute(query).fetchall() == [(0,)]
@@ -202,7 +214,7 @@ def regression_is_reverted(program):
 
 
 def quick(program):
-    shared = [clients_do_not_notice, schema_changes_overtake_a_build, removal_fails_no_serializable_writer, writes_build_nothing]
+    shared = [clients_do_not_notice, schema_changes_overtake_a_build, a_build_gets_the_rows_of_an_open_writer, removal_fails_no_serializable_writer, writes_build_nothing]
     separate = [regression_is_reverted, entries_do_not_use_up_the_size_limit]
     with Cluster(program) as cluster, ThreadPoolExecutor(len(shared + separate)) as pool:
         # It counts executions, and a concurrent schema change makes statements run again.

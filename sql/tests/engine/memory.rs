@@ -209,15 +209,6 @@ impl Memory {
         self.all_entries().filter(|(_, value)| String::from_utf8_lossy(value).contains(text)).count()
     }
 
-    /// Delays the next commit of a session until `action` has run.
-    pub(crate) fn during_next_commit(&self, action: impl FnOnce() + Send + 'static) {
-        self.cluster.delay_next_commit(|| {
-            let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
-            std::thread::scope(|scope| thread.spawn_scoped(scope, action).expect("starts").join())
-                .expect("passes");
-        });
-    }
-
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("nobody panics with it")
     }

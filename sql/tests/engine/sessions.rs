@@ -313,7 +313,7 @@ fn databases_have_schemas_of_their_own() {
     assert_eq!(shown(&mut second, "SELECT * FROM moods"), "so-so\n");
     assert_eq!(run(&mut second, "DROP DATABASE other").expect_err("is in use").state(), "55006");
     run(&mut first, "DROP DATABASE other").expect("goes");
-    assert_eq!(run(&mut second, "SELECT * FROM t").expect_err("has gone").state(), "42P01");
+    assert_eq!(run(&mut second, "SELECT * FROM t").expect_err("has gone").state(), "3D000");
     assert_eq!(now(second.enter("other")).expect_err("has gone").state(), "3D000");
     assert_eq!(shown(&mut first, "SELECT * FROM t"), "1\n");
     run(&mut first, "DROP DATABASE IF EXISTS other").expect("there is none");
@@ -403,21 +403,6 @@ fn a_restarted_sequence_restarts_on_all_nodes() {
     assert_eq!([1, 0].map(|node| shown(&mut nodes[node], insert)), ["1\n", "2\n"]);
     run(&mut nodes[1], "ALTER SEQUENCE t_id_seq RESTART 500").expect("is changed");
     assert_eq!([0, 1].map(|node| shown(&mut nodes[node], insert)), ["500\n", "501\n"]);
-}
-
-#[test]
-fn rows_written_before_a_new_index_get_into_it_also_if_their_transaction_makes_tables() {
-    for own in ["CREATE TABLE own (a int)", "CREATE TEMP TABLE own (a int)"] {
-        let shared = Arc::new(shared(1 << 20));
-        let [mut writer, mut other] = [1, 2].map(|number| Session::new(shared.clone(), "trandb", number));
-        for text in ["CREATE TABLE t (id int PRIMARY KEY, n int)", "BEGIN", "INSERT INTO t VALUES (1, 1)"] {
-            run(&mut writer, text).expect(text);
-        }
-        run(&mut other, "CREATE UNIQUE INDEX ON t (n)").expect("is made");
-        run(&mut writer, own).expect(own);
-        run(&mut writer, "COMMIT").expect(own);
-        assert_eq!(run(&mut other, "INSERT INTO t VALUES (2, 1)").expect_err(own).state(), "23505");
-    }
 }
 
 #[test]

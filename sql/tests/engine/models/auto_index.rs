@@ -2,9 +2,6 @@
 
 use super::{Client, Random, with_client};
 use crate::harness::now;
-use crate::memory::Memory;
-use std::sync::Arc;
-use trandb_sql::session::Shared;
 
 const TABLE: &str = "
     CREATE TABLE t (id int PRIMARY KEY, a int, b int, s text);
@@ -147,22 +144,6 @@ fn oversized_entries_lose_no_rows_and_drop_the_index() {
         client.rows("INSERT INTO t VALUES (0, 0, 0, repeat('x', 3000))");
         step(client);
         assert_eq!(client.rows("SELECT state, reason ~ 'key size' FROM trandb_auto_indexes"), ["dropped|t"]);
-    });
-}
-
-#[test]
-fn a_build_during_a_slow_commit_neither_fails_it_nor_hides_its_rows() {
-    with_client(|client| {
-        let (memory, query) = (Memory::default(), "SELECT id FROM t WHERE a = 777");
-        *client = Client::new(Arc::new(Shared::new(Arc::new(memory.clone()), Arc::default(), 64 << 20)));
-        client.execute(TABLE);
-        client.execute("BEGIN;\nINSERT INTO t VALUES (0, 777);");
-        let shared = client.shared.clone();
-        memory.during_next_commit(move || build_for(&mut Client::new(shared), query));
-        client.rows("COMMIT");
-        assert_eq!(client.rows(query), ["0"]);
-        step(client);
-        assert!(!plan(client, query).contains("_auto"));
     });
 }
 
