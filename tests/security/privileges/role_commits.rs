@@ -159,7 +159,7 @@ mod steps {
 
     #[test]
     #[ignore = "ci"]
-    fn slow_commit_is_awaited_by_other_changes_and_by_readers_of_its_catalog() {
+    fn slow_commit_is_awaited_by_other_changes() {
         let cluster = three_nodes();
         for (round, step) in ["roles-prepared", "roles-committed"].into_iter().enumerate() {
             let mut session = begin(&cluster.nodes[0], round);
@@ -173,6 +173,21 @@ mod steps {
             assert_eq!(parts(&cluster.nodes[2], round), [true; 3], "{step}");
             assert_eq!(commit.join().expect("does not panic"), "", "{step}");
         }
+    }
+
+    #[test]
+    #[ignore = "ci"]
+    fn statement_that_waited_for_the_commit_sees_its_roles() {
+        let cluster = Cluster::start_with_hooks(1, &[]);
+        let node = &cluster.nodes[0];
+        let (mut session, mut rival) = (begin(node, 0), sign_in(node, "ada"));
+        let duplicate = std::thread::spawn(move || ask(&mut rival, "BEGIN; CREATE ROLE new_0"));
+        std::thread::sleep(ARRIVAL);
+
+        inject(node, "hold?at=roles-committed&ms=2000");
+        run(&mut session, "COMMIT");
+        let answer = duplicate.join().expect("does not panic");
+        assert!(answer.starts_with("42710"), "the duplicate returned {answer:?}");
     }
 
     #[test]
