@@ -95,6 +95,7 @@ fn a_dropped_table_and_keyspace_are_recovered_from_one_second_before_the_drop() 
         "ada cy"
     );
     assert_eq!(cli(&target, "get --keyspace recovered k").trim(), "before");
+    drop(recovered);
     run(&mut sql, "DROP DATABASE recovered");
     assert_eq!(ask(&mut sql, "SELECT 'glad'::mood"), "glad");
 }

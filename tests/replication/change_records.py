@@ -219,10 +219,9 @@ def a_commit_beside_the_creation_of_a_publication_is_sent_or_reported(lab):
         for _ in range(int(os.environ.get("ROUNDS", "20"))):
             creator.execute("DROP PUBLICATION p")
             writer.execute("BEGIN; INSERT INTO t VALUES (1)")
-            creator.execute("BEGIN; CREATE PUBLICATION p FOR ALL TABLES")
-            commit = threading.Timer(dice.uniform(0, 0.005), writer.execute, ["COMMIT"])
+            commit = threading.Timer(dice.uniform(0, 0.05), writer.execute, ["COMMIT"])
             commit.start()
-            creator.execute("COMMIT")
+            creator.execute("BEGIN; CREATE PUBLICATION p FOR ALL TABLES; COMMIT")
             commit.join()
             try:
                 assert kinds(creator.execute(changes("races")).fetchall()) == "BRIC"
@@ -270,19 +269,17 @@ def writes_from_before_a_publication_reach_a_new_subscriber(lab):
     with pair.source.through(-1).connect() as writer:
         writer.execute("BEGIN; UPDATE t SET rank = -rank WHERE id < 3; UPDATE t SET rank = 3 + rank WHERE id < 3; DELETE FROM t WHERE id % 5 = 0")
         writer.execute(f"UPDATE t SET body = coalesce(body, '') || 'x' WHERE id > 2; INSERT INTO t VALUES (0, 5, {LARGE}); SAVEPOINT s")
+        pair.source.fails("55P03", "SET lock_timeout = 500", "CREATE PUBLICATION p FOR ALL TABLES")
+        commit = threading.Timer(1, writer.execute, ["INSERT INTO t VALUES (-1); ROLLBACK TO s; INSERT INTO t VALUES (-2); COMMIT"])
+        commit.start()
         with pair.subscribed():
-            pair.check()
-            writer.execute("INSERT INTO t VALUES (-1); ROLLBACK TO s; INSERT INTO t VALUES (-2); COMMIT")
+            commit.join()
             pair.check()
 
         pair.source.sql("DROP PUBLICATION p")
         writer.execute("BEGIN; TRUNCATE emptied")
-        pair.source.sql("CREATE PUBLICATION p FOR ALL TABLES")
-        try:
-            writer.execute("COMMIT")
-        except psycopg.errors.SerializationFailure:
-            return
-        raise AssertionError("a TRUNCATE has committed without a record")
+        pair.source.fails("55P03", "SET lock_timeout = 500", "CREATE PUBLICATION p FOR ALL TABLES")
+        writer.execute("COMMIT")
 
 
 def an_open_transaction_fails_unless_its_records_are_right(lab):
@@ -297,9 +294,13 @@ def an_open_transaction_fails_unless_its_records_are_right(lab):
         database.sql(schema, f"CREATE PUBLICATION p {publication}")
         with database.connect() as writer:
             writer.execute(f"BEGIN; {written}")
-            database.sql(other)
-            with contextlib.suppress(psycopg.errors.SerializationFailure):
-                writer.execute("COMMIT")
+            try:
+                database.sql("SET lock_timeout = 500", other)
+                with contextlib.suppress(psycopg.errors.SerializationFailure):
+                    writer.execute("COMMIT")
+            except psycopg.errors.LockNotAvailable:
+                writer.execute("ROLLBACK")
+                database.sql(other)
         assert database.sql("TABLE t") == [(1, 1)], other
 
     database.sql("ALTER PUBLICATION p SET (publish = 'insert, update, delete')", create_slot("raced"))
@@ -308,8 +309,9 @@ def an_open_transaction_fails_unless_its_records_are_right(lab):
         database.fails("55P03", "SET lock_timeout = 200", "ALTER TABLE t REPLICA IDENTITY FULL")
         database.sql("ALTER PUBLICATION p DROP TABLE t")
         writer.execute("SELECT 1")
-        database.sql("ALTER PUBLICATION p ADD TABLE v")
+        database.fails("55P03", "SET lock_timeout = 500", "ALTER PUBLICATION p ADD TABLE v")
         writer.execute("COMMIT")
+    database.sql("ALTER PUBLICATION p ADD TABLE v", "INSERT INTO v VALUES (2)")
     assert kinds(database.sql(changes("raced"))) == "BRIC"
     database.sql("SELECT pg_drop_replication_slot('raced')")
 

@@ -110,14 +110,14 @@ fn a_cursor_outlasts_the_schema_changes_of_others() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "INSERT INTO t SELECT g, g FROM generate_series(100, 3000) g; CREATE INDEX by_n ON t (n)");
     run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY n; MOVE c");
-    run(&mut b, "DROP INDEX by_n");
-    assert_eq!(ask(&mut b, "SET lock_timeout = '200ms'; TRUNCATE t"), "55P03");
+    for change in ["DROP INDEX by_n", "TRUNCATE t"] {
+        assert_eq!(ask(&mut b, &format!("SET lock_timeout = '200ms'; {change}")), "55P03");
+    }
     assert_eq!(ask(&mut a, "MOVE 2902 c; FETCH ALL c; COMMIT"), "3000");
 
-    run(&mut b, "BEGIN; TRUNCATE t");
-    run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id");
-    run(&mut b, "COMMIT");
-    assert_eq!(ask(&mut a, "MOVE 2903 c; FETCH ALL c; COMMIT"), "3000");
+    run(&mut b, "BEGIN; TRUNCATE t; INSERT INTO t VALUES (7)");
+    let declare = "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t; FETCH ALL c; COMMIT";
+    assert_eq!(crate::sql::row_locks::ask_blocked(&mut a, declare, &mut b, "COMMIT"), ["7", ""]);
 }
 
 /// PostgreSQL follows the row instead.

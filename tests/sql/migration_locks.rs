@@ -325,7 +325,7 @@ fn a_hidden_index_makes_no_statement_skip_a_row() {
     let (cluster, mut a, mut b) = start();
     let mut writer = connect(&cluster.nodes[2].ports.postgres);
     run(&mut a, "INSERT INTO t VALUES (5, 30)");
-    run(&mut a, "BEGIN; UPDATE t SET code = 3 WHERE id = 3");
+    run(&mut a, "BEGIN; SELECT FROM t WHERE id = 3 FOR UPDATE");
     let (builder, holder) = (pid(&mut b), pid(&mut a));
     std::thread::scope(|scope| {
         let build = scope.spawn(|| ask(&mut b, "CREATE UNIQUE INDEX ON t (n)"));

@@ -17,11 +17,11 @@ fn unrelated_changes_neither_wait_nor_get_lost() {
         );
         run(&mut a, "SAVEPOINT s; INSERT INTO mine VALUES (0); CREATE VIEW undone AS SELECT 1");
         run(&mut b, "CREATE TABLE theirs (k int)");
-        run(&mut a, "ROLLBACK TO s; INSERT INTO mine VALUES (1); INSERT INTO shared VALUES (1, 7)");
         run(&mut b, "CREATE UNIQUE INDEX shared_n ON shared (n)");
+        run(&mut a, "ROLLBACK TO s; INSERT INTO mine VALUES (1); INSERT INTO shared VALUES (1, 7)");
         run(&mut b, "ANALYZE theirs; CREATE TABLE newest ()");
         if level == "READ COMMITTED" {
-            assert_eq!(ask(&mut a, "SELECT count(*) FROM newest"), "0");
+            assert_eq!(ask(&mut a, "SAVEPOINT s; SELECT count(*) FROM newest; ROLLBACK TO s"), "0");
         }
         assert_eq!(ask(&mut a, RELATIONS), "mine newest shared t theirs", "{level}");
         run(&mut b, "DROP TABLE newest");
@@ -116,10 +116,9 @@ fn a_snapshot_does_not_silently_lose_a_partition() {
         ("ALTER TABLE heir NO INHERIT base", "base", "3"),
     ] {
         let query = format!("SELECT sum(id) FROM {table}");
-        assert_eq!(
-            ask(&mut a, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {query}; SAVEPOINT s")),
-            before
-        );
+        // The rollback releases the query's table locks.
+        let read = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s; {query}; ROLLBACK TO s");
+        assert_eq!(ask(&mut a, &read), before);
         run(&mut b, change);
         for statement in [query, format!("DELETE FROM {table}")] {
             assert_eq!(ask(&mut a, &statement), "40001", "{change}; {statement}");

@@ -470,7 +470,8 @@ fn no_node_reads_an_index_after_its_drop() {
 #[test]
 #[ignore = "ci"]
 fn the_drop_of_an_index_waits_for_a_running_statement() {
-    let (_cluster, [mut changer, mut other, _]) = start();
+    let (_cluster, [mut changer, mut other, mut impatient]) = start();
+    run(&mut impatient, "SET lock_timeout = '300ms'");
     let write = "INSERT INTO u SELECT 2, 20 FROM pg_advisory_xact_lock(1); COMMIT";
     let read = "SELECT id FROM u WHERE n = (SELECT 30 FROM pg_advisory_xact_lock(1))";
     for (statement, change) in [
@@ -487,9 +488,9 @@ fn the_drop_of_an_index_waits_for_a_running_statement() {
         std::thread::scope(|scope| {
             let answer = scope.spawn(|| ask(&mut other, statement));
             wait_for_blockers(&mut changer, &waiter, &[&holder]);
-            run(&mut changer, "SET lock_timeout = '300ms'");
-            assert_eq!(ask(&mut changer, change), "55P03", "{statement} beside {change}");
-            run(&mut changer, "RESET lock_timeout; SELECT pg_advisory_unlock(1)");
+            let refusal = ask(&mut impatient, change);
+            run(&mut changer, "SELECT pg_advisory_unlock(1)");
+            assert_eq!(refusal, "55P03", "{statement} beside {change}");
             assert_eq!(answer.join().expect("no panic"), "", "{statement} beside {change}");
         });
         run(&mut other, "ROLLBACK");

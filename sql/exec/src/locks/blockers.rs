@@ -94,7 +94,7 @@ pub fn waiter_token(random: u64) -> (u32, u8) {
 /// Finds the weak locks that conflict with the [`awaited_uses`] of the session whose list has this [`waiter_token`].
 pub fn table_users(token: (u32, u8), sessions: &[Activity]) -> TableUsers {
     let Some(waiter) = sessions.iter().find(|session| session.weak_locks.entries().contains(&token)) else {
-        return if sessions.is_empty() { TableUsers::Ended } else { TableUsers::Running(None) };
+        return TableUsers::Running(None);
     };
     let blockers = weak_blockers(waiter, sessions);
     let Some(&(session, entry)) = blockers.first() else { return TableUsers::Ended };

@@ -221,10 +221,11 @@ impl Session {
 
         let (result, tag) =
             (self.invoke_directly(Invocation::Function(&call, &args), environment).await?, "CALL".to_owned());
-        let returns =
-            present_type(call.types.returns.0, &result, &environment.catalog, self.require_open()?)?;
-        Ok(match (result, fields_of(returns)) {
-            (Value::Record(row), Some(fields)) => {
+        Ok(match (result, fields_of(call.types.returns.0)) {
+            (Value::Record(row), Some(mut fields)) => {
+                for (field, value) in fields.iter_mut().zip(row.iter()) {
+                    field.ty = present_type(field.ty, value, &environment.catalog, self.require_open()?)?;
+                }
                 StatementResult::Rows { fields, rows: vec![row.to_vec()], tag, names: None, taken: 0 }
             }
             _ => StatementResult::Done(tag),

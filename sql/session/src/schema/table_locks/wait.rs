@@ -114,7 +114,20 @@ pub(super) async fn wait_for_transactions(
     shown: (&[ObjectId], LockMode),
     wait: &mut Wait,
 ) -> Result<Waited> {
-    let (sessions, was_complete) = session.shared.database.sessions_and_jobs(None).await;
+    let database = &session.shared.database;
+    session.register_table_user();
+    let token = waiter_token(database.random());
+    let _listed = session.locks.weak_locks.insert(token);
+    let (sessions, was_complete) = loop {
+        let (sessions, is_complete) = database.sessions_and_jobs(None).await;
+        // The waiter's own node never counts as silent.
+        if is_complete || table_users(token, &sessions) == TableUsers::Ended {
+            break (sessions, is_complete);
+        }
+        let Some(pause) = wait.step()? else { return Ok(Waited::GaveUp) };
+        database.sleep(pause.as_micros() as u64).await;
+        session.check_cancelled()?;
+    };
     let holders = blocking_sessions(session.connection, &awaited(conflicts), &sessions);
     let entries = Vec::from_iter(holders.into_iter().flat_map(|(holder, _)| awaited_transactions(holder)));
     if entries.is_empty() {
@@ -159,6 +172,7 @@ async fn wait_for_entries(
     loop {
         let users = table_users(token, &sessions);
         let awaited = match users {
+            _ if sessions.is_empty() && is_complete => return Ok(Waited::Ended(true)),
             TableUsers::Ended => return Ok(Waited::Ended(is_complete)),
             // The nodes answer at different moments, so a cycle must be seen twice.
             TableUsers::Deadlocked if was_deadlocked => return Ok(Waited::Deadlocked),
