@@ -225,8 +225,8 @@ fn a_plain_owner_sets_policies_and_reads_stale_snapshots() {
     );
     assert_eq!(ask(&mut eve, "TABLE shown"), "42501");
     assert_eq!(ask(&mut reader, query), first);
-    run(&mut bob, "TRUNCATE marks");
-    assert_eq!(ask(&mut reader, query), "40001");
+    assert_eq!(ask(&mut bob, "SET lock_timeout = '300ms'; TRUNCATE marks"), "55P03");
+    assert_eq!(ask(&mut reader, query), first);
 }
 
 #[test]

@@ -117,7 +117,7 @@ fn a_cursor_outlasts_the_schema_changes_of_others() {
 
     run(&mut b, "BEGIN; TRUNCATE t; INSERT INTO t VALUES (7)");
     let declare = "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t; FETCH ALL c; COMMIT";
-    assert_eq!(crate::sql::row_locks::ask_blocked(&mut a, declare, &mut b, "COMMIT"), ["7", ""]);
+    assert_eq!(ask_blocked(&mut a, declare, &mut b, "COMMIT"), ["7", ""]);
 }
 
 /// PostgreSQL follows the row instead.
