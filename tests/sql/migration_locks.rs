@@ -259,6 +259,15 @@ fn a_backfill_between_single_statements_gets_the_rows_of_an_open_writer() {
     assert_eq!(ask(&mut a, "SELECT m FROM t WHERE id = 4"), "40");
 }
 
+#[test]
+#[ignore = "ci"]
+fn a_write_that_was_rolled_back_neither_delays_a_change_nor_fails_its_transaction() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; SAVEPOINT s; INSERT INTO t VALUES (4); ROLLBACK TO s");
+    run(&mut b, "ALTER TABLE t ADD m int DEFAULT 7");
+    assert_eq!(ask(&mut a, "SELECT 1; INSERT INTO t VALUES (4) RETURNING m; COMMIT"), "1 7");
+}
+
 /// In PostgreSQL, the queries would wait until the report has ended.
 #[test]
 #[ignore = "ci"]

@@ -47,7 +47,7 @@ async fn run(session: &mut Session, sql: &str) -> Result<Vec<Vec<String>>, Strin
 async fn script(cluster: Cluster) -> turmoil::Result {
     let mut sessions: Vec<_> = (0..NODES).map(|node| Session::new(&cluster, node)).collect();
     for session in &mut sessions {
-        while session.query("CREATE OR REPLACE VIEW v AS SELECT 0 AS n").await.is_err() {
+        while session.query("CREATE TABLE IF NOT EXISTS t ()").await.is_err() {
             sleep(RENEWAL_INTERVAL).await;
         }
     }
@@ -65,7 +65,8 @@ async fn script(cluster: Cluster) -> turmoil::Result {
         let leader = cluster.leader_of(1).await.ok_or("the catalog has no leader")?;
         let (reader, changer) = ((leader + 1) % NODES, (leader + 2) % NODES);
         let link = (&*cluster.names()[leader], &*cluster.names()[reader]);
-        let change = format!("BEGIN; CREATE OR REPLACE VIEW v AS SELECT {round} AS n");
+        // A change that queries wait for would renew their node's catalog in another way.
+        let change = format!("BEGIN; COMMENT ON TABLE t IS '{round}'");
         run(&mut sessions[changer], &change).await?;
         sleep(RENEWAL_INTERVAL * round / 2).await;
 
@@ -78,7 +79,7 @@ async fn script(cluster: Cluster) -> turmoil::Result {
         run(&mut sessions[changer], "COMMIT").await?;
         turmoil::release(link.0, link.1);
 
-        let rows = run(&mut sessions[reader], "SELECT n FROM v").await?;
+        let rows = run(&mut sessions[reader], "SELECT obj_description('t'::regclass)").await?;
         if rows != [[round.to_string()]] {
             return Err(format!("a stale catalog was used after schema change {round}: {rows:?}").into());
         }

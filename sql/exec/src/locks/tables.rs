@@ -7,11 +7,11 @@ use super::WeakLocks;
 use crate::database::KvTransaction;
 use crate::lazy::LazySet;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Excluded, ObjectId};
 use trandb_sql_catalog::store::LockMode::{self, Exclusive, Share};
-use trandb_sql_catalog::store::{Listed, ListedLock};
+use trandb_sql_catalog::store::{Listed, ListedLock, SharedList};
 use trandb_sql_types::parse::ast::LockMode as TableMode;
 
 /// A lock mode, and the statements that it holds back.
@@ -75,6 +75,8 @@ pub struct HeldTables {
     pub weak: WeakLocks,
     /// The oldest first.
     uses: Vec<(usize, (ObjectId, TableMode), Entry)>,
+    /// The tables whose writes a rollback to a savepoint has undone, together with their lock.
+    pub rolled_back: BTreeSet<ObjectId>,
     /// Identifies the transaction in the session's list, for as long as that has its uses.
     pub transaction_entry: Option<Entry>,
     /// The oldest first.
@@ -116,10 +118,25 @@ impl HeldTables {
         self.requests(table).any(|granted| granted.excludes.is_some())
     }
 
-    /// Adds a weak lock that has met no obstacle in this catalog.
-    pub fn add_use(&mut self, lock: (ObjectId, TableMode), entry: Entry, catalog: &Arc<Catalog>) {
-        self.weak.add(lock, catalog);
-        self.uses.push((self.savepoints, lock, entry));
+    /// Lists the weak locks that it lacks, without holding them yet. Returns their position among its uses.
+    pub fn list_uses(&mut self, locks: &[(ObjectId, TableMode)], list: &SharedList<(u32, u8)>) -> usize {
+        let (from, needed) =
+            (self.uses.len(), locks.iter().filter(|(table, mode)| !self.weak.has(*table, *mode)));
+        self.uses.extend(needed.map(|lock| (self.savepoints, *lock, list.insert((lock.0, lock.1 as u8)))));
+        from
+    }
+
+    pub fn uses_from(&self, from: usize) -> impl Iterator<Item = (ObjectId, TableMode)> {
+        self.uses[from..].iter().map(|(_, lock, _)| *lock)
+    }
+
+    /// Holds listed locks that have met no obstacle in this catalog.
+    pub fn hold_uses(&mut self, from: usize, catalog: &Arc<Catalog>) {
+        self.uses[from..].iter().for_each(|(_, lock, _)| self.weak.add(*lock, catalog));
+    }
+
+    pub fn unlist_uses(&mut self, from: usize) {
+        self.uses.truncate(from);
     }
 
     pub fn end_uses(&mut self) {
@@ -165,6 +182,7 @@ impl HeldTables {
     pub(super) fn roll_back_uses(&mut self) {
         while let Some((_, lock, _)) = self.uses.pop_if(|(depth, ..)| *depth >= self.savepoints) {
             self.weak.remove(lock);
+            self.rolled_back.extend((lock.1 == TableMode::RowExclusive).then_some(lock.0));
         }
     }
 }

@@ -139,7 +139,8 @@ pub(crate) async fn lock_for_writing(session: &mut Session, table: ObjectId) -> 
 pub(crate) async fn lock_written_tables(session: &mut Session) -> Result<()> {
     let open = session.transaction();
     let (held, catalog) = (&open.store.locks.tables, open.written_by.clone());
-    let is_locked = |table: ObjectId| held.weak.has(table, LockMode::RowExclusive);
+    let is_locked =
+        |table: ObjectId| held.weak.has(table, LockMode::RowExclusive) || held.rolled_back.contains(&table);
     let is_missing = |table: &ObjectId| {
         !is_locked(*table)
             && !held.excludes_writers(*table)
@@ -222,23 +223,21 @@ pub(crate) async fn take_weak_locks(
         session.held_tables().transaction_entry = Some(list.insert(transaction_entry(session.lock_number)));
     }
     loop {
-        let held = &session.held_tables().weak;
-        let needed = uses.iter().filter(|(table, mode)| !held.has(*table, *mode));
-        let entries = Vec::from_iter(needed.map(|lock| (*lock, list.insert((lock.0, lock.1 as u8)))));
+        let from = session.held_tables().list_uses(uses, &list);
         let catalog = session.lock_catalog_copy().await?;
         let predates_waits = !session.shared.database.has_feature(Feature::SchemaLocks);
 
         let held = session.held_tables();
         held.weak.follow(&catalog, &BTreeSet::new())?;
         let obstacle =
-            entries.iter().find_map(|(lock, _)| Some((find_obstacle(*lock, held, &catalog)?, lock.1)));
+            held.uses_from(from).find_map(|lock| Some((find_obstacle(lock, held, &catalog)?, lock.1)));
         let Some((obstacle, mode)) = obstacle else {
             held.weak.predates_waits |= predates_waits;
-            entries.into_iter().for_each(|(lock, entry)| held.add_use(lock, entry, &catalog));
+            held.hold_uses(from, &catalog);
             return Ok(Some(catalog.version));
         };
 
-        drop(entries);
+        held.unlist_uses(from);
         // A worker can commit nothing but its statement, and should not be tied up by a migration.
         session.decline(false)?;
         if session.nesting.shared_catalog.is_some() {
