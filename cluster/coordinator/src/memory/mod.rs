@@ -24,7 +24,6 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, NodeId, PartitionId, Timesta
 #[derive(Clone)]
 pub struct MemoryCluster(Arc<Mutex<State>>);
 
-type Hook = Box<dyn FnOnce() + Send>;
 type AccessHook = Box<dyn Fn(Access, &str, &[u8]) + Send>;
 
 /// The kind of access to a key.
@@ -44,7 +43,6 @@ struct State {
     keyspaces: BTreeMap<String, KeyspaceId>,
     last_keyspace: u32,
     page_entries_max: usize,
-    before_commit: Option<Hook>,
     on_access: Option<AccessHook>,
 }
 
@@ -172,7 +170,6 @@ impl Default for MemoryCluster {
             keyspaces: [("default".to_owned(), KeyspaceId::DEFAULT)].into(),
             last_keyspace: KeyspaceId::DEFAULT.number(),
             page_entries_max: usize::MAX,
-            before_commit: None,
             on_access: None,
         })))
     }
@@ -191,11 +188,6 @@ impl MemoryCluster {
     /// Reports each access to a key, with the name of its keyspace.
     pub fn on_access(&self, hook: impl Fn(Access, &str, &[u8]) + Send + 'static) {
         self.state().on_access = Some(Box::new(hook));
-    }
-
-    /// Delays the next commit that has a catalog lease until `action` has run. The lease then needs its renewal.
-    pub fn delay_next_commit(&self, action: impl FnOnce() + Send + 'static) {
-        self.state().before_commit = Some(Box::new(action));
     }
 
     /// Creates a keyspace for binary keys, unless it exists.

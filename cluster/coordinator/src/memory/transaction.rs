@@ -107,16 +107,8 @@ impl Transaction for MemoryTransaction {
         Box::pin(sql::control(&mut self.cluster, &mut self.core, control))
     }
 
-    fn commit(&mut self, options: CommitOptions) -> Pending<'_, Result<(), Error>> {
-        Box::pin(async move {
-            let delayed =
-                options.lease.and_then(|lease| Some((lease, self.cluster.state().before_commit.take()?)));
-            if let Some((lease, action)) = delayed {
-                action();
-                (lease.renew)().await.ok_or_else(|| Error::conflict("the catalog lease has expired"))?;
-            }
-            self.cluster.commit(&self.core).map(drop)
-        })
+    fn commit(&mut self, _: CommitOptions) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move { self.cluster.commit(&self.core).map(drop) })
     }
 
     fn abort(&mut self) -> Pending<'_, ()> {

@@ -407,6 +407,11 @@ impl Session {
                     found = self.plan_as(parsed, &newer, &authority, params);
                     catalog = newer;
                 }
+                // The change that has removed it may not have waited for this transaction.
+                if found.is_err() && self.open.is_some() {
+                    let committed = self.committed_catalog(false).await?;
+                    self.transaction().store.locks.tables.weak.follow(&committed, &Default::default())?;
+                }
             }
             let (planned, params) = found?;
             let params = if is_generic(parsed) { Vec::new() } else { params };
