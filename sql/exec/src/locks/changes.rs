@@ -1,6 +1,6 @@
-//! What the difference between two catalogs means for other transactions.
+//! Compares two catalogs to find the table locks that a schema change needs, and the statements that it outdates.
 //!
-//! A schema change derives its locks from this. A transaction derives from it whether a change has committed without waiting for it.
+//! A transaction uses the same comparison to detect a change that has committed without waiting for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::definitions::{

@@ -12,7 +12,7 @@ fn is_unused(id: ObjectId, catalog: &Catalog) -> bool {
     catalog.access.table_locks.get(&id).is_some_and(|locks| locks.is_empty() || catalog.object(id).is_none())
 }
 
-/// The records of these objects that an edit changes. One that is left unused is removed.
+/// Edits the lock records of these objects, and returns those that have changed. An empty record is removed.
 pub(super) fn edit_records(
     objects: impl Iterator<Item = ObjectId>,
     catalog: &Catalog,

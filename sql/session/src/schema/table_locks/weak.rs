@@ -34,7 +34,7 @@ fn records((used, mode): (ObjectId, LockMode), catalog: &Catalog) -> Vec<(Object
     within.map(|(locked, locks)| (*locked, &**locks)).collect()
 }
 
-/// A strong lock that a weak one must wait for. One that waits for this transaction is no obstacle.
+/// Finds a strong lock that blocks this weak lock. A request that already waits for this transaction does not block it.
 pub(super) fn find_obstacle(
     lock: (ObjectId, LockMode),
     held: &HeldTables,
