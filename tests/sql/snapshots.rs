@@ -92,3 +92,26 @@ fn an_unsatisfiable_staleness_still_gives_one_snapshot() {
         assert_eq!(ask(&mut reader, "SELECT sum(n) FROM t; COMMIT"), first, "{begin}");
     }
 }
+
+#[test]
+fn a_serializable_writer_fails_at_the_statement_after_a_conflicting_commit() {
+    let cluster = crate::harness::Cluster::single(&[]);
+    let [mut a, mut b] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
+    run(
+        &mut a,
+        "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE TABLE log (n int); INSERT INTO t VALUES (1, 0), (2, 0)",
+    );
+    for (level, read, state) in [
+        ("SERIALIZABLE", "SELECT FROM t WHERE id = 1", "40001"),
+        ("SERIALIZABLE", "SELECT sum(n) FROM t", "40001"),
+        ("SERIALIZABLE", "SELECT FROM t WHERE id = 2", ""),
+        ("REPEATABLE READ", "SELECT sum(n) FROM t", ""),
+    ] {
+        run(&mut a, &format!("BEGIN ISOLATION LEVEL {level}; {read}"));
+        run(&mut b, "UPDATE t SET n = n + 1 WHERE id = 1");
+        assert_eq!(ask(&mut a, "SELECT 1"), "1", "a reader is serialized at its snapshot");
+        assert_eq!(ask(&mut a, "INSERT INTO log VALUES (1)"), state, "{level}: {read}");
+        run(&mut a, "COMMIT");
+    }
+    assert_eq!(ask(&mut b, "SELECT count(*) FROM log"), "2");
+}

@@ -39,7 +39,7 @@ impl Failed {
         Self::before_decision(error)
     }
 
-    fn refused(kv: &KvClient, conflict: &Conflict) -> Self {
+    pub(super) fn refused(kv: &KvClient, conflict: &Conflict) -> Self {
         let (cause, key) = match conflict {
             Conflict::Changed { key, .. } => ("changed", Some(key)),
             Conflict::Blocked { key, .. } | Conflict::Staged { key, .. } => ("blocked", Some(key)),

@@ -339,6 +339,10 @@ impl Transaction for SqlHandle {
         })
     }
 
+    fn validate_early(&mut self) -> Pending<'_, Result<(), Error>> {
+        run!(self, SqlAccess::Nothing, may_spill: false, |storage, core| async { storage.validate_early(core) })
+    }
+
     fn has_reused_values(&self) -> bool {
         self.has_reused_values.load(Ordering::Relaxed)
     }

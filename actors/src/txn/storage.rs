@@ -1,5 +1,6 @@
 //! The cluster's implementation of [`Storage`].
 
+use super::commit::Failed;
 use super::locks::Locks;
 use super::spill::read_spilled;
 use crate::kv::KvClient;
@@ -54,6 +55,22 @@ pub(super) struct ClusterStorage<'a> {
     pub(super) kv: &'a KvClient,
     pub(super) request: &'a RequestContext,
     pub(super) keyspaces: &'a mut SnapshotKeyspaces,
+}
+
+impl ClusterStorage<'_> {
+    /// See [`Transaction::validate_early`](trandb_api::txn::Transaction::validate_early).
+    pub(super) fn validate_early(&self, core: &Coordinator) -> Result<(), Error> {
+        let (context, table) = (&self.kv.context, self.kv.context.routing_table());
+        let conflict = core.sample_reads().find_map(|read @ (start, end, _)| {
+            let check =
+                |id| context.replicas.get(id)?.core_now(|replica| replica.state().first_change(read))?;
+            match end {
+                Some(end) => table.map().partitions_in(start, end).into_iter().find_map(check),
+                None => check(table.map().partition_of(start)?),
+            }
+        });
+        conflict.map_or(Ok(()), |conflict| Err(Failed::refused(self.kv, &conflict).error))
+    }
 }
 
 /// Counts an error that ends the transaction before its commit.

@@ -91,6 +91,10 @@ impl Transaction for MemoryTransaction {
         Box::pin(std::future::ready(Ok(())))
     }
 
+    fn validate_early(&mut self) -> Pending<'_, Result<(), Error>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     fn has_reused_values(&self) -> bool {
         self.core.has_reused_values()
     }

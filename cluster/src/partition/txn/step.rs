@@ -25,6 +25,9 @@ use std::ops::Bound;
 /// The maximum number of a transaction's writes that a read searches for its key. Up to this, searching is faster than resolving.
 const INTENT_SEARCH_MAX: usize = 256;
 
+/// The keys of a range that [`PartitionState::first_change`] examines.
+const SAMPLED_KEYS: usize = 64;
+
 impl PartitionState {
     pub(in crate::partition) fn apply_txns(&mut self, entry: TxnEntry) -> Applied {
         if entry.timestamp <= self.last_timestamp {
@@ -226,6 +229,23 @@ impl PartitionState {
             && !self.holds(txn)
             && self.outcome(txn).is_none()
             && self.check_versions(txn, effects, now) == Ok(None)
+    }
+
+    /// A write after `since` to a key, or to one of the first keys of a range. Evicted keys are not examined.
+    pub fn first_change(
+        &self,
+        (start, end, since): (&EncodedKey, Option<&EncodedKey>, Timestamp),
+    ) -> Option<Conflict> {
+        if self.last_timestamp <= since {
+            return None;
+        }
+        let chain = match end {
+            Some(end) => {
+                self.keys.range(start..end).take(SAMPLED_KEYS).find(|chain| chain.newest().timestamp > since)
+            }
+            None => self.keys.get(start.as_bytes()).filter(|chain| chain.newest().timestamp > since),
+        }?;
+        Some(Conflict::Changed { key: EncodedKey::copied(chain.key()), version: chain.newest().timestamp })
     }
 
     /// Like [`Self::check`], without the checksums.

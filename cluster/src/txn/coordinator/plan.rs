@@ -12,6 +12,9 @@ use crate::txn::{Effects, Isolation, ReadKey, Reference, TxnPut};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
+/// The most keys in [`Coordinator::sample_reads`]. It bounds the work after each statement.
+const SAMPLED_READS: usize = 32;
+
 /// How a transaction is to be committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
@@ -82,6 +85,17 @@ impl Coordinator {
             return has_reads || !self.ranges.is_empty() || self.has_spilled();
         }
         self.has_read_past_snapshot
+    }
+
+    /// A few of the reads that the commit of a serializable transaction validates: a key or a range, with the time of the read. If one has
+    /// changed, the transaction can fail early. Locked and written keys are left out, because their statements report their conflicts.
+    pub fn sample_reads(&self) -> impl Iterator<Item = (&EncodedKey, Option<&EncodedKey>, Timestamp)> {
+        let count = if self.checks_reads() && self.has_written() { SAMPLED_READS } else { 0 };
+        let keys = self.checks.iter().take(count).filter_map(|(key, check)| {
+            Some((key, None, check.read.filter(|_| check.lock.is_none() && self.own(key).is_none())?))
+        });
+        let ranges = self.ranges.iter().rev().take(count / 4);
+        keys.chain(ranges.map(|range| (&range.start, Some(&range.end), range.since)))
     }
 
     /// Plans the commit of the in-memory part. `partition_of` locates a key, and `partitions_in` a half-open range of keys.

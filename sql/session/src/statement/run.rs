@@ -89,6 +89,12 @@ impl Session {
         }
         let (ready, Executed { rows, count, taken, suspended }) =
             self.plan_and_run(prepared, statement, params, receiver).await?;
+        let is_outermost = !self.is_nested();
+        if let Some(open) = self.open.as_mut().filter(|open| is_outermost && !open.is_implicit)
+            && open.store.validates_reads()
+        {
+            open.store.validate_early().await?;
+        }
 
         let tag = command_tag(&ready.planned, count);
         let Some(rows) = rows else { return Ok(StatementResult::Done(tag)) };

@@ -98,6 +98,14 @@ impl KvTransaction {
         if self.has_locked && !self.holds_locks(false).await? { Err(lost_locks()) } else { Ok(()) }
     }
 
+    /// Fails with `40001` if this node knows that the commit's validation would fail.
+    pub(crate) async fn validate_early(&mut self) -> Result<()> {
+        match &mut self.coordinator {
+            Some(coordinator) if self.has_written => coordinator.validate_early().await.map_err(translated),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks changes of roles, and makes them depend on the commit. Call it at most once.
     pub(crate) async fn prepare_roles(
         &mut self,

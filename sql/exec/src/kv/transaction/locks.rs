@@ -88,6 +88,11 @@ impl SqlTransaction {
         Box::pin(self.destinations.kv.check_locks())
     }
 
+    /// Fails with `40001` if a row that it has read is known to have changed, so that it cannot commit.
+    pub fn validate_early(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.destinations.kv.validate_early())
+    }
+
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
     pub(super) async fn lock_new(&mut self, mutations: &mut [Mutation]) -> Result<usize> {
         let mut free = mutations.len();
