@@ -70,6 +70,29 @@ fn a_writer_that_starts_a_migration_passes_one_that_waits_for_it() {
 
 #[test]
 #[ignore = "ci"]
+fn the_later_of_two_lock_upgrades_loses_the_deadlock() {
+    let (_cluster, mut a, mut b) = start();
+    for session in [&mut a, &mut b] {
+        run(session, "BEGIN; SELECT FROM t");
+    }
+    assert_eq!(ask_blocked(&mut a, "LOCK t", &mut b, "LOCK t"), ["", "40P01"]);
+}
+
+#[test]
+#[ignore = "ci"]
+fn an_index_build_does_not_wait_for_locked_rows() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; SELECT FROM t FOR UPDATE");
+    run(&mut b, "SET lock_timeout = '10s'");
+    run(&mut b, "CREATE UNIQUE INDEX by_n ON t (n)");
+    assert_eq!(ask(&mut a, "UPDATE t SET n = 11 WHERE id = 1; COMMIT"), "");
+    assert_eq!(ask(&mut b, "INSERT INTO t VALUES (4, 10) RETURNING id"), "4");
+    assert_eq!(ask(&mut b, "INSERT INTO t VALUES (5, 11)"), "23505");
+    assert_eq!(ask(&mut b, "INSERT INTO t VALUES (5, 20)"), "23505");
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_trigger_waits_for_the_migration_of_its_own_table() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "CREATE TABLE log (id int, kind text)");

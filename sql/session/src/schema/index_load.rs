@@ -16,8 +16,9 @@ use super::index_build::{
 use crate::Session;
 use bytes::Bytes;
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Table};
-use trandb_sql_catalog::store::{Begin, Isolation, ReadMode, ReadScope};
+use trandb_sql_catalog::store::{Begin, Isolation, Lock, LockMode, ReadMode};
 use trandb_sql_ddl::{
     Backfill, duplicate, has_expressions, indexed_columns, keyspace_of_table, limit_rows, new_index_keyspace,
     push_entries, rows_from, scan_indexed,
@@ -41,16 +42,20 @@ fn superseded() -> SqlError {
     SqlError::new(state::SERIALIZATION_FAILURE, "the index was replaced or dropped during its load")
 }
 
-/// Whether a new index of this table is worth loading from a snapshot.
+/// Whether a new index of this table is worth loading from a snapshot: it is large, or has locked rows, for which a load does not wait.
 pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> Result<bool> {
     if table.is_reference() {
         return Ok(false);
     }
-    let mut reader = database
-        .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
-        .await?;
-    let page = reader.scan(rows_from(table, Bytes::new(), database.bulk_rows())).await?;
-    Ok(page.next.is_some() || page.entries.len() >= database.bulk_rows())
+    let mut probe = database.begin(Begin::default()).await?;
+    let page = probe.scan(rows_from(table, Bytes::new(), database.bulk_rows())).await?;
+    let keys = Vec::from_iter(page.entries.into_iter().map(|(key, _)| key));
+    let (rows, lock) = (&table.rows.keyspace, Lock::Present(LockMode::Update));
+    let is_worth = page.next.is_some()
+        || keys.len() >= database.bulk_rows()
+        || !keys.is_empty() && probe.try_lock(rows, &keys, lock, Duration::ZERO).await?.is_none();
+    probe.abort().await;
+    Ok(is_worth)
 }
 
 /// Takes an index to the state in which writers add entries. Returns whether it then has those of all rows.

@@ -46,7 +46,14 @@ pub(super) async fn request_tables(
     }
     session.register_table_user();
 
-    for yields in 1..=YIELDS_MAX + 1 {
+    // Of two requests that keep yielding to each other, the later one fails, as in PostgreSQL.
+    let catalog = session.committed_catalog(false).await?;
+    let mut holders =
+        tables.iter().filter_map(|id| catalog.access.table_locks.get(id)).flat_map(|it| &it.holders);
+    let held = &session.transaction().store.locks.tables;
+    let is_later = holders.any(|holder| held.grants().all(|own| own.token != Some(holder.token)));
+
+    for yields in 1..=YIELDS_MAX + u32::from(!is_later) {
         let mut grant =
             Grant { tables: tables.to_vec(), request, keys: Vec::new(), token: None, listed: Vec::new() };
         let acquired = acquire(session, &mut grant, wait).await;
