@@ -45,7 +45,7 @@ pub const FALSE_EXIT: &str = "false-exit";
 /// Points at steps of a node: as a coordinator; as a partition's leader that has accepted or applied a commit step; and as the oracle's
 /// leader that has received a timestamp request, has issued timestamps but not responded, or is before or after reserving more. At
 /// `snapshot-going` it has sent a part of a snapshot and is about to send the next. The others are the stages of a split or merge, and of a
-/// commit that changes roles.
+/// commit that changes roles. At `standby-replays`, a standby is about to apply a journal entry.
 pub const STEPS: &[&str] = &[
     "one-prepared",
     "prepared",
@@ -78,6 +78,7 @@ pub const STEPS: &[&str] = &[
     "roles-prepared",
     "roles-committed",
     "roles-resolved",
+    "standby-replays",
 ];
 
 /// Points after the steps of a switchover. At those that end in `-unanswered`, the primary has yet to answer.

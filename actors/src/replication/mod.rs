@@ -39,8 +39,13 @@ fn check_standby_version(version: u32, needed: ClusterVersion, subject: &str) ->
     Ok(())
 }
 
+/// Whether a journal entry was committed together with rows, at the same timestamp.
+fn is_of_transaction(change: &MetadataChange) -> bool {
+    matches!(change, MetadataChange::Access(_, AccessCommand::All(_)))
+}
+
 /// A standby writes this in each transaction that applies changes.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StandbyPosition {
     /// The standby has applied the primary's transactions up to this timestamp.
     pub(crate) applied: Timestamp,
@@ -49,6 +54,9 @@ pub(crate) struct StandbyPosition {
     pub(crate) origin: Option<Origin>,
     /// The standby has been promoted, and applies no more changes.
     pub(crate) is_promoted: bool,
+    /// The journal entry with the last transaction's changes of roles, and its number. A promotion applies it if it is still due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) roles: Option<(u64, Box<MetadataChange>)>,
 }
 
 trandb_cluster::messages!(StandbyPosition);
@@ -101,8 +109,9 @@ impl Replication<'_> {
                 SystemClient::of(self.kv).check_standby_position(from.at, origin, context).await?;
                 check_standby_version(version, ClusterVersion::PREVIOUS, "following this primary")?;
                 let response = self.next_changes(from, journal_next, context).await?;
-                if let ReplicationResponse::Metadata(change) = &response
-                    && matches!(**change, MetadataChange::Access(_, AccessCommand::All(_)))
+                if let ReplicationResponse::Metadata(change)
+                | ReplicationResponse::Changes { roles: Some(change), .. } = &response
+                    && is_of_transaction(change)
                 {
                     check_standby_version(version, ClusterVersion::V13, "a change of roles through SQL")?;
                 }
@@ -129,7 +138,7 @@ impl Replication<'_> {
         }
     }
 
-    /// Data and metadata are returned in the order of their timestamps.
+    /// Data and metadata are returned in the order of their timestamps. A transaction's rows precede its changes of roles.
     async fn next_changes(
         self,
         mut from: FeedPosition,
@@ -142,7 +151,9 @@ impl Replication<'_> {
             let state = SystemClient::of(self.kv).resolved_state(context).await?;
             let partitions = partitions_since(&state, journal_next)?;
             let entry = state.jobs.journal.since(journal_next).and_then(|mut entries| entries.next());
-            let before_entry = entry.map_or(Timestamp::MAX, |entry| Timestamp(entry.at.0.saturating_sub(1)));
+            let before_entry = entry.map_or(Timestamp::MAX, |entry| {
+                Timestamp(entry.at.0.saturating_sub(u64::from(!is_of_transaction(&entry.change))))
+            });
             if let Some(entry) = entry.filter(|_| from.key.is_none() && before_entry <= from.at) {
                 return Ok(ReplicationResponse::Metadata(Box::new(entry.change.clone())));
             }
@@ -159,7 +170,10 @@ impl Replication<'_> {
             partitions_since(&*SystemClient::of(self.kv).current_state(context).await?, journal_next)?;
             if !versions.is_empty() || entry.is_some() || Instant::now() >= until {
                 let origin = state.timelines.origin(position.at);
+                let is_reached = position.key.is_none() && before_entry <= position.at;
+                let roles = entry.filter(|entry| is_reached && is_of_transaction(&entry.change));
                 return Ok(ReplicationResponse::Changes {
+                    roles: roles.map(|entry| Box::new(entry.change.clone())),
                     versions,
                     position,
                     origin,

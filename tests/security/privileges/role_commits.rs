@@ -61,6 +61,7 @@ fn concurrent_changes_through_the_admin_api_fail_the_commit_or_are_kept() {
 mod steps {
     use super::*;
     use crate::backups::{cli, single_node};
+    use crate::cluster::standby::catch_up;
     use crate::harness::{Node, eventually, within};
     use postgres::Client;
     use std::time::Duration;
@@ -214,7 +215,26 @@ mod steps {
             let seen = parts(&restored.nodes[0], 0);
             assert_eq!(seen, [seen[0]; 3], "{at}");
         }
-        let has_rows = || Some(parts(&standby.nodes[0], 0)).filter(|parts| parts[0]).ok_or("no rows");
-        assert_eq!(eventually("the standby's rows", has_rows), [true; 3]);
+        eventually("the standby's changes", || match parts(&standby.nodes[0], 0) {
+            [true, true, true] => Ok(()),
+            parts => Err(format!("{parts:?}")),
+        });
+    }
+
+    #[test]
+    #[ignore = "ci"]
+    fn a_promotion_completes_a_transaction_whose_roles_are_still_due() {
+        let (primary, mut standby) = (single_node(), Cluster::start_with_hooks(1, &["--partitions", "2"]));
+        let mut session = begin(&primary.nodes[0], 0);
+        cli(&standby, &format!("standby start {} --plaintext", primary.addrs()));
+        catch_up(&primary, &standby);
+        inject(&standby.nodes[0], "end?at=standby-replays");
+        run(&mut session, "COMMIT");
+        assert_eq!(standby.nodes[0].wait_exit(), None);
+
+        drop((session, primary));
+        standby.nodes[0].restart();
+        cli(&standby, "standby promote --yes");
+        assert_eq!(parts(&standby.nodes[0], 0), [true; 3]);
     }
 }

@@ -122,7 +122,8 @@ impl Standby<'_> {
         let changes = self.changes(&following, FeedPosition::after(baseline.at), baseline.origin);
         persist(|_| Box::pin(self.call_primary(changes.clone(), None))).await?;
 
-        let position = StandbyPosition { applied: baseline.at, origin: baseline.origin, is_promoted: false };
+        let position =
+            StandbyPosition { applied: baseline.at, origin: baseline.origin, ..StandbyPosition::default() };
         let entries = [
             (STANDBY_POSITION, Bytes::from(wire::encode(&position))),
             (CATALOG_OFFSET, Bytes::from(catalog_offset.to_string())),

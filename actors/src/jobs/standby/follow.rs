@@ -17,6 +17,7 @@ use trandb_cluster::metadata::MetadataChange;
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::txn::TxnWrite;
 use trandb_cluster::{ClusterId, Error, ErrorCode, NodeId, Timestamp};
+use trandb_runtime::fault::reach;
 
 /// The interval at which the hold on the primary is moved.
 const HOLD_INTERVAL: Duration = Duration::from_secs(10);
@@ -109,7 +110,18 @@ impl Standby<'_> {
         self.run.step(step).await.map(drop)
     }
 
+    /// Applies the changes of roles of the last applied transaction, if they are still due.
+    pub(super) async fn complete_transaction(&self, position: &StandbyPosition) -> Result<(), Error> {
+        match &position.roles {
+            Some((number, change)) if *number == self.journal_next() => {
+                self.replay(*number, change.clone()).await
+            }
+            _ => Ok(()),
+        }
+    }
+
     async fn replay(&self, number: u64, change: Box<MetadataChange>) -> Result<(), Error> {
+        reach("standby-replays");
         let state =
             self.run.step(JobStep::Replay(number, change)).await.map_err(|error| match error.code {
                 ErrorCode::ConditionFailed => Error::decoded(ErrorCode::Invalid, error.message),
@@ -130,8 +142,10 @@ impl Standby<'_> {
                 "the standby was recovered from a minority, so it may lack parts of the transactions that it has applied",
             ));
         }
-        let (following, mut transaction) = (self.following()?, Transaction::begin(&self.run.kv).await?);
+        let mut transaction = Transaction::begin(&self.run.kv).await?;
         let start = self.position(&transaction).await?;
+        self.complete_transaction(&start).await?;
+        let following = self.following()?;
         if start.is_promoted {
             return Err(Error::with_remedy(
                 "a promotion was interrupted: `trandb standby promote` completes it, and `trandb standby resync` copies the primary again",
@@ -141,20 +155,25 @@ impl Standby<'_> {
         let (mut from, mut origin, mut changes_schema) =
             (FeedPosition::after(start.applied), start.origin, false);
         loop {
-            let (versions, now) = match self
-                .call_primary(self.changes(&following, from.clone(), origin), *node)
-                .await?
-            {
-                ReplicationResponse::Changes { versions, position, origin: next, now, node: answered } => {
-                    (from, origin, *node) = (position, next, Some(answered));
-                    (versions, now)
-                }
-                ReplicationResponse::Metadata(change) => {
-                    self.replay(following.journal_next, change).await?;
-                    return Ok((start.applied, None));
-                }
-                _ => return Err(unexpected()),
-            };
+            let (versions, now, roles) =
+                match self.call_primary(self.changes(&following, from.clone(), origin), *node).await? {
+                    ReplicationResponse::Changes {
+                        versions,
+                        position,
+                        origin: next,
+                        now,
+                        node: answered,
+                        roles,
+                    } => {
+                        (from, origin, *node) = (position, next, Some(answered));
+                        (versions, now, roles.map(|change| (following.journal_next, change)))
+                    }
+                    ReplicationResponse::Metadata(change) => {
+                        self.replay(following.journal_next, change).await?;
+                        return Ok((start.applied, None));
+                    }
+                    _ => return Err(unexpected()),
+                };
 
             let mut writes = writes_of(versions, &following, self.run.now().await?);
             if writes.iter().any(is_catalog_version) {
@@ -174,7 +193,12 @@ impl Standby<'_> {
                 continue;
             }
 
-            writes.push(self.put_position(StandbyPosition { applied: from.at, origin, is_promoted: false }));
+            writes.push(self.put_position(StandbyPosition {
+                applied: from.at,
+                origin,
+                is_promoted: false,
+                roles,
+            }));
             transaction.write(writes).await?;
             return self.commit(transaction, changes_schema).await.map(|()| (from.at, Some(now)));
         }

@@ -225,6 +225,7 @@ impl Standby<'_> {
     async fn try_set_final(&self, is_promoted: bool) -> Result<Timestamp, Error> {
         let transaction = Transaction::begin(&self.run.kv).await?;
         let position = self.position(&transaction).await?;
+        self.complete_transaction(&position).await?;
         if position.is_promoted != is_promoted {
             transaction.write(vec![self.put_position(StandbyPosition { is_promoted, ..position })]).await?;
             transaction.commit().await?;

@@ -191,8 +191,11 @@ impl Standby<'_> {
         if transaction.get(&self.keyspace, STANDBY_POSITION).await?.is_some() {
             return Ok(());
         }
-        let position =
-            StandbyPosition { applied: demoted.resumes_at, origin: demoted.origin, is_promoted: false };
+        let position = StandbyPosition {
+            applied: demoted.resumes_at,
+            origin: demoted.origin,
+            ..StandbyPosition::default()
+        };
         // The versions that this cluster's nodes have cached must not be repeated.
         let offset = (self.catalog_version().await? - demoted.catalog_version).max(0);
         let offset = put(&self.keyspace, CATALOG_OFFSET.into(), Some(offset.to_string().into()), None);

@@ -90,6 +90,9 @@ pub enum ReplicationResponse {
         now: Timestamp,
         /// The node that answered. It may have sorted the next pages already.
         node: NodeId,
+        /// The next journal entry, if it has the changes of roles of the page's last transaction.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        roles: Option<Box<MetadataChange>>,
     },
     /// The journal entry that precedes all further versions.
     Metadata(Box<MetadataChange>),
