@@ -111,7 +111,7 @@ pub trait Transaction: Send + Sync {
     /// Fails with `conflict` if it has ended, or if its locks are revoked. Without `asks_oracle`, the node may not know that yet.
     fn verify_locks(&self, asks_oracle: bool) -> Pending<'_, Result<(), Error>>;
 
-    /// Fails with `conflict`, which ends it, if this node's replicas show that a serializable transaction cannot commit. It sends no message.
+    /// Fails with `conflict`, which ends it, if this node's replicas show that a serializable transaction cannot commit a write. It sends no message.
     fn validate_early(&mut self) -> Pending<'_, Result<(), Error>>;
 
     /// Whether it has returned a locked value from memory. A writer without a lock may have changed it, so it must commit even without writes.

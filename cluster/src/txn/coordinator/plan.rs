@@ -90,7 +90,7 @@ impl Coordinator {
     /// A few of the reads that the commit of a serializable transaction validates: a key or a range, with the time of the read. If one has
     /// changed, the transaction can fail early. Locked and written keys are left out, because their statements report their conflicts.
     pub fn sample_reads(&self) -> impl Iterator<Item = (&EncodedKey, Option<&EncodedKey>, Timestamp)> {
-        let count = if self.checks_reads() && self.has_written() { SAMPLED_READS } else { 0 };
+        let count = if self.checks_reads() { SAMPLED_READS } else { 0 };
         let keys = self.checks.iter().take(count).filter_map(|(key, check)| {
             Some((key, None, check.read.filter(|_| check.lock.is_none() && self.own(key).is_none())?))
         });

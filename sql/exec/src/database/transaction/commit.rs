@@ -98,11 +98,11 @@ impl KvTransaction {
         if self.has_locked && !self.holds_locks(false).await? { Err(lost_locks()) } else { Ok(()) }
     }
 
-    /// Fails with `40001` if this node knows that the commit's validation would fail.
+    /// Fails with `40001` if this node knows that the commit of a write would fail its validation.
     pub(crate) async fn validate_early(&mut self) -> Result<()> {
         match &mut self.coordinator {
-            Some(coordinator) if self.has_written => coordinator.validate_early().await.map_err(translated),
-            _ => Ok(()),
+            Some(coordinator) => coordinator.validate_early().await.map_err(translated),
+            None => Ok(()),
         }
     }
 

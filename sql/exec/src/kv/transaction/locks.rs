@@ -10,6 +10,7 @@ use std::time::Duration;
 use trandb_api::boxed;
 use trandb_sql_catalog::store::{
     ListedLock, Lock, LockRequest, LockResult, LockTarget, LockTimeout, Mutation, ReadMode, Values,
+    is_temporary,
 };
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -88,9 +89,12 @@ impl SqlTransaction {
         Box::pin(self.destinations.kv.check_locks())
     }
 
-    /// Fails with `40001` if a row that it has read is known to have changed, so that it cannot commit.
+    /// Fails with `40001` if it has written, and a row that it has read is known to have changed.
     pub fn validate_early(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.destinations.kv.validate_early())
+        let has_written = self.written.iter().any(|keyspace| !is_temporary(keyspace));
+        Box::pin(
+            async move { if has_written { self.destinations.kv.validate_early().await } else { Ok(()) } },
+        )
     }
 
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
