@@ -79,14 +79,17 @@ fn backups_work_on_an_s3_server() {
     refused(&target, &format!("backup list {url} --s3-credentials-file {}", credentials("wrong")), "403");
 }
 
-/// Starts a proxy that drops the bearer token, which the server would reject. It allows one request per connection.
+/// Starts a proxy that drops the bearer token, which the server would reject, and translates Google's precondition. It allows one request
+/// per connection.
 fn without_token(endpoint: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let (own, target) = (listener.local_addr().expect("is bound"), endpoint.replace("http://", ""));
     let forward = move |mut client: TcpStream| -> io::Result<()> {
         let (mut request, mut server) = (BufReader::new(client.try_clone()?), TcpStream::connect(&target)?);
         for line in (&mut request).lines().map_while(Result::ok).take_while(|line| !line.is_empty()) {
-            if !line.starts_with("authorization:") {
+            if line == "x-goog-if-generation-match: 0" {
+                server.write_all(b"if-none-match: *\r\n")?;
+            } else if !line.starts_with("authorization:") {
                 write!(server, "{line}\r\n")?;
             }
         }
@@ -100,7 +103,7 @@ fn without_token(endpoint: &str) -> String {
     format!("http://{own}")
 }
 
-/// Google's XML API is modeled on S3's. This server checks neither its tokens nor its preconditions.
+/// Google's XML API is modeled on S3's. This server does not check its tokens.
 #[test]
 #[ignore = "ci/s3: needs SeaweedFS"]
 fn backups_work_over_googles_xml_api() {

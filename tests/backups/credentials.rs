@@ -198,3 +198,26 @@ fn https_goes_through_the_proxy_unless_the_host_is_exempt() {
     cloud.check_unsent(&node, &format!("{S3}?endpoint=https://{}", exempt.addr), "127.0.0.1");
     assert!(exempt.state().connections > 0);
 }
+
+#[test]
+#[ignore = "ci"]
+fn the_endpoint_of_s3_precedes_the_general_one_and_the_default_region_is_signed() {
+    let (cloud, general) = (Cloud::start(), MockStore::start());
+    let node = cloud.node(&[
+        ("AWS_ACCESS_KEY_ID", "id"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("AWS_DEFAULT_REGION", "eu-west-3"),
+        ("AWS_ENDPOINT_URL", &format!("http://{}", general.addr)),
+        ("AWS_ENDPOINT_URL_S3", &cloud.url("")),
+    ]);
+    cloud.check(&node, S3, &["/bucket"], "/eu-west-3/s3/");
+    assert_eq!(general.state().connections, 0);
+
+    let bundle = file(cloud.folder.path(), "bundle.pem", "no certificate");
+    let node = cloud.node(&[
+        ("AWS_ACCESS_KEY_ID", "id"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("AWS_CA_BUNDLE", &bundle),
+    ]);
+    cloud.check_unsent(&node, S3, "AWS_CA_BUNDLE");
+}

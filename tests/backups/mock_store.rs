@@ -1,4 +1,5 @@
-//! A small S3 server on loopback, with fault injection. It lists three keys per page.
+//! A small S3 server on loopback, with fault injection. It lists three keys per page, requires checksums like a bucket with Object Lock,
+//! and deletes only single objects.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -134,6 +135,9 @@ impl State {
         let (path, query) = target.split_once('?').unwrap_or((target.as_str(), ""));
         let key = path.trim_start_matches("/bucket").trim_start_matches('/').to_owned();
         match request.method.as_str() {
+            "PUT" if !request.headers.contains("x-amz-checksum-") => {
+                (400, b"<Error><Code>InvalidRequest</Code></Error>".into())
+            }
             "PUT" if request.headers.contains("if-none-match") && self.objects.contains_key(&key) => {
                 (412, Vec::new())
             }
@@ -141,14 +145,11 @@ impl State {
                 self.objects.insert(key, request.body.clone());
                 (200, Vec::new())
             }
-            "POST" => {
-                let (text, mut deleted) = (String::from_utf8_lossy(&request.body), String::new());
-                for (key, _) in text.split("<Key>").skip(1).filter_map(|rest| rest.split_once('<')) {
-                    self.objects.remove(key);
-                    deleted += &format!("<Deleted><Key>{key}</Key></Deleted>");
-                }
-                (200, format!("<DeleteResult>{deleted}</DeleteResult>").into_bytes())
+            "DELETE" => {
+                self.objects.remove(&key);
+                (204, Vec::new())
             }
+            "POST" => (501, Vec::new()),
             _ if query.contains("list-type") => (200, self.list(query).into_bytes()),
             _ => self.objects.get(&key).map_or((404, Vec::new()), |object| (200, object.clone())),
         }

@@ -182,3 +182,18 @@ fn permanent_errors_are_not_retried() {
     refused(&cluster, &create, "403");
     refused(&cluster, &format!("backup schedule {} --continuous", store.url()), "cannot be written");
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_server_that_ignores_conditional_writes_is_refused() {
+    let (store, cluster) = (MockStore::start(), node_with_s3_keys());
+    let create = format!("backup create {}", store.url());
+    store.fail(|_| Some(SLOW_DOWN));
+    let accepted = cli(&cluster, &format!("{create} --detach"));
+
+    store.fail(|request| request.headers.contains("if-none-match").then_some(Fault::Respond(200, "")));
+    refused(&cluster, &format!("job wait {accepted}"), "conditional writes");
+    refused(&cluster, &create, "conditional writes");
+    refused(&cluster, &format!("backup schedule {} --continuous", store.url()), "conditional writes");
+    assert!(store.state().objects.is_empty());
+}

@@ -78,6 +78,8 @@ impl JobAdmin<'_> {
         repository.check_owner(self.kv.cluster_id().unwrap_or_default()).await?;
         if let JobSpec::Schedule(schedule) = spec {
             repository.check_writable(schedule.keep_ms.is_some()).await?;
+        } else if !repository.is_directory() {
+            repository.check_writable(false).await?;
         }
         match self.sharing(repository).await?.unshared_on {
             Some(node) => Err(self.not_shared(repository, node)),

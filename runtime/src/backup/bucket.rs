@@ -3,13 +3,15 @@
 use super::credentials::{self, Environment, checked_endpoint};
 use super::proxy::ProxySettings;
 use super::transport::Transport;
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
+use std::path::Path;
 use std::sync::Arc;
 use trandb_cluster::jobs::S3Credentials;
+use trandb_tls::{ClientTls, Verification};
 
 #[derive(Clone, Copy, Default)]
 enum Cloud {
@@ -99,19 +101,52 @@ impl<'a> Bucket<'a> {
         environment: &Environment,
         given: Option<&S3Credentials>,
     ) -> Result<AmazonS3Builder, String> {
-        let mut builder = AmazonS3Builder::new().with_bucket_name(self.name);
-        if let Some(region) = self.region.map(str::to_owned).or_else(|| environment.get("AWS_REGION")) {
-            builder = builder.with_region(region);
-        }
-        if let Some(endpoint) =
-            self.endpoint.map(str::to_owned).or_else(|| environment.get("AWS_ENDPOINT_URL"))
-        {
-            builder = builder.with_endpoint(checked_endpoint(endpoint)?);
+        // Not every server has `DeleteObjects`, and the library panics on some of its error responses.
+        let mut builder = AmazonS3Builder::new().with_bucket_name(self.name).with_disable_bulk_delete(true);
+        // A bucket with Object Lock refuses uploads without a checksum.
+        if !environment.is("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required") {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
         for (key, value) in credentials::amazon(environment, self.uses_instance_credentials, given)? {
             builder = builder.with_config(key, value);
         }
-        Ok(builder.with_http_connector(transport(environment)).with_retry(no_retries()))
+
+        let (region, url) = self.amazon_location(environment)?;
+        let authorities = environment.get("AWS_CA_BUNDLE").map(|file| {
+            ClientTls::verifying(Verification::Host(Some(Path::new(&file))), None)
+                .map_err(|error| format!("AWS_CA_BUNDLE: {error}"))
+        });
+        let transport = Transport::new(ProxySettings::new(environment), authorities.transpose()?);
+        // With virtual hosting, the library takes the URL as it is.
+        let builder = builder.with_region(region).with_endpoint(url).with_virtual_hosted_style_request(true);
+        Ok(builder.with_http_connector(transport).with_retry(no_retries()))
+    }
+
+    /// The region and the URL of an S3 bucket. The destination's parameters precede the environment.
+    fn amazon_location(&self, environment: &Environment) -> Result<(String, String), String> {
+        let configured = || environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
+        let region =
+            self.region.map(str::to_owned).or_else(configured).unwrap_or_else(|| "us-east-1".to_owned());
+        if !is_plain(&region) {
+            return Err(format!("{region:?} is not a region"));
+        }
+        let endpoint = match self.endpoint {
+            Some(endpoint) => Some(checked_endpoint(endpoint.to_owned())?),
+            None => environment.amazon_endpoint("AWS_ENDPOINT_URL_S3")?,
+        };
+
+        let stack = if environment.is("AWS_USE_DUALSTACK_ENDPOINT", "true") { ".dualstack" } else { "" };
+        let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+        let name = self.name;
+        let url = match endpoint {
+            Some(endpoint) => format!("{}/{name}", endpoint.trim_end_matches('/')),
+            // These endpoints take the bucket only in the host name.
+            None if environment.is("AWS_USE_FIPS_ENDPOINT", "true") => {
+                format!("https://{name}.s3-fips{stack}.{region}.{domain}")
+            }
+            None => format!("https://s3{stack}.{region}.{domain}/{name}"),
+        };
+        Ok((region, url))
     }
 
     fn google(&self, environment: &Environment) -> Result<GoogleCloudStorageBuilder, String> {
@@ -143,10 +178,50 @@ fn is_plain(text: &str) -> bool {
 }
 
 fn transport(environment: &Environment) -> Transport {
-    Transport::new(ProxySettings::new(environment))
+    Transport::new(ProxySettings::new(environment), None)
 }
 
 /// The module `retries` retries whole operations instead.
 fn no_retries() -> RetryConfig {
     RetryConfig { max_retries: 0, ..RetryConfig::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// No request is sent.
+    #[test]
+    fn the_location_follows_the_url_and_then_the_standard_variables() {
+        let location = |query: &str, variables: &str| {
+            let variables = variables.split_whitespace().map(|pair| pair.split_once('=').unwrap());
+            let environment = Environment(
+                variables.map(|(name, value)| (format!("AWS_{name}"), value.to_owned())).collect(),
+            );
+            let url = format!("s3://b/db?{query}");
+            let location = Bucket::parse(&url).unwrap().unwrap().amazon_location(&environment);
+            location.map(|(region, url)| format!("{region} {url}"))
+        };
+        let endpoints = "ENDPOINT_URL=http://all ENDPOINT_URL_S3=http://own/";
+        for (query, variables, expected) in [
+            ("", "", "us-east-1 https://s3.us-east-1.amazonaws.com/b"),
+            ("", "REGION= DEFAULT_REGION=d", "d https://s3.d.amazonaws.com/b"),
+            ("", "REGION=r DEFAULT_REGION=d", "r https://s3.r.amazonaws.com/b"),
+            ("region=cn-north-1", "REGION=r", "cn-north-1 https://s3.cn-north-1.amazonaws.com.cn/b"),
+            ("region=r", "ENDPOINT_URL=http://all USE_FIPS_ENDPOINT=true", "r http://all/b"),
+            ("region=r", endpoints, "r http://own/b"),
+            ("region=r&endpoint=http://given", endpoints, "r http://given/b"),
+            (
+                "region=r",
+                "ENDPOINT_URL=http://all IGNORE_CONFIGURED_ENDPOINT_URLS=TRUE",
+                "r https://s3.r.amazonaws.com/b",
+            ),
+            ("region=r", "USE_DUALSTACK_ENDPOINT=true", "r https://s3.dualstack.r.amazonaws.com/b"),
+            ("region=r", "USE_FIPS_ENDPOINT=true", "r https://b.s3-fips.r.amazonaws.com"),
+        ] {
+            assert_eq!(location(query, variables).as_deref(), Ok(expected), "{query} {variables}");
+        }
+        assert!(location("", "ENDPOINT_URL_S3=own:9000").is_err());
+        assert!(location("", "DEFAULT_REGION=a/b").is_err());
+    }
 }

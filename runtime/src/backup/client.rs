@@ -17,6 +17,10 @@ const JOB_RETRY_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The same for a request, whose client waits for the response.
 const REQUEST_RETRY_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How often the same probe may be created before its server counts as ignoring the condition. Two times prove nothing, because another
+/// check may delete the probe in between.
+const PROBE_CREATIONS_MAX: usize = 4;
+
 /// The client of one destination.
 pub struct StoreClient {
     retries: Arc<Retries>,
@@ -88,19 +92,35 @@ impl StoreClient {
 }
 
 impl Repository {
-    /// Checks that files can be created in the way that manifests are, and deleted if `must_delete`.
+    /// Checks that files can be created in the way that manifests are, without replacing one, and deleted if `must_delete`.
     ///
     /// # Errors
     /// They cannot.
     pub fn check_writable(&self, must_delete: bool) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            let (name, mode) = ("probe-writable", PutMode::Create.into());
-            match self.store.put_opts(&Path::from(name), PutPayload::from_static(b"1"), mode).await {
-                Ok(_) | Err(object_store::Error::AlreadyExists { .. }) => {}
+            let name = "probe-writable";
+            let is_conditional = self.refuses_to_replace(name).await?;
+            let deleted = self.delete_probe(name).await;
+            if !is_conditional {
+                return Err(self.file_error(
+                    name,
+                    "was overwritten: the server must support conditional writes (If-None-Match), which keep one backup from replacing another",
+                ));
+            }
+            deleted.or_else(|error| if must_delete { Err(error) } else { Ok(()) })
+        })
+    }
+
+    async fn refuses_to_replace(&self, name: &str) -> Result<bool, Error> {
+        for _ in 0..PROBE_CREATIONS_MAX {
+            let (contents, mode) = (PutPayload::from_static(b"1"), PutMode::Create.into());
+            match self.store.put_opts(&Path::from(name), contents, mode).await {
+                Ok(_) => {}
+                Err(object_store::Error::AlreadyExists { .. }) => return Ok(true),
                 Err(error) => return Err(self.write_error(name, &error)),
             }
-            self.delete_probe(name).await.or_else(|error| if must_delete { Err(error) } else { Ok(()) })
-        })
+        }
+        Ok(false)
     }
 
     /// Whether the destination has no backups, as a mount point without its file system.

@@ -25,8 +25,9 @@ pub(super) struct Connector {
 }
 
 impl Connector {
-    pub(super) fn new(proxies: ProxySettings) -> Self {
-        Self { proxies, tls: Arc::default() }
+    /// `tls` replaces the machine's authorities.
+    pub(super) fn new(proxies: ProxySettings, tls: Option<ClientTls>) -> Self {
+        Self { proxies, tls: Arc::new(tls.map_or_else(OnceLock::new, |tls| Some(tls).into())) }
     }
 
     async fn open(self, uri: Uri) -> Result<BoxedStream, ExchangeError> {

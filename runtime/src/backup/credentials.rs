@@ -38,6 +38,19 @@ impl Environment {
         self.first(names).map(checked_endpoint).transpose()
     }
 
+    /// Whether a variable has this value, in any case.
+    pub(super) fn is(&self, name: &str, value: &str) -> bool {
+        self.0.get(name).is_some_and(|set| set.eq_ignore_ascii_case(value))
+    }
+
+    /// The endpoint of an AWS service, from its own variable or from that of all services.
+    pub(super) fn amazon_endpoint(&self, variable: &str) -> Result<Option<String>, String> {
+        match self.is("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true") {
+            true => Ok(None),
+            false => self.endpoint(&[variable, "AWS_ENDPOINT_URL"]),
+        }
+    }
+
     /// A variable that the source named by another one needs.
     fn required(&self, name: &str, source: &str) -> Result<Option<String>, String> {
         self.get(name).map(Some).ok_or_else(|| format!("{source} is set on the node, but {name} is not"))
@@ -108,7 +121,7 @@ fn amazon_identity(environment: &Environment) -> Settings<Amazon> {
             (Amazon::WebIdentityTokenFile, environment.required(WEB_TOKEN, ROLE)?),
             (Amazon::RoleArn, environment.required(ROLE, WEB_TOKEN)?),
             (Amazon::RoleSessionName, environment.get("AWS_ROLE_SESSION_NAME")),
-            (Amazon::StsEndpoint, environment.endpoint(&["AWS_ENDPOINT_URL_STS"])?),
+            (Amazon::StsEndpoint, environment.amazon_endpoint("AWS_ENDPOINT_URL_STS")?),
         ]
     } else if let Some(path) = environment.get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
         if !path.starts_with('/') {
@@ -121,6 +134,10 @@ fn amazon_identity(environment: &Environment) -> Settings<Amazon> {
             (Amazon::ContainerCredentialsFullUri, uri),
             (Amazon::ContainerAuthorizationTokenFile, environment.required(POD_TOKEN, FULL_URI)?),
         ]
+    } else if environment.is("AWS_EC2_METADATA_DISABLED", "true") {
+        return Err(
+            "credentials=instance needs the machine's role, but AWS_EC2_METADATA_DISABLED is set".to_owned()
+        );
     } else {
         let endpoint =
             environment.endpoint(&["AWS_METADATA_ENDPOINT", "AWS_EC2_METADATA_SERVICE_ENDPOINT"])?;
@@ -215,5 +232,11 @@ mod tests {
         assert_eq!(amazon(&environment("/v2/role"), true, None), Ok(expected));
         assert!(amazon(&environment("/v2/role"), false, None).is_err());
         assert!(amazon(&environment(".example/role"), true, None).is_err());
+    }
+
+    #[test]
+    fn a_disabled_metadata_service_is_not_selected() {
+        let environment = Environment([("AWS_EC2_METADATA_DISABLED".to_owned(), "true".to_owned())].into());
+        assert!(amazon(&environment, true, None).unwrap_err().contains("AWS_EC2_METADATA_DISABLED"));
     }
 }

@@ -151,6 +151,10 @@ impl Repository {
             let (extent, newest) = self.inspect(cluster).await?;
             let (first, last) = extent.numbers.into_inner();
             if last == 0 {
+                // A job is accepted without this check if its bucket is busy at the submission.
+                if !self.is_directory() {
+                    self.check_writable(false).await?;
+                }
                 self.set_latest(0, None).await?;
             }
             if extent.lacks_oldest {

@@ -18,6 +18,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use trandb_tls::ClientTls;
 
 /// How long a server may be silent, before or within its response.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -104,12 +105,12 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    pub(super) fn new(proxies: ProxySettings) -> Self {
+    pub(super) fn new(proxies: ProxySettings, tls: Option<ClientTls>) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_MAX)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
-            .build(Connector::new(proxies));
+            .build(Connector::new(proxies, tls));
         Self { client, slowdown: Arc::new(AtomicU32::new(1)) }
     }
 
