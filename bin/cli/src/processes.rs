@@ -6,6 +6,7 @@ use crate::sql::connect::PORT_OFFSET;
 use rustix::process::Signal;
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -160,7 +161,7 @@ impl Cluster {
     pub(super) fn start_node(&self, at: u16) -> Result<Node, Failure> {
         let name = format!("node-{}", at + 1);
         let log = self.folder.join(format!("{name}.log"));
-        let output = File::options().create(true).append(true).open(&log)?;
+        let output = File::options().create(true).append(true).mode(0o600).open(&log)?;
         let mut command = match &self.network {
             None => Command::new(&self.program),
             Some(network) => {

@@ -9,6 +9,7 @@ use super::processes::{self, Cluster, all_ready};
 use super::sql::connect::PORT_OFFSET;
 use super::{ports, repl};
 use std::io::IsTerminal;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tokio::time::Instant;
@@ -136,7 +137,9 @@ impl Folder {
     fn new() -> Result<Self, Failure> {
         let path = std::env::temp_dir().join(format!("trandb-demo-{}", std::process::id()));
         // Fails if the directory exists, since it then belongs to another user or to a demo that was killed.
-        std::fs::create_dir(&path)
+        std::fs::DirBuilder::new()
+            .mode(0o700)
+            .create(&path)
             .map_err(|error| Failure::new(FAILED, format!("cannot create {}: {error}", path.display())))?;
         Ok(Self(path))
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -80,7 +81,7 @@ impl Target {
         }
         let part = with_suffix(path, PART);
         let named = |error: io::Error| Failure::new(IO, format!("{}: {error}", part.display()));
-        let file = OpenOptions::new().create(true).truncate(false).write(true).open(&part).map_err(named)?;
+        let file = open_private(&part, false).map_err(named)?;
         if let Some(replaced) = replaced.filter(|replaced| !replaced.permissions().readonly()) {
             file.set_permissions(replaced.permissions()).map_err(named)?;
         }
@@ -208,13 +209,18 @@ fn with_suffix(path: &Path, ending: &str) -> PathBuf {
     name.into()
 }
 
+/// Opens a file for writing. A new one is accessible only to its owner.
+fn open_private(path: &Path, truncate: bool) -> io::Result<File> {
+    OpenOptions::new().create(true).truncate(truncate).write(true).mode(0o600).open(path)
+}
+
 impl Partial {
     /// Syncs the rows written so far, then saves the progress.
     fn save(&mut self, cursor: &Bytes, with_expiry: bool, rows: u64, bytes: u64) -> io::Result<()> {
         self.file.sync_data()?;
         let saved = Saved { place: self.place.clone(), cursor: hex(cursor), with_expiry, rows, bytes };
         let (state, new) = (with_suffix(&self.path, STATE), with_suffix(&self.path, ".trandb-export.new"));
-        std::fs::write(&new, serde_json::to_vec(&saved)?)?;
+        open_private(&new, true)?.write_all(&serde_json::to_vec(&saved)?)?;
         std::fs::rename(new, state)?;
         self.saved = Instant::now();
         Ok(())
@@ -258,13 +264,18 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let [file, link, socket] = ["file", "link", "socket"].map(|name| folder.path().join(name));
         std::fs::write(&file, "old").expect("is written");
-        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).expect("is ours");
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o640)).expect("is ours");
         symlink(&file, &link).expect("is created");
         let mut target = Target::file(&link, place("")).expect("a file");
         target.start(false).and_then(|()| target.finish()).expect("is written");
         assert!(link.is_symlink());
         assert_eq!(std::fs::read_to_string(&file).expect("is there"), "key,value\n");
-        assert_eq!(file.metadata().expect("is there").permissions().mode() & 0o777, 0o600);
+        assert_eq!(file.metadata().expect("is there").permissions().mode() & 0o777, 0o640);
+
+        let new = folder.path().join("new");
+        let mut target = Target::file(&new, place("")).expect("a file");
+        target.start(false).and_then(|()| target.finish()).expect("is written");
+        assert_eq!(new.metadata().expect("is there").permissions().mode() & 0o777, 0o600);
 
         let _listener = std::os::unix::net::UnixListener::bind(&socket).expect("is created");
         assert!(Target::file(&socket, place("")).is_err());
