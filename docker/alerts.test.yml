@@ -20,6 +20,31 @@ tests:
       - { eval_time: 65m, alertname: TranDBBackupNeverSucceeded, exp_alerts: [{ exp_labels: { destination: failing } }] }
       - { eval_time: 75m, alertname: TranDBBackupNeverSucceeded }
 
+  - name: an old backup alerts under a schedule and for a week after repeated backups, but not after a single one
+    interval: 5m
+    input_series:
+      - { series: 'trandb_backup_age_seconds{destination="scheduled"}', values: 0+300x2400 }
+      - { series: 'trandb_backup_scheduled{destination="scheduled"}', values: 1x2400 }
+      - { series: 'trandb_backup_age_seconds{destination="repeated"}', values: 0+300x11 0+300x2388 }
+      - { series: 'trandb_backup_scheduled{destination="repeated"}', values: 0x2400 }
+      - { series: 'trandb_backup_age_seconds{destination="single"}', values: 0+300x2400 }
+      - { series: 'trandb_backup_scheduled{destination="single"}', values: 0x2400 }
+    alert_rule_test:
+      - { eval_time: 25h, alertname: TranDBBackupOld }
+      - eval_time: 28h
+        alertname: TranDBBackupOld
+        exp_alerts: [{ exp_labels: { destination: scheduled } }, { exp_labels: { destination: repeated } }]
+      - { eval_time: 171h, alertname: TranDBBackupOld, exp_alerts: [{ exp_labels: { destination: scheduled } }] }
+
+  - name: dropped log records alert for ten minutes
+    interval: 1m
+    input_series:
+      - { series: 'trandb_log_records_dropped_total{log="audit"}', values: 0x4 7x20 }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: TranDBLogRecordsDropped }
+      - { eval_time: 6m, alertname: TranDBLogRecordsDropped, exp_alerts: [{ exp_labels: { log: audit } }] }
+      - { eval_time: 20m, alertname: TranDBLogRecordsDropped }
+
   - name: a released hold alerts until it is replaced, and an expired one does not
     interval: 1m
     input_series:

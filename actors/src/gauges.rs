@@ -4,6 +4,7 @@ use metrics::{Counter, Histogram, counter, gauge, histogram};
 use std::sync::OnceLock;
 use std::time::Duration;
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_runtime::telemetry::remove_series;
 
 /// The size of a transaction's commit: nothing, one log entry, or several.
 #[derive(Debug, Clone, Copy)]
@@ -74,7 +75,8 @@ impl Gauges {
 
     /// The replica has left this node: its series are no longer exported.
     pub(crate) fn retire(&self, id: PartitionId) {
-        gauge!("trandb_replica_hosted", "partition" => id.0.to_string()).set(0.0);
+        let label = id.0.to_string();
+        remove_series("partition", |partition| partition == label);
     }
 
     /// A replica has gone to sleep, or has woken up.

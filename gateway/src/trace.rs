@@ -1,6 +1,13 @@
-//! The trace context that comes with a request.
+//! The trace context that comes with a request, and the status of its span.
 
+use hyper::HeaderMap;
+use tracing::Span;
+use trandb_cluster::ErrorCode;
 use trandb_cluster::wire::TraceContext;
+use trandb_runtime::telemetry::record_status;
+
+/// A longer `tracestate` is ignored. The standard asks for at least 512 bytes.
+const TRACESTATE_BYTES_MAX: usize = 2048;
 
 /// Length of a version 00 header: `00-` 32 digits `-` 16 digits `-` 2 digits.
 const TRACEPARENT_BYTES: usize = 55;
@@ -18,6 +25,20 @@ pub(crate) fn parse_traceparent(header: &str) -> Option<TraceContext> {
         && trace_id != 0
         && span_id != 0;
     valid.then_some(TraceContext { trace_id, span_id, sampled: flags & 1 == 1 })
+}
+
+/// Joins the `tracestate` headers. None if there is none.
+pub(crate) fn tracestate(headers: &HeaderMap) -> Option<String> {
+    let parts: Vec<&str> =
+        headers.get_all("tracestate").iter().filter_map(|part| part.to_str().ok()).collect();
+    Some(parts.join(",")).filter(|state| (1..=TRACESTATE_BYTES_MAX).contains(&state.len()))
+}
+
+/// Records the error code of a request in its span. As in OpenTelemetry's conventions for HTTP servers, only the codes of the class 5xx
+/// make the span a failure.
+pub(crate) fn record_error(span: &Span, code: ErrorCode) {
+    let row = code.row();
+    record_status(span, "db.response.status_code", row.name, (row.http >= 500).then_some(row.name));
 }
 
 fn hexadecimal(text: &str, digits: usize) -> Option<u128> {

@@ -1,14 +1,16 @@
 //! The audit log: changes to the cluster and rejected requests, with their users, as JSON lines in a file.
 //!
 //! A full file is rotated: `audit.log.1` is the most recent old file, and the oldest is deleted. Lines contain no values or secrets.
+//!
+//! A request waits until its event is written. If the file stalls, events are queued without waiting, and dropped once the queue is full.
 
 use crate::config::AuditConfig;
+use crate::line_queue::LineQueue;
 use serde::Serialize;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// The number of rotated files that are kept in addition to the current one.
 const ROTATED_FILES_MAX: u32 = 9;
@@ -33,10 +35,14 @@ pub struct Event<'a> {
 }
 
 /// See the [module](self).
-pub struct AuditLog {
+pub struct AuditLog(LineQueue);
+
+/// The file, which the queue's thread writes.
+struct AuditFile {
     path: PathBuf,
     bytes_max: u64,
-    file: Mutex<Option<(File, u64)>>,
+    /// With its size. None after a failure.
+    open: Option<(File, u64)>,
 }
 
 fn append(path: &Path) -> io::Result<(File, u64)> {
@@ -54,23 +60,27 @@ impl AuditLog {
         if config.file.as_os_str().is_empty() {
             return Ok(None);
         }
-        let file = Mutex::new(Some(append(&config.file)?));
-        Ok(Some(Self { path: config.file.clone(), bytes_max: config.bytes_max, file }))
+        let open = Some(append(&config.file)?);
+        let mut file = AuditFile { path: config.file.clone(), bytes_max: config.bytes_max, open };
+        Ok(Some(Self(LineQueue::start("audit", move |line| {
+            file.write(line).inspect_err(|error| {
+                tracing::error!(%error, file = %file.path.display(), "the audit log cannot be written");
+            })
+        }))))
     }
 
     /// Appends an event. A failure is reported in the node's log, and the next event reopens the file.
     pub fn note(&self, event: &Event<'_>) {
         let mut line = serde_json::to_vec(event).expect("plain data always encodes");
         line.push(b'\n');
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = self.write(&mut file, &line) {
-            tracing::error!(%error, file = %self.path.display(), "the audit log cannot be written");
-            *file = None;
-        }
+        self.0.push(&line);
+        self.0.flush_unless_stalled();
     }
+}
 
-    fn write(&self, open: &mut Option<(File, u64)>, line: &[u8]) -> io::Result<()> {
-        let (mut file, bytes) = match open.take() {
+impl AuditFile {
+    fn write(&mut self, line: &[u8]) -> io::Result<()> {
+        let (mut file, bytes) = match self.open.take() {
             Some(open) => open,
             None => append(&self.path)?,
         };
@@ -78,11 +88,11 @@ impl AuditLog {
             self.rotate()?;
             file = append(&self.path)?.0;
             file.write_all(line)?;
-            *open = Some((file, line.len() as u64));
+            self.open = Some((file, line.len() as u64));
             return Ok(());
         }
         file.write_all(line)?;
-        *open = Some((file, bytes + line.len() as u64));
+        self.open = Some((file, bytes + line.len() as u64));
         Ok(())
     }
 
@@ -125,6 +135,7 @@ mod tests {
                 result: "done",
             });
         }
+        drop(log);
         let lines = |path: PathBuf| fs::read_to_string(path).expect("is there").lines().count();
         let last = fs::read_to_string(&file).expect("is there");
         assert!(last.contains(r#""time_ms":39,"node":"n1","from":null,"user":"ada""#), "{last}");

@@ -25,7 +25,7 @@ pub const ACTORS: &[&str] = &["partition", "group", "oracle", "router", "coordin
 pub const PEER_TASKS: &[&str] = &["listener", "heartbeats", "flush", "dialer", "session", "bulk_connection"];
 
 /// The tasks that outlast a node's supervisors.
-pub const PROCESS_TASKS: &[&str] = &["signals", "reload", "metrics"];
+pub const PROCESS_TASKS: &[&str] = &["signals", "reload"];
 
 /// The task of each listener that accepts clients.
 pub const ACCEPT_TASK: &str = "accept";

@@ -28,6 +28,7 @@ pub mod foreign_clients;
 mod http_client;
 pub mod jwt;
 pub mod keepalive;
+mod line_queue;
 mod mac;
 pub mod maintenance;
 pub mod memory;

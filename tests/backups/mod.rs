@@ -10,6 +10,7 @@ mod definitions;
 mod holds;
 mod jobs;
 mod mock_store;
+mod modes;
 mod moments;
 mod outages;
 mod policies;

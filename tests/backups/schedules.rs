@@ -90,6 +90,7 @@ fn the_age_counts_from_the_creation_of_a_schedule_until_it_is_canceled() {
     cluster.nodes[0].wait_ready();
     wait_metric(&cluster, "trandb_backup_never_succeeded", |value| value == Some(1.0));
     wait_metric(&cluster, "trandb_backup_age_seconds", |age| age > Some(1.0));
+    wait_metric(&cluster, "trandb_backup_scheduled", |value| value == Some(1.0));
     store.heal();
     wait_metric(&cluster, "trandb_backup_never_succeeded", |value| value == Some(0.0));
 

@@ -35,6 +35,11 @@ fn a_member_that_is_down_is_removed_and_refused_when_it_comes_back() {
         if voters && removed { Ok(()) } else { Err(format!("{view:?}")) }
     });
     cluster.wait_identical(2);
+    eventually("the end of its series", || {
+        let metrics = cluster.nodes[stays].http("GET", "/metrics", &[], b"").text();
+        assert!(metrics.contains("trandb_peer_up{"), "{metrics}");
+        if metrics.contains("peer=\"n1\"") { Err(metrics) } else { Ok(()) }
+    });
 
     cluster.nodes[gone].restart_with(&[]);
     assert_eq!(cluster.nodes[gone].wait_exit(), Some(EX_NOPERM));

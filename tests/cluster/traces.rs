@@ -33,6 +33,10 @@ struct Span {
     node: String,
     /// Its numeric attributes.
     figures: BTreeMap<String, f64>,
+    /// Its other attributes, and those of its resource.
+    texts: BTreeMap<String, String>,
+    state: String,
+    has_failed: bool,
 }
 
 impl From<v1::Span> for Span {
@@ -44,15 +48,21 @@ impl From<v1::Span> for Span {
             _ => None,
         });
         let figures = figures.collect();
-        let node = span.attributes.into_iter().find(|attribute| attribute.key == "node");
-        let node = node.and_then(|node| node.value?.value);
+        let texts = span.attributes.into_iter().filter_map(|attribute| match attribute.value?.value {
+            Some(Value::StringValue(text)) => Some((attribute.key, text)),
+            _ => None,
+        });
+        let texts: BTreeMap<String, String> = texts.collect();
         Self {
             name: span.name,
             trace: hexadecimal(span.trace_id),
             id: hexadecimal(span.span_id),
             parent: hexadecimal(span.parent_span_id),
-            node: if let Some(Value::StringValue(node)) = node { node } else { String::new() },
+            node: texts.get("node").cloned().unwrap_or_default(),
             figures,
+            texts,
+            state: span.trace_state,
+            has_failed: span.status.is_some_and(|status| status.code() == v1::status::StatusCode::Error),
         }
     }
 }
@@ -74,8 +84,13 @@ impl Collector {
         let taken = spans.clone();
         let take = post(async move |body: Bytes| {
             let request = ExportTraceServiceRequest::decode(body).expect("an export request");
-            let scopes = request.resource_spans.into_iter().flat_map(|resource| resource.scope_spans);
-            taken.lock().expect("no panic").extend(scopes.flat_map(|scope| scope.spans).map(Span::from));
+            for exported in request.resource_spans {
+                let resource = exported.resource.expect("is set");
+                for mut span in exported.scope_spans.into_iter().flat_map(|scope| scope.spans) {
+                    span.attributes.extend(resource.attributes.iter().cloned());
+                    taken.lock().expect("no panic").push(span.into());
+                }
+            }
         });
         runtime.spawn(async move { axum::serve(listener, Router::new().route("/v1/traces", take)).await });
         Self { runtime, addr, spans }
@@ -187,6 +202,55 @@ fn a_request_is_one_trace_over_the_nodes_that_serve_it() {
         let crossed = crossings.iter().filter(|(crossed, _)| *crossed == kind).count();
         assert!(crossed >= 2, "traces of kind {kind} that go to another node: {crossings:?}");
     }
+}
+
+#[test]
+#[ignore = "ci"]
+fn spans_have_the_codes_of_failures_the_callers_state_and_their_instance() {
+    let collector = Collector::start();
+    let mut cluster = collector.cluster_of("1");
+    let find = |name: &str, code: &str| {
+        eventually(&format!("the export of {name} with {code}"), || {
+            let spans = collector.spans.lock().expect("no panic");
+            let has_code =
+                |span: &Span| span.texts.get("db.response.status_code").map_or("", |it| it) == code;
+            spans.iter().find(|span| span.name == name && has_code(span)).cloned().ok_or("not exported")
+        })
+    };
+
+    let mut sql = connect(&cluster.nodes[0].ports.postgres);
+    for (text, name, code) in [("SELECT 1 / 0", "select", "22012"), ("SELEC", "error", "42601")] {
+        sql.batch_execute(text).expect_err("fails");
+        let span = find(name, code);
+        assert!(span.has_failed && span.texts["error.type"] == code, "{span:?}");
+    }
+    run(&mut sql, "SELECT 1");
+    assert!(!find("select", "").has_failed);
+    let errors = collector.spans.lock().expect("no panic").iter().filter(|span| span.name == "error").count();
+    assert_eq!(errors, 1, "an executed statement reports its error only in its own span");
+
+    let parent = traceparent(&format!("8{:031x}", 1));
+    let headers = [("traceparent", parent.as_str()), ("tracestate", "a=1, b=2"), ("tracestate", "c=3")];
+    assert_eq!(cluster.nodes[1].http("GET", "/keys/missing", &headers, b"").status, 404);
+    let missing = find("GET /keys/{key}", "not_found");
+    assert!(!missing.has_failed && missing.figures["http.response.status_code"] == 404.0, "{missing:?}");
+    assert_eq!(missing.state, "a=1,b=2,c=3");
+    assert_ne!(missing.texts["service.instance.id"], find("select", "").texts["service.instance.id"]);
+
+    let mut client = cluster.client();
+    client.set_keyspace("missing");
+    client.scan(trandb_client::ScanRequest::default()).expect_err("there is no such keyspace");
+    assert!(!find("scan", "not_found").has_failed);
+
+    cluster.nodes[1].kill9();
+    cluster.nodes[2].kill9();
+    let failed = eventually("the export of a failed request", || {
+        cluster.nodes[0].http_once("GET", "/readyz", &[], b"");
+        let spans = collector.spans.lock().expect("no panic");
+        let is_wanted = |span: &&Span| span.figures.get("http.response.status_code") == Some(&503.0);
+        spans.iter().find(|span| is_wanted(span) && span.has_failed).cloned().ok_or("not exported")
+    });
+    assert!(failed.texts.contains_key("error.type"), "{failed:?}");
 }
 
 /// The phases of a transaction, each with its parent span.

@@ -130,14 +130,15 @@ fn an_invalid_file_changes_nothing() {
 fn the_log_level_follows_the_file_even_under_rust_log() {
     let (cluster, file) = start(1, "");
     let node = &cluster.nodes[0];
-    let logged_after = |text: &str| {
+    let logged_after = |text: &str, times: usize| {
         write(&file, text);
         assert_eq!(rows(&node.ports.native, &["config", "reload"]).0, 0);
-        node.log().matches("reloaded the configuration").count()
+        node.wait_logged_times("reloaded the configuration", times);
+        assert_eq!(node.log().matches("reloaded the configuration").count(), times);
     };
-    assert_eq!(logged_after("node.log_level = 'warn'"), 0);
-    assert_eq!(logged_after("node.log_level = 'warn,trandb_runtime=info'"), 1);
-    assert_eq!(logged_after(""), 2);
+    logged_after("node.log_level = 'warn'", 0);
+    logged_after("node.log_level = 'warn,trandb_runtime=info'", 1);
+    logged_after("", 2);
 }
 
 #[test]

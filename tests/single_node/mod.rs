@@ -1,5 +1,6 @@
 //! A database of one node: the README's tour, durability, resource limits and startup errors.
 
+mod blocked_output;
 mod compressed_log;
 mod descriptors;
 mod encrypted_disk;

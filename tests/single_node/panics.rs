@@ -23,7 +23,7 @@ fn a_partition_that_panics_is_rebuilt_and_one_that_keeps_panicking_ends_the_node
         client.put(&key, key.clone()).expect("is written");
         node.wait_logged_times(RESTARTED, deaths);
     }
-    assert!(node.log().contains("asked to, by a test"), "the panic is in the log");
+    node.wait_logged("asked to, by a test");
 
     assert_eq!(node.http("POST", "/admin/debug/panic", &[], b"").status, 204);
     assert_eq!(node.wait_exit(), Some(1));

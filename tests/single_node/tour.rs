@@ -7,7 +7,7 @@ use trandb_cluster::limits::VALUE_BYTES_MAX;
 fn the_readme_tour_works() {
     let cluster = Cluster::single(&[]);
     let node = &cluster.nodes[0];
-    let ready = node.out();
+    let ready = eventually("the ready line", || Some(node.out()).filter(|out| !out.is_empty()).ok_or("none"));
     assert!(
         ready.contains(" ready: ") && ready.contains(&format!("http http://{}", node.ports.http)),
         "{ready}"

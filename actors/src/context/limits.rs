@@ -5,16 +5,17 @@
 
 use crate::context::NodeContext;
 use metrics::gauge;
-use std::collections::BTreeMap;
-use trandb_cluster::KeyspaceId;
-use trandb_cluster::keyspace::{Usage, is_hidden};
+use std::collections::{BTreeMap, BTreeSet};
+use trandb_cluster::keyspace::{SQL_PREFIX, Usage, is_hidden};
 use trandb_cluster::table::RoutingTable;
+use trandb_cluster::{Epoch, KeyspaceId};
+use trandb_runtime::telemetry::remove_series;
 
 /// The maximum number of keyspaces that a node reports to its peers, since all its gossip must fit into a heartbeat. Beyond it, the node
 /// reports those whose local usage is closest to their limits.
 const REPORTED_MAX: usize = 128;
 
-/// The maximum number of keyspaces with metrics. The oldest are chosen.
+/// The maximum number of SQL's keyspaces with gauges, and that of the other keyspaces. Further ones get theirs when others are dropped.
 const GAUGES_MAX: usize = 1000;
 
 /// Keys and bytes of each keyspace, as one node sends them to the others.
@@ -59,21 +60,52 @@ pub(crate) fn total<'a>(reported: impl Iterator<Item = &'a UsageReport>) -> BTre
 
 /// Gauges of keyspace usage in the partitions that this node leads.
 #[derive(Default)]
-pub(crate) struct UsageGauges(BTreeMap<KeyspaceId, String>);
+pub(crate) struct UsageGauges {
+    names: BTreeMap<KeyspaceId, String>,
+    /// The epoch up to which the series of dropped keyspaces have been removed.
+    epoch: Option<Epoch>,
+}
+
+/// The name of a colocation group in errors and metrics.
+pub(crate) fn group_name(group: KeyspaceId) -> String {
+    format!("sql-group-{}", group.number())
+}
 
 impl UsageGauges {
+    /// Removes all series of dropped keyspaces and groups, including their conflicts.
+    fn remove_dropped(&mut self, table: &RoutingTable) {
+        let dropped = self.names.extract_if(.., |id, name| table.keyspace_name(*id) != Some(name.as_str()));
+        // A new keyspace may have taken one of these names.
+        let dropped: BTreeSet<String> = dropped.map(|(_, name)| name).collect();
+        let rings: BTreeSet<KeyspaceId> =
+            table.keyspaces().filter_map(|(_, id)| table.map().ring_of(id)).collect();
+        let groups = rings.into_iter().filter(|ring| ring.is_group()).map(group_name);
+        let unnamed: BTreeSet<String> = groups.chain([KeyspaceId::INTERNAL.to_string()]).collect();
+        remove_series("keyspace", |name| {
+            dropped.contains(name) || !unnamed.contains(name) && table.keyspace(Some(name)).is_err()
+        });
+    }
+
     pub(crate) fn export(&mut self, context: &NodeContext) {
         let usage = local_usage(context);
         let table = context.routing_table();
+        if self.epoch.replace(table.epoch()) != Some(table.epoch()) {
+            self.remove_dropped(&table);
+        }
+
+        let class = |name: &str| usize::from(name.starts_with(SQL_PREFIX));
+        let mut counts = [0; 2];
+        self.names.values().for_each(|name| counts[class(name)] += 1);
         let named = usage.keys().filter_map(|id| Some((*id, table.keyspace_name(*id)?)));
         // A keyspace that is being restored gets its name at the end.
         for (id, name) in named.filter(|(_, name)| !is_hidden(name)) {
-            if self.0.len() == GAUGES_MAX {
-                break;
+            if counts[class(name)] < GAUGES_MAX && !self.names.contains_key(&id) {
+                counts[class(name)] += 1;
+                self.names.insert(id, name.to_owned());
             }
-            self.0.entry(id).or_insert_with(|| name.to_owned());
         }
-        for (id, name) in &self.0 {
+
+        for (id, name) in &self.names {
             // Its partitions may have other leaders now.
             let Usage { keys, bytes } = usage.get(id).copied().unwrap_or_default();
             gauge!("trandb_keyspace_keys", "keyspace" => name.clone()).set(keys as f64);

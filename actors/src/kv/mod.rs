@@ -175,7 +175,7 @@ impl KvClient {
     /// The name of a keyspace or colocation group, for a label.
     pub(crate) fn keyspace_name(&self, id: KeyspaceId) -> String {
         if id.is_group() {
-            return format!("sql-group-{}", id.number());
+            return crate::context::limits::group_name(id);
         }
         self.context.routes.borrow().table.keyspace_name(id).map_or_else(|| id.to_string(), str::to_owned)
     }

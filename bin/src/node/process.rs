@@ -1,6 +1,7 @@
-//! Process-wide concerns: signals, panics and file descriptors.
+//! Process-wide concerns: signals, panics, file modes and file descriptors.
 
 use super::lifecycle::EX_INTERRUPTED;
+use rustix::fs::Mode;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use trandb_runtime::config::Config;
 use trandb_runtime::descriptors;
 use trandb_runtime::fault::killable;
 use trandb_runtime::process_control::ProcessControl;
+use trandb_runtime::telemetry::{flush_log, flush_log_unless_stalled};
 
 /// The capacity of the signal channel. Only the first two signals matter, so later ones may be dropped.
 const SIGNALS_WAITING: usize = 2;
@@ -23,6 +25,7 @@ pub(super) fn supervise(name: &'static str, task: impl Future<Output = ()> + Sen
     tokio::spawn(async move {
         if task.await.is_err_and(|error| error.is_panic()) {
             tracing::error!(task = name, "a background task failed, the node is stopping");
+            flush_log();
             std::process::exit(1);
         }
     });
@@ -45,6 +48,7 @@ pub(super) fn signals() -> io::Result<mpsc::Receiver<&'static str>> {
             let _ = sender.try_send(name);
             if count >= 2 {
                 tokio::time::sleep(SECOND_SIGNAL_GRACE).await;
+                flush_log_unless_stalled();
                 std::process::exit(EX_INTERRUPTED.into());
             }
         }
@@ -78,6 +82,11 @@ pub(super) fn end_with_parent() {
     }
 }
 
+/// Makes all new files and directories accessible only to their owner, including those that libraries create, such as a backup's.
+pub(super) fn keep_files_private() {
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+}
+
 /// Raises the open file limit to its maximum, and limits client connections to what fits within it.
 pub(super) fn raise_file_limit(config: &Config) {
     let limit = rlimit::increase_nofile_limit(u64::MAX).or_else(|error| {
@@ -109,5 +118,7 @@ pub(super) fn log_panics() {
             %backtrace,
             "panic: {message}"
         );
+        // A panic that cannot unwind aborts the process when this returns.
+        flush_log_unless_stalled();
     }));
 }

@@ -15,13 +15,18 @@ use tokio::signal::unix::Signal;
 use trandb_cli::NodeArgs;
 use trandb_runtime::config::{Config, EX_CONFIG, Sources};
 use trandb_runtime::process_control::ProcessControl;
-use trandb_runtime::telemetry::{LOGS, Metrics, NodeLabel, OtlpOptions, TRACES, Telemetry, TelemetryOptions};
+use trandb_runtime::telemetry::{
+    LOGS, Metrics, NodeLabel, OtlpOptions, TRACES, Telemetry, TelemetryOptions, flush_log,
+};
 
 /// The exit code when a basic operating system facility fails (sysexits `EX_OSERR`, reported here as an I/O error).
 const EX_IOERR: u8 = 74;
 
 /// How long tasks that are left over may take to end.
 const RUNTIME_END: Duration = Duration::from_secs(1);
+
+/// How long the node waits for standard output to take the ready line. After that the line is written whenever it can be.
+const ANNOUNCE_MAX: Duration = Duration::from_millis(200);
 
 /// The inputs for starting a node.
 #[derive(Debug, Clone)]
@@ -45,6 +50,7 @@ where
     F: Future<Output = Result<S, Failure>>,
 {
     let hangup = process::catch_hangup();
+    process::keep_files_private();
     let matches = NodeArgs::command().version(LONG_VERSION).get_matches();
     let args = NodeArgs::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (repair, recovery) = (args.repair(), args.recovery());
@@ -57,6 +63,7 @@ where
         (Ok(config), None) => run_with(sources, config, repair, hangup, start),
         (Err(error), _) => refuse(&error),
     };
+    flush_log();
     ExitCode::from(code)
 }
 
@@ -111,7 +118,6 @@ where
                 return EX_IOERR;
             }
         };
-        process::supervise("metrics", metrics.clone().upkeep());
         let mut repair = Repair::new(repair, &config);
         let launch = Launch { control, metrics, label, version: VERSION, commit: COMMIT };
         run_service(|| start(launch.clone()), |failure| repair.attempt(failure), &mut signals, announce).await
@@ -151,9 +157,12 @@ fn start_telemetry(config: &Config) -> Result<Telemetry, trandb_runtime::telemet
 }
 
 /// Prints the ready line. Scripts wait for it, so it goes to standard output. A closed output is not an error.
+#[allow(clippy::disallowed_methods, reason = "a full pipe must not block the thread that handles signals")]
 fn announce(addresses: &Addresses) {
-    let mut out = std::io::stdout().lock();
-    let _ = writeln!(out, "trandb-node {LONG_VERSION} ready: {addresses}").and_then(|()| out.flush());
+    let line = format!("trandb-node {LONG_VERSION} ready: {addresses}\n");
+    let (done, written) = std::sync::mpsc::sync_channel(1);
+    std::thread::spawn(move || done.send(std::io::stdout().write_all(line.as_bytes())));
+    let _ = written.recv_timeout(ANNOUNCE_MAX);
 }
 
 fn refuse(error: &dyn std::error::Error) -> u8 {

@@ -6,7 +6,7 @@ use crate::credentials::parse_authorization;
 use crate::listen::CertifiedUser;
 use crate::metrics::{Kind, Outcome, RequestMetrics};
 use crate::options::GatewayOptions;
-use crate::trace::parse_traceparent;
+use crate::trace::{parse_traceparent, record_error, tracestate};
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use ractor::ActorCell;
 use std::collections::BTreeMap;
@@ -103,6 +103,7 @@ pub(super) struct Call {
     pub(super) client: Arc<Client>,
     pub(super) user: Option<SignedIn>,
     pub(super) trace: Option<TraceContext>,
+    pub(super) trace_state: Option<String>,
     pub(super) deadline: Option<Instant>,
     /// The request that is being received or processed.
     pub(super) received: Reservation,
@@ -127,6 +128,7 @@ impl Call {
             client,
             user,
             trace: text("traceparent").and_then(parse_traceparent),
+            trace_state: tracestate(headers),
             deadline: timeout.transpose()?.and_then(|timeout| Instant::now().checked_add(timeout)),
             received: Reservation::default(),
             memory: Mutex::default(),
@@ -163,8 +165,10 @@ impl Call {
         is_miss: fn(&T) -> bool,
         request: impl FnOnce(RequestContext) -> F,
     ) -> Result<T, Error> {
-        let (started, (span, trace)) =
-            (Instant::now(), request_span(kind.name(), self.trace, self.backend().node()));
+        let (started, (span, trace)) = (
+            Instant::now(),
+            request_span(kind.name(), self.trace, self.trace_state.as_deref(), self.backend().node()),
+        );
         let context = RequestContext {
             deadline: started + timeout,
             trace,
@@ -177,7 +181,7 @@ impl Call {
                 Some(_) => None,
                 None => Some(self.client.quota.admit_unary(deadline).await?),
             };
-            request(context).instrument(span).await
+            request(context).instrument(span.clone()).await
         };
         let result = match timeout_at(deadline + GRACE, admitted).await {
             Ok(Err(error)) if error.code == ErrorCode::Unknown && !is_write => {
@@ -192,6 +196,9 @@ impl Call {
             Ok(_) => Outcome::Ok,
             Err(error) => Outcome::Failed(error.code),
         };
+        if let Err(error) = &result {
+            record_error(&span, error.code);
+        }
         self.client.shared.metrics.count(kind, outcome);
         self.client.shared.metrics.took(kind, started.elapsed(), 1);
         result

@@ -145,7 +145,7 @@ pub(super) fn preflight(origin: Option<HeaderValue>) -> Response {
         (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, PUT, POST, PATCH, DELETE"),
         (
             header::ACCESS_CONTROL_ALLOW_HEADERS,
-            "authorization, content-type, if-match, if-none-match, traceparent, x-request-id",
+            "authorization, content-type, if-match, if-none-match, traceparent, tracestate, x-request-id",
         ),
         (header::ACCESS_CONTROL_MAX_AGE, "600"),
     ] {

@@ -7,7 +7,7 @@ use super::{
     txn,
 };
 use crate::metrics::{Kind, Outcome};
-use crate::trace::parse_traceparent;
+use crate::trace::{parse_traceparent, record_error, tracestate};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, header};
@@ -17,6 +17,7 @@ use tower::Service;
 use tracing::Instrument;
 use trandb_backend::request_span;
 use trandb_cluster::ErrorCode;
+use trandb_runtime::telemetry::record_status;
 
 /// Carries the request ID, in both requests and responses.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -40,7 +41,8 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
         .get(TRACEPARENT)
         .and_then(|header| header.to_str().ok())
         .and_then(parse_traceparent);
-    let (span, trace) = request_span(span_name(kind), trace, http.backend.node());
+    let state = trace.and_then(|_| tracestate(request.headers()));
+    let (span, trace) = request_span(span_name(kind), trace, state.as_deref(), http.backend.node());
     span.record("request_id", id.as_str());
     let client = request.extensions().get::<Client>().cloned();
     let from = client.as_ref().map(|client| client.from);
@@ -60,7 +62,7 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     let mut response = match user {
         Ok(user) => {
             request.extensions_mut().insert(RequestInfo { trace, user, from });
-            match router.call(request).instrument(span).await {
+            match router.call(request).instrument(span.clone()).await {
                 Ok(response) => response,
                 Err(impossible) => match impossible {},
             }
@@ -72,6 +74,7 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     if let Some(failure) = response.extensions_mut().remove::<Failure>() {
         let failure = if is_remote_write { prometheus::for_retry(failure) } else { failure };
         outcome = Outcome::Failed(failure.error().code);
+        record_error(&span, failure.error().code);
         if failure.error().code == ErrorCode::Internal {
             tracing::error!(request_id = %id, error = %failure.error(), "request failed");
         }
@@ -84,6 +87,9 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
             }
         }
     }
+    let status = i64::from(response.status().as_u16());
+    let is_unexplained = status >= 500 && outcome == Outcome::Ok;
+    record_status(&span, "http.response.status_code", status, is_unexplained.then_some("_OTHER"));
     http.metrics.count(kind, outcome);
     http.metrics.took(kind, started.elapsed(), 1);
     let headers = response.headers_mut();

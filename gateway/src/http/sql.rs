@@ -158,6 +158,7 @@ impl Caller {
             user: info.user,
             from,
             trace: info.trace,
+            trace_state: None,
             profile: Profile::Pooled { prepares_copy: false },
             parameters: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         };

@@ -5,6 +5,7 @@ use super::Native;
 use super::output::Output;
 use super::request::{Batch, Call, Terms, Waiting};
 use crate::share::Share;
+use crate::trace::record_error;
 use bytes::Bytes;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -158,7 +159,7 @@ impl Job {
         permit: &Arc<Share>,
         identity: &Arc<Identity>,
     ) -> Self {
-        let (span, trace) = request_span(name, terms.trace, native.backend.node());
+        let (span, trace) = request_span(name, terms.trace, None, native.backend.node());
         let deadline = started + native.options.timeout(terms.deadline_ms);
         Self {
             backend: Arc::clone(&native.backend),
@@ -173,7 +174,7 @@ impl Job {
     /// Runs a batch, and returns its responses.
     pub(super) async fn batch(self, batch: Batch) -> Answered {
         let Batch { waiting, ops, .. } = batch;
-        let replies = self.backend.execute(ops, self.context).instrument(self.span);
+        let replies = self.backend.execute(ops, self.context).instrument(self.span.clone());
         let results: Vec<_> = match timeout_at(self.context.deadline + GRACE, replies).await {
             Ok(replies) if replies.len() == waiting.len() => replies
                 .into_iter()
@@ -186,6 +187,13 @@ impl Job {
             }
             Err(_) => waiting.iter().map(|waiting| (Err(overdue(waiting.kind.is_write())), false)).collect(),
         };
+        if !self.span.is_disabled() {
+            let codes = results.iter().filter_map(|(result, _)| Some(result.as_ref().err()?.code));
+            codes
+                .max_by_key(|code| code.row().http)
+                .into_iter()
+                .for_each(|code| record_error(&self.span, code));
+        }
         Answered {
             waiting: waiting.into_iter(),
             results: results.into_iter(),
@@ -231,10 +239,13 @@ impl Job {
                 }
             }
         };
-        let result = match timeout_at(context.deadline + GRACE, answer.instrument(self.span)).await {
+        let result = match timeout_at(context.deadline + GRACE, answer.instrument(self.span.clone())).await {
             Ok(result) => result,
             Err(_) => Err(overdue(is_write)),
         };
+        if let Err(error) = &result {
+            record_error(&self.span, error.code);
+        }
         Answered {
             waiting: vec![Waiting { id, kind }].into_iter(),
             results: vec![(result, false)].into_iter(),

@@ -51,7 +51,14 @@ pub(super) async fn begin(
             (user, Profile::Dedicated { user_name: name.clone() })
         }
     };
-    let options = SessionOptions { user, from, trace: None, profile, parameters: startup.parameters };
+    let options = SessionOptions {
+        user,
+        from,
+        trace: None,
+        trace_state: None,
+        profile,
+        parameters: startup.parameters,
+    };
     let mut session =
         ClientSession::open(engine, options, actor, &mut wire.interrupts).await.map_err(End::Fatal)?;
     if let Some(endpoints) = endpoints {

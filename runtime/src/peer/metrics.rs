@@ -1,7 +1,10 @@
 //! Peer metrics. Handles are created once per peer, because a lookup is too expensive to do on every call.
 
+use super::lock::lock;
 use crate::rpc::RpcError;
+use crate::telemetry::remove_series;
 use metrics::{Counter, Gauge, Histogram};
+use std::sync::Mutex;
 use std::time::Duration;
 use trandb_cluster::ids::NodeId;
 
@@ -18,7 +21,8 @@ pub(super) enum Route {
 
 /// One peer's metrics.
 pub(super) struct PeerMetrics {
-    peer: String,
+    /// None once the peer is removed, so that a call that fails later creates no series.
+    peer: Mutex<Option<NodeId>>,
     calls: Gauge,
     bytes: Gauge,
     up: Gauge,
@@ -31,8 +35,8 @@ pub(super) struct PeerMetrics {
 }
 
 impl PeerMetrics {
-    pub(super) fn new(peer: NodeId) -> Self {
-        let peer = peer.to_string();
+    pub(super) fn new(node: NodeId) -> Self {
+        let peer = node.to_string();
         Self {
             calls: metrics::gauge!("trandb_peer_calls_in_flight", "peer" => peer.clone()),
             bytes: metrics::gauge!("trandb_peer_bytes_in_flight", "peer" => peer.clone()),
@@ -42,8 +46,16 @@ impl PeerMetrics {
             frames: metrics::counter!("trandb_peer_frames_total", "peer" => peer.clone()),
             messages: ["ractor", "direct", "bulk"]
                 .map(|transport| metrics::counter!("trandb_peer_messages_total", "transport" => transport)),
-            seconds: metrics::histogram!("trandb_peer_rpc_seconds", "peer" => peer.clone()),
-            peer,
+            seconds: metrics::histogram!("trandb_peer_rpc_seconds", "peer" => peer),
+            peer: Mutex::new(Some(node)),
+        }
+    }
+
+    /// Removes all series that name the peer.
+    pub(super) fn remove(&self) {
+        let Some(node) = lock(&self.peer).take() else { return };
+        for (label, value) in [("peer", node.to_string()), ("node", node.0.to_string())] {
+            remove_series(label, |other| other == value);
         }
     }
 
@@ -68,7 +80,9 @@ impl PeerMetrics {
     }
 
     pub(super) fn redialed(&self) {
-        metrics::counter!("trandb_peer_redials_total", "peer" => self.peer.clone()).increment(1);
+        if let Some(node) = *lock(&self.peer) {
+            metrics::counter!("trandb_peer_redials_total", "peer" => node.to_string()).increment(1);
+        }
     }
 
     pub(super) fn in_flight(&self, bytes: usize) -> InFlight<'_> {
@@ -82,8 +96,10 @@ impl PeerMetrics {
     }
 
     pub(super) fn failed(&self, error: RpcError) {
-        metrics::counter!("trandb_peer_rpc_errors_total", "peer" => self.peer.clone(), "kind" => error.kind())
-            .increment(1);
+        if let Some(node) = *lock(&self.peer) {
+            metrics::counter!("trandb_peer_rpc_errors_total", "peer" => node.to_string(), "kind" => error.kind())
+                .increment(1);
+        }
     }
 }
 

@@ -103,7 +103,7 @@ impl Hub {
                 if let Some(link) = peer.link() {
                     link.cut();
                 }
-                peer.metrics.up(false);
+                peer.metrics.remove();
             }
             stays
         });

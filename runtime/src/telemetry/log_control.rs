@@ -2,6 +2,7 @@
 
 use super::logs::{self, BoxedLayer, NodeLabel};
 use super::records::{Event, RecentRecords};
+use super::standard_error::QueuedWriter;
 use super::{TelemetryError, TelemetryOptions, log_export};
 use crate::config::{Config, LogFormat};
 use crate::node_request::{LogPage, LogQuery};
@@ -37,7 +38,7 @@ impl LogControl {
         let is_json = Arc::new(AtomicBool::new(config.log_format(options.on_terminal) == LogFormat::Json));
         let recent = Arc::<RecentRecords>::default();
 
-        let lines = logs::layer(is_json.clone(), options.colour, std::io::stderr, label.clone());
+        let lines = logs::layer(is_json.clone(), options.colour, || QueuedWriter, label.clone());
         let layer = lines.and_then(Records { recent: recent.clone(), exporter, label }).with_filter(filter);
         let on_terminal = options.on_terminal;
         Ok((Self { filter: handle, rust_log, is_traced, on_terminal, is_json, recent }, layer.boxed()))

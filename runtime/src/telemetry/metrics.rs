@@ -91,6 +91,7 @@ pub const METRICS: &[Metric] = &[
         &["destination"],
         "1 while the destination has a schedule, and no backup since that was created.",
     ),
+    row("trandb_backup_scheduled", Gauge, &["destination"], "1 while the destination has a schedule."),
     row(
         "trandb_history_hold_age_seconds",
         Gauge,
@@ -550,6 +551,12 @@ pub const METRICS: &[Metric] = &[
     ),
     row("trandb_actor_restarts_total", Counter, &["actor"], "Actors restarted by their supervisor."),
     // Process.
+    row(
+        "trandb_log_records_dropped_total",
+        Counter,
+        &["log"],
+        "Records of the node's log or the audit log that were dropped because their destination was blocked or failed.",
+    ),
     row("trandb_process_resident_bytes", Gauge, &[], "Resident memory."),
     row("trandb_process_cpu_seconds", Gauge, &[], "CPU time used since the process started."),
     row("trandb_process_open_fds", Gauge, &[], "Open file descriptors."),

@@ -3,14 +3,15 @@
 //! [`Telemetry::start`] is called once per process, before anything is logged or recorded. All other code uses the macros of `tracing` and
 //! `metrics` directly. They cost nothing if telemetry was not started, as in the simulation and in tests.
 //!
-//! - **Logs** go to standard error, in human-readable form or as JSON. The standard fields are `node`, `partition`, `txn` and `request_id`.
+//! - **Logs** go to standard error through a bounded queue, in human-readable form or as JSON. The standard fields are `node`, `partition`, `txn` and `request_id`.
 //!   Keys and values are never logged at info or above. `node.log_level` and `RUST_LOG` set the filter. Libraries that log payloads or
 //!   heartbeats are capped unless the filter names them. Records at info or above are also kept in memory, and optionally exported by OTLP.
 //! - **Traces** are exported by OTLP over HTTP if the standard `OTEL_` variables enable it. Only spans created by [`span_with_parent`] and
 //!   [`child_span`] are exported: one tree per request, which continues on other nodes because messages carry [`current_trace_context`].
 //!   Without OTLP all three are no-ops.
 //! - **Waits** of a statement for other nodes, locks and its commit are measured on request, by a [`WaitMeter`].
-//! - **Metrics** are listed in one table in `metrics`. [`Metrics::render`] produces the response to `/metrics`.
+//! - **Metrics** are listed in one table in `metrics`. [`Metrics::render`] produces the response to `/metrics`. The owner of a
+//!   keyspace, peer, partition or backup destination calls [`remove_series`] when it ends.
 
 mod https;
 mod log_control;
@@ -23,9 +24,8 @@ mod process;
 mod profile;
 mod recorder;
 mod records;
-mod request_latency;
-mod retired;
 mod sharded;
+mod standard_error;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -38,8 +38,9 @@ pub use metrics::METRICS;
 pub use otlp::{LOGS, OtlpOptions, Signal, TRACES};
 pub use process::ProcessUsage;
 pub use profile::{PROFILE_MEMORY_BYTES, take_profile};
-pub use recorder::{Metrics, UPKEEP_INTERVAL_MS};
-pub use trace::{child_span, current_trace_context, span_with_parent};
+pub use recorder::{Metrics, remove_series};
+pub use standard_error::{flush_log, flush_log_unless_stalled};
+pub use trace::{child_span, current_trace_context, record_status, span_with_parent, span_with_state};
 pub use waits::{CommitWait, LockWait, RoundTrips, WaitMeter, Waits, metered};
 
 use crate::config::Config;
@@ -111,6 +112,7 @@ impl Telemetry {
     /// An invalid filter or variable, or a second start.
     pub fn start(options: &TelemetryOptions, config: &Config) -> Result<Self, TelemetryError> {
         let version = options.version;
+        let metrics = Metrics::install(version, options.commit)?;
         let tracer = options.traces.as_ref().map(|to| trace::provider(to, version)).transpose();
         let log_exporter = options.logs.as_ref().map(|to| log_export::provider(to, version)).transpose();
         // An exporter that cannot be built must not keep the database down.
@@ -130,7 +132,6 @@ impl Telemetry {
         for (signal, error) in failures.into_iter().flatten() {
             tracing::warn!(error, "{signal} are not exported");
         }
-        let metrics = Metrics::install(options.version, options.commit)?;
         Ok(Self { metrics, node, logs, tracer, log_exporter })
     }
 

@@ -8,13 +8,29 @@
 
 use super::TelemetryError;
 use super::https::HttpsClient;
-use opentelemetry::KeyValue;
+use crate::random::Random;
+use opentelemetry::{Key, KeyValue};
 use opentelemetry_otlp::{ExporterBuildError, Protocol, WithExportConfig, WithHttpConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, PoisonError};
 use trandb_tls::ClientTls;
+
+/// The default of `service.instance.id`: a random UUID, which the traces and logs of this process share.
+static INSTANCE_ID: LazyLock<String> = LazyLock::new(|| {
+    let random = Random::from_entropy();
+    let digits = |count: usize| format!("{:0count$x}", random.next_u64() >> (64 - 4 * count));
+    format!(
+        "{}-{}-4{}-{:x}{}-{}",
+        digits(8),
+        digits(4),
+        digits(3),
+        random.between(8, 11),
+        digits(3),
+        digits(12)
+    )
+});
 
 /// The variables and wording of one kind of telemetry.
 #[derive(Debug)]
@@ -118,7 +134,10 @@ impl OtlpOptions {
     }
 
     pub(super) fn resource(&self, version: &'static str) -> Resource {
+        let key = Key::from_static_str("service.instance.id");
+        let configured = Resource::builder().build().get(&key);
         Resource::builder()
+            .with_attribute(KeyValue::new(key, configured.unwrap_or_else(|| INSTANCE_ID.as_str().into())))
             .with_attribute(KeyValue::new("service.version", version))
             // Without a name the libraries would call every service `unknown_service`.
             .with_service_name(self.service_name.clone().unwrap_or_else(|| "trandb".into()))

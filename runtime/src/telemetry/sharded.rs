@@ -1,14 +1,13 @@
-//! Counters with a value per thread, for the metrics that every request changes.
+//! Counters and histograms with a value per thread.
 //!
 //! A shared atomic moves its cache line between cores with each request, which costs 1.5 % of a get.
 
-use metrics::{Counter, CounterFn, Key};
-use std::collections::BTreeMap;
+use metrics::{CounterFn, HistogramFn};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use thread_local::ThreadLocal;
 
-const NAMES: [&str; 5] = [
+/// The counters that every request changes. Shards take too much memory for those that exist once per partition.
+const SHARDED_COUNTERS: [&str; 5] = [
     "trandb_requests_total",
     "trandb_client_received_bytes_total",
     "trandb_client_sent_bytes_total",
@@ -17,56 +16,104 @@ const NAMES: [&str; 5] = [
 ];
 
 /// Adds to a value that only this thread writes, without an atomic read-modify-write.
-pub(super) fn add_local(value: &AtomicU64, amount: u64) {
+fn add_local(value: &AtomicU64, amount: u64) {
     value.store(value.load(Ordering::Relaxed).wrapping_add(amount), Ordering::Relaxed);
 }
 
-/// The sharded counters, by name and labels.
-#[derive(Debug, Default)]
-pub(super) struct ShardedCounters(Mutex<BTreeMap<String, Arc<Sharded>>>);
-
-#[derive(Debug)]
-struct Sharded {
+/// The value of a counter.
+pub(super) enum Total {
+    Shared(AtomicU64),
     /// A shard outlives its thread, and a later thread may continue it.
-    shards: ThreadLocal<Shard>,
-    exported: Counter,
+    Sharded(Box<ThreadLocal<TotalShard>>),
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 #[repr(align(128))]
-struct Shard(AtomicU64);
+pub(super) struct TotalShard(AtomicU64);
 
-impl CounterFn for Sharded {
+impl Total {
+    pub(super) fn new(name: &str) -> Self {
+        match SHARDED_COUNTERS.contains(&name) {
+            true => Self::Sharded(Box::default()),
+            false => Self::Shared(AtomicU64::new(0)),
+        }
+    }
+
+    pub(super) fn get(&self) -> u64 {
+        match self {
+            Self::Shared(value) => value.load(Ordering::Relaxed),
+            Self::Sharded(shards) => shards.iter().map(|shard| shard.0.load(Ordering::Relaxed)).sum(),
+        }
+    }
+}
+
+impl CounterFn for Total {
     fn increment(&self, amount: u64) {
-        add_local(&self.shards.get_or_default().0, amount);
+        match self {
+            Self::Shared(value) => _ = value.fetch_add(amount, Ordering::Relaxed),
+            Self::Sharded(shards) => add_local(&shards.get_or_default().0, amount),
+        }
     }
 
     fn absolute(&self, value: u64) {
-        self.increment(value.saturating_sub(self.total()));
+        self.increment(value.saturating_sub(self.get()));
     }
 }
 
-impl Sharded {
-    fn total(&self) -> u64 {
-        self.shards.iter().map(|shard| shard.0.load(Ordering::Relaxed)).sum()
+/// The observations of a histogram.
+pub(super) struct Distribution {
+    bounds: &'static [f64],
+    shards: ThreadLocal<DistributionShard>,
+}
+
+#[repr(align(128))]
+struct DistributionShard {
+    /// The observations up to each bound that exceed the one before, and last those above all bounds.
+    counts: Vec<AtomicU64>,
+    /// The bits of an `f64`.
+    sum: AtomicU64,
+}
+
+impl DistributionShard {
+    fn sum(&self) -> f64 {
+        f64::from_bits(self.sum.load(Ordering::Relaxed))
     }
 }
 
-impl ShardedCounters {
-    /// Returns the exporter's counter itself, unless it is one of the sharded ones.
-    pub(super) fn register(&self, key: &Key, exported: Counter) -> Counter {
-        if !NAMES.contains(&key.name()) {
-            return exported;
-        }
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let create = || Arc::new(Sharded { shards: ThreadLocal::new(), exported });
-        Counter::from_arc(all.entry(key.to_string()).or_insert_with(create).clone())
+impl Distribution {
+    pub(super) fn new(bounds: &'static [f64]) -> Self {
+        Self { bounds, shards: ThreadLocal::new() }
     }
 
-    /// Passes the totals to the exporter.
-    pub(super) fn flush(&self) {
-        for counter in self.0.lock().unwrap_or_else(PoisonError::into_inner).values() {
-            counter.exported.absolute(counter.total());
-        }
+    /// Each bound as Prometheus writes it, with the number of observations up to it. The last is `+Inf`.
+    pub(super) fn buckets(&self) -> Vec<(String, u64)> {
+        let bounds = self.bounds.iter().map(f64::to_string).chain(["+Inf".to_owned()]);
+        let mut total = 0;
+        let cumulative = |(bucket, bound): (usize, String)| {
+            total +=
+                self.shards.iter().map(|shard| shard.counts[bucket].load(Ordering::Relaxed)).sum::<u64>();
+            (bound, total)
+        };
+        bounds.enumerate().map(cumulative).collect()
+    }
+
+    pub(super) fn sum(&self) -> f64 {
+        self.shards.iter().fold(0.0, |sum, shard| sum + shard.sum())
+    }
+}
+
+impl HistogramFn for Distribution {
+    fn record(&self, value: f64) {
+        self.record_many(value, 1);
+    }
+
+    fn record_many(&self, value: f64, count: usize) {
+        let bucket = self.bounds.partition_point(|bound| *bound < value);
+        let shard = self.shards.get_or(|| {
+            let counts = (0..=self.bounds.len()).map(|_| AtomicU64::new(0)).collect();
+            DistributionShard { counts, sum: AtomicU64::new(0) }
+        });
+        add_local(&shard.counts[bucket], count as u64);
+        shard.sum.store((shard.sum() + value * count as f64).to_bits(), Ordering::Relaxed);
     }
 }

@@ -274,13 +274,12 @@ fn metric_table_follows_its_conventions() {
 
 #[test]
 fn renders_histogram_buckets_and_process_metrics() {
-    let recorder = recorder::recorder();
+    let recorder = Metrics::new();
     let rendered = ::metrics::with_local_recorder(&recorder, || {
-        recorder::describe();
         ::metrics::histogram!("trandb_request_seconds", "kind" => "get").record(0.000_3);
         ::metrics::histogram!("trandb_wal_batch_records").record(3.0);
         ::metrics::counter!("trandb_requests_total", "kind" => "get", "outcome" => "ok").increment(2);
-        Metrics::of(&recorder).render()
+        recorder.render()
     });
     for line in [
         "# HELP trandb_request_seconds Request latency, from arrival to response.",
@@ -302,7 +301,7 @@ fn renders_histogram_buckets_and_process_metrics() {
 
 #[test]
 fn request_metrics_include_every_thread_also_after_it_has_ended() {
-    let recorder = recorder::recorder();
+    let recorder = Metrics::new();
     let record = || {
         ::metrics::with_local_recorder(&recorder, || {
             for _ in 0..1000 {
@@ -313,7 +312,7 @@ fn request_metrics_include_every_thread_also_after_it_has_ended() {
     };
     for round in 1..=2 {
         std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(record))));
-        let rendered = Metrics::of(&recorder).render();
+        let rendered = recorder.render();
         for line in [
             format!("trandb_request_seconds_count{{kind=\"get\"}} {}", round * 4000),
             format!("trandb_request_seconds_sum{{kind=\"get\"}} {}", round * 2000),
@@ -322,6 +321,29 @@ fn request_metrics_include_every_thread_also_after_it_has_ended() {
             assert!(rendered.lines().any(|rendered| rendered == line), "{line} is not in\n{rendered}");
         }
     }
+}
+
+#[test]
+fn series_of_every_kind_end_with_their_subject_and_start_again_from_zero() {
+    let recorder = Metrics::new();
+    let record = |peer: &'static str| {
+        ::metrics::with_local_recorder(&recorder, || {
+            ::metrics::gauge!("trandb_peer_up", "peer" => peer).set(1);
+            ::metrics::histogram!("trandb_peer_rpc_seconds", "peer" => peer).record(0.5);
+            ::metrics::counter!("trandb_peer_rpc_errors_total", "peer" => peer, "kind" => "n1").increment(1);
+        });
+    };
+    record("n1");
+    record("n10");
+    let both = recorder.render();
+
+    recorder.remove("peer", &|peer| peer == "n1");
+    let count = |text: &str, peer: &str| text.matches(&format!("peer=\"{peer}\"")).count();
+    let rest = recorder.render();
+    assert_eq!((count(&rest, "n1"), count(&rest, "n10")), (0, count(&both, "n10")), "{rest}");
+
+    record("n1");
+    assert!(recorder.render().contains("trandb_peer_rpc_errors_total{peer=\"n1\",kind=\"n1\"} 1\n"));
 }
 
 fn sources_below(dir: &Path, found: &mut Vec<PathBuf>) {

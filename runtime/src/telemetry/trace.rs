@@ -8,10 +8,10 @@
 
 use super::TelemetryError;
 use super::otlp::{Exporter, OtlpOptions, TRACES};
-use opentelemetry::Context;
 use opentelemetry::trace::{
-    SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState, TracerProvider,
+    SpanContext, SpanId, Status, TraceContextExt, TraceFlags, TraceId, TraceState, TracerProvider,
 };
+use opentelemetry::{Context, Value};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
@@ -27,6 +27,12 @@ pub(super) const TARGET: &str = "trandb::request";
 /// Creates a span for an incoming request, or for the part of one that another node has delegated. It joins the trace of `parent`, or
 /// starts a new trace. A no-op without export. Its fields `node`, `partition`, `txn` and `request_id` can be recorded later.
 pub fn span_with_parent(name: &'static str, parent: Option<&TraceContext>) -> Span {
+    span_with_state(name, parent, None)
+}
+
+/// The same with the caller's `tracestate` header, which is ignored if it is malformed. Without one, the span inherits the state of the
+/// current span if that belongs to the same trace.
+pub fn span_with_state(name: &'static str, parent: Option<&TraceContext>, state: Option<&str>) -> Span {
     if !enabled() {
         return Span::none();
     }
@@ -43,9 +49,27 @@ pub fn span_with_parent(name: &'static str, parent: Option<&TraceContext>) -> Sp
     );
     if let Some(parent) = parent {
         // This fails only if the span is not exported, in which case its parent is irrelevant.
-        let _ = span.set_parent(Context::new().with_remote_span_context(span_context(parent)));
+        let _ = span.set_parent(Context::new().with_remote_span_context(span_context(parent, state)));
     }
     span
+}
+
+/// Records the code of a response as `attribute`. A failure also sets the span's status and `error.type`. Messages are not recorded,
+/// because they may contain keys and values.
+pub fn record_status(
+    span: &Span,
+    attribute: &'static str,
+    code: impl Into<Value>,
+    failure: Option<&'static str>,
+) {
+    if span.is_disabled() {
+        return;
+    }
+    span.set_attribute(attribute, code);
+    if let Some(failure) = failure {
+        span.set_attribute("error.type", failure);
+        span.set_status(Status::error(""));
+    }
 }
 
 /// Creates a span for a local step of the current span. A no-op without export.
@@ -76,13 +100,20 @@ fn enabled() -> bool {
     tracing::enabled!(target: TARGET, Level::INFO)
 }
 
-fn span_context(context: &TraceContext) -> SpanContext {
+fn span_context(context: &TraceContext, state: Option<&str>) -> SpanContext {
+    let trace_id = TraceId::from_bytes(context.trace_id.to_be_bytes());
+    let inherited = || {
+        let current = Span::current().context();
+        let span = current.span();
+        (span.span_context().trace_id() == trace_id).then(|| span.span_context().trace_state().clone())
+    };
+    let state: Option<TraceState> = state.map_or_else(inherited, |state| state.parse().ok());
     SpanContext::new(
-        TraceId::from_bytes(context.trace_id.to_be_bytes()),
+        trace_id,
         SpanId::from_bytes(context.span_id.to_be_bytes()),
         TraceFlags::default().with_sampled(context.sampled),
         true,
-        TraceState::default(),
+        state.unwrap_or_default(),
     )
 }
 

@@ -135,7 +135,7 @@ impl Drop for Reporter {
 
 /// Runs a statement in a span of its own, which shows its waits on this node.
 async fn traced<T>(work: BoxFuture<'static, T>, parent: TraceContext, node: NodeId) -> T {
-    let (span, meter) = (request_span("forwarded", Some(parent), node).0, WaitMeter::begin());
+    let (span, meter) = (request_span("forwarded", Some(parent), None, node).0, WaitMeter::begin());
     let result = metered(Some(meter.clone()), work).instrument(span.clone()).await;
     meter.waits().record(&span);
     result

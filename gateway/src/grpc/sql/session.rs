@@ -80,6 +80,7 @@ impl<'a> Session<'a> {
             user: call.user,
             from: client.from,
             trace: call.trace,
+            trace_state: call.trace_state.clone(),
             profile: Profile::Pooled { prepares_copy: false },
             parameters: parameters(open)?,
         };

@@ -45,6 +45,8 @@ pub struct SessionOptions {
     pub from: IpAddr,
     /// The parent of the statements' spans.
     pub trace: Option<TraceContext>,
+    /// The `tracestate` that came with it.
+    pub trace_state: Option<String>,
     /// The kind of client.
     pub profile: Profile,
     /// PostgreSQL's startup parameters: `database`, `options` and settings.

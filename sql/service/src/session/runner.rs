@@ -22,10 +22,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
-use tracing::Instrument;
+use tracing::{Instrument, Span};
 use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
-use trandb_runtime::telemetry::{WaitMeter, metered};
+use trandb_runtime::telemetry::{WaitMeter, metered, record_status};
 use trandb_sql::session::decoding::{Command, Consumer, Reply};
 use trandb_sql::session::{
     CopyIn, Prepared, Receiver, Session, Settings, StatementKey, StatementResult, Status,
@@ -39,6 +39,10 @@ const LOG_TARGET: &str = "trandb_gateway::postgres::running";
 /// How often a long statement checks that its client is still connected.
 const CONNECTION_CHECK: Duration = Duration::from_secs(1);
 
+fn trace_error(span: &Span, error: &SqlError) {
+    record_status(span, "db.response.status_code", error.state(), Some(error.state()));
+}
+
 pub(super) struct Runner {
     /// The entry in `pg_stat_activity`.
     registered: Registered,
@@ -48,6 +52,9 @@ pub(super) struct Runner {
     pub(super) notifications: Notifications,
     pub(super) timer: Timer,
     trace: Option<TraceContext>,
+    trace_state: Option<String>,
+    /// The error that is about to be reported is already recorded in the span of its statement.
+    is_error_traced: bool,
     meters: Meters,
     forwarder: Forwarder,
     /// The settings to restore on rollback. They are kept here because `SET` opens no transaction.
@@ -63,6 +70,7 @@ impl Runner {
         user: User,
         profile: Profile,
         trace: Option<TraceContext>,
+        trace_state: Option<String>,
     ) -> Self {
         Self {
             registered,
@@ -73,6 +81,8 @@ impl Runner {
             notifications: Notifications::default(),
             timer: Timer::default(),
             trace,
+            trace_state,
+            is_error_traced: false,
             meters: Meters::default(),
             saved_settings: None,
             has_transaction_ended: false,
@@ -202,7 +212,7 @@ impl Runner {
         // This clears earlier cancellations, so it must happen before other sessions see the statement.
         let limits = Limits::of_statement(&self.backend, &self.session);
         self.registered.update(&self.session, Some(prepared));
-        let (span, trace) = request_span(prepared.kind(), self.trace, self.backend.node());
+        let (span, trace) = self.span(prepared.kind());
         let meter = (!span.is_disabled() && trace.is_some_and(|trace| trace.sampled)).then(WaitMeter::begin);
         let record_waits = || meter.iter().for_each(|meter| meter.waits().record(&span));
 
@@ -217,6 +227,7 @@ impl Runner {
         if !matches!(result, Ok(StatementResult::CopyIn(_))) {
             record_waits();
         }
+        self.trace_result(&span, &result);
         if let Some(end) = stream.and_then(|stream| stream.end) {
             return Err(end);
         }
@@ -232,9 +243,20 @@ impl Runner {
                 let copy = Box::pin(self.copy_in(client, *copy, is_only_statement));
                 let result = metered(meter.clone(), copy).instrument(span.clone()).await;
                 record_waits();
-                result
+                result.inspect(|result| self.trace_result(&span, result))
             }
             other => Ok(other),
+        }
+    }
+
+    fn span(&self, name: &'static str) -> (Span, Option<TraceContext>) {
+        request_span(name, self.trace, self.trace_state.as_deref(), self.backend.node())
+    }
+
+    fn trace_result(&mut self, span: &Span, result: &Result<StatementResult>) {
+        self.is_error_traced = result.is_err();
+        if let Err(error) = result {
+            trace_error(span, error);
         }
     }
 
@@ -368,6 +390,10 @@ impl Runner {
 
     /// Reports an error, which fails the transaction.
     pub(super) async fn fail(&mut self, client: &mut dyn Client, error: SqlError) {
+        // Parsing, planning and the commit of an implicit transaction have no span otherwise.
+        if !std::mem::take(&mut self.is_error_traced) {
+            trace_error(&self.span("error").0, &error);
+        }
         self.session.fail().await;
         if self.session.status() == Status::Idle {
             self.roll_back_settings();

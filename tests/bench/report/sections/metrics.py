@@ -19,8 +19,8 @@ from ..results import Row
 # The history of the console is sampled every five seconds.
 SECONDS_MIN = 5
 SAMPLES_MIN = 1000
-# The `metrics` crates, the clock that only they use, and the modules that hold handles or read the recorder.
-RECORDING = re.compile(r"\b(metrics(_\w+)?|quanta|gauges|monitoring|request_latency|telemetry::sharded)::")
+# The `metrics` crates, and the modules that hold handles or read the recorder.
+RECORDING = re.compile(r"\b(metrics(_\w+)?|gauges|monitoring|telemetry::sharded)::")
 # Timeouts, leases and the storage engine use these too.
 SHARED = re.compile(r"\[vdso\]|clock_gettime|time::(Instant|Timespec)|time::instant::|crossbeam_epoch::")
 

@@ -1,0 +1,63 @@
+//! A node whose standard output, standard error and audit log are pipes that nobody reads.
+
+use crate::harness::{Node, Ports, eventually};
+use crate::sql::row_locks::run;
+use crate::sql::statements::connect;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::process::Command;
+
+/// Creates a named pipe, and keeps it open.
+fn pipe(path: &Path) -> File {
+    assert!(Command::new("mkfifo").arg(path).status().expect("runs").success());
+    File::options().read(true).write(true).custom_flags(libc::O_NONBLOCK).open(path).expect("was created")
+}
+
+fn fill(mut pipe: &File) {
+    while pipe.write(b"\n").is_ok() {}
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_node_serves_and_stops_while_its_logs_are_blocked() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let [output, audit] = ["output", "audit"].map(|name| folder.path().join(name));
+    let pipes = [pipe(&output), pipe(&audit)];
+    pipes.iter().for_each(fill);
+    let script = format!("exec \"$@\" >'{}' 2>&1", output.display());
+    let wrapper = ["sh", "-c", &script, "sh"].map(str::to_owned).into();
+    let environment = vec![("TRANDB_AUDIT__FILE", audit.display().to_string())];
+    let arguments = ["--partitions", "1"].map(str::to_owned);
+    let mut node = Node::start_by(wrapper, folder.path(), Ports::free(1).remove(0), &arguments, environment);
+    node.wait_ready();
+
+    // More audited requests than the node has threads, and more text than the log's queue holds.
+    for number in 0..8 {
+        assert!(node.http("PUT", &format!("/admin/keyspaces/k{number}"), &[], b"").status < 300);
+    }
+    let mut client = connect(&node.ports.postgres);
+    run(&mut client, "SET log_min_duration_statement = 0");
+    let dropped = || node.metric("trandb_log_records_dropped_total", &["log=\"node\""]);
+    eventually("dropped records", || {
+        (0..200).for_each(|_| run(&mut client, &format!("SELECT '{}'", "x".repeat(16 << 10))));
+        if dropped() > 0.0 { Ok(()) } else { Err("none") }
+    });
+    drop(client);
+    assert_eq!(node.http("PUT", "/keys/k", &[], b"v").status, 200);
+
+    let find = |path: &Path, text: &'static str| {
+        let lines = BufReader::new(File::open(path).expect("was created")).lines();
+        let reader = std::thread::spawn(move || lines.map_while(Result::ok).any(|line| line.contains(text)));
+        eventually(text, || reader.is_finished().then_some(()).ok_or("not written"));
+        assert!(reader.join().expect("has not panicked"));
+    };
+    find(&output, "log records were dropped");
+    find(&audit, "k7");
+
+    pipes.iter().for_each(fill);
+    assert!(node.http("PUT", "/admin/keyspaces/last", &[], b"").status < 300);
+    node.sigterm();
+    assert_eq!(node.wait_exit(), Some(0));
+}
