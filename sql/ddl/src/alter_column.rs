@@ -141,14 +141,14 @@ impl Schema<'_> {
         mut column: Column,
         action: &AlterColumn,
     ) -> Result<Column> {
-        // Earlier releases accept these for an identity column. It becomes an ordinary one that owns the sequence.
-        if matches!(action, AlterColumn::SetDefault(_) | AlterColumn::DropDefault | AlterColumn::DropNotNull)
-        {
-            column.identity = None;
-        }
         let error = |state, fault| column_error(state, table, &column.name, fault);
         match action {
-            AlterColumn::SetDefault(_) if column.generated.is_some() => {
+            AlterColumn::SetDefault(_) | AlterColumn::DropDefault | AlterColumn::DropNotNull
+                if column.identity.is_some() =>
+            {
+                return Err(error(state::SYNTAX_ERROR, "is an identity column"));
+            }
+            AlterColumn::SetDefault(_) | AlterColumn::DropDefault if column.generated.is_some() => {
                 return Err(error(state::SYNTAX_ERROR, "is a generated column"));
             }
             AlterColumn::SetDefault(value) => {

@@ -70,7 +70,7 @@ impl Schema<'_> {
         match &definition.value {
             None if is_serial => self.number(table, column, &[]).await?,
             None => {}
-            Some(ColumnValue::Default(_) | ColumnValue::Generated(_)) if is_serial => {
+            Some(_) if is_serial => {
                 let message = format!(
                     "multiple default values specified for column \"{}\" of table \"{}\"",
                     column.name, table.name

@@ -48,15 +48,6 @@ impl Schema<'_> {
             CommentObject::Trigger { table, name } => {
                 return self.comment_on_trigger(table, name, comment.as_deref());
             }
-            // In release 7e9e899, `COMMENT ON COLLATION t.c` was the comment on a constraint.
-            CommentObject::Object(ObjectKind::Collation, name)
-                if self.own_collation(name).is_err()
-                    && let Some(table) =
-                        name.parent().filter(|table| self.commented_relation(table).is_ok()) =>
-            {
-                let constraint = CommentObject::Constraint { table, name: name.last.clone() };
-                return Box::pin(self.comment(&constraint, comment.as_ref())).await;
-            }
             CommentObject::Object(kind, name) => self.commented_object(*kind, name)?,
             CommentObject::Routine(kind, signature) => (self.find_routine(*kind, signature)?.id, 0),
             CommentObject::Column { table, name } => self.commented_column(table, &name.name)?,

@@ -84,12 +84,7 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `42P04` if the name is taken.
-    pub(crate) async fn create_database(
-        &mut self,
-        name: &str,
-        if_not_exists: bool,
-        options: &[NamedOption],
-    ) -> Result<()> {
+    pub(crate) async fn create_database(&mut self, name: &str, options: &[NamedOption]) -> Result<()> {
         self.require_createdb("create database")?;
         let mut database = DatabaseAccess::default();
         set_database_locale(&mut database, options)?;
@@ -103,12 +98,7 @@ impl Schema<'_> {
             self.database.check_policy(&PolicyOptions::of(&database.placement))?;
         }
         let name = name.to_owned();
-        let is_there = self.has_database(&name);
-        if is_there && if_not_exists {
-            self.notices.push(format!("database \"{name}\" already exists, skipping"));
-            return Ok(());
-        }
-        if is_there {
+        if self.has_database(&name) {
             let message = format!("database \"{name}\" already exists");
             return Err(SqlError::new(state::DUPLICATE_DATABASE, message));
         }
@@ -122,10 +112,8 @@ impl Schema<'_> {
 
         let mut editor = self.editor();
         database.access.owner = editor.stored_id("current_user").await?;
-        if let Some(owner) = option_value(options, "owner")
-            && let Some(owner) = editor.new_owner(owner).await?
-        {
-            database.access.owner = owner;
+        if let Some(owner) = option_value(options, "owner") {
+            database.access.owner = editor.new_owner(owner).await?;
         }
         editor.put_database(id, database);
         Ok(())
@@ -230,9 +218,8 @@ impl Schema<'_> {
     pub(crate) async fn change_database_owner(&mut self, name: &str, owner: &Ident) -> Result<()> {
         let key = self.editor().owned_database(name)?;
         let mut database = self.editor().database_access(key);
-        if let Some(owner) =
-            self.editor().new_owner(&owner.name).await?.filter(|owner| *owner != database.access.owner)
-        {
+        let owner = self.editor().new_owner(&owner.name).await?;
+        if owner != database.access.owner {
             self.require_createdb("change owner of database")?;
             database.access.set_owner(owner);
             self.editor().put_database(key, database);

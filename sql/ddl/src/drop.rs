@@ -81,10 +81,6 @@ impl Schema<'_> {
     }
 
     async fn drop_schema(&mut self, name: &ast::QualifiedName, if_exists: bool, cascade: bool) -> Result<()> {
-        // Release 7e9e899 accepted a database in front of the schema.
-        if let Some(database) = name.qualifier() {
-            self.catalog.check_database(database, name.name())?;
-        }
         let name = name.name().to_owned();
         let Some(schema) = self.catalog.schema(&name) else {
             return self.skip_if(if_exists, missing_schema(&name));

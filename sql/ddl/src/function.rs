@@ -123,6 +123,7 @@ impl Schema<'_> {
             returns_set: *returns_set,
             parallel: "unsafe".to_owned(),
             has_standard_names: true,
+            has_standard_syntax: true,
             ..Routine::default()
         };
         set_signature(&mut routine, create, self.environment)?;

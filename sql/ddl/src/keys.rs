@@ -65,13 +65,18 @@ impl Schema<'_> {
 
     /// Returns the index for a primary key or unique constraint, without a keyspace.
     pub(super) async fn key_index(&mut self, table: &Table, constraint: &Constraint) -> Result<Index> {
-        let (mut columns, options) = (key_columns(table, &constraint.columns)?, &constraint.options);
+        let (columns, options) = (key_columns(table, &constraint.columns)?, &constraint.options);
         if options.using_index.is_some() {
             return Err(SqlError::unsupported("an existing index in CREATE TABLE"));
         }
-        // Earlier releases accept a repeated column.
         let mut seen = BTreeSet::new();
-        columns.retain(|column| seen.insert(*column));
+        if let Some(name) =
+            constraint.columns.iter().map(|column| &column.name).find(|name| !seen.insert(*name))
+        {
+            let kind = if constraint.kind == ConstraintKind::PrimaryKey { "primary key" } else { "unique" };
+            let message = format!("column \"{name}\" appears twice in {kind} constraint");
+            return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
+        }
 
         let deferral = deferral(options.is_deferrable, options.is_initially_deferred);
         let mut index = Index {

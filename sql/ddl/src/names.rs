@@ -27,14 +27,6 @@ impl Target {
     }
 }
 
-/// In `RENAME TO` and `OWNER TO`, release 7e9e899 let these kinds stand for any relation.
-fn legacy_kind(kind: ObjectKind) -> ObjectKind {
-    match kind {
-        ObjectKind::View | ObjectKind::MaterializedView | ObjectKind::Sequence => ObjectKind::Table,
-        other => other,
-    }
-}
-
 impl Schema<'_> {
     pub(super) fn object_named(&self, name: &Name) -> Option<&Object> {
         self.catalog
@@ -124,7 +116,7 @@ impl Schema<'_> {
             ObjectKind::Schema => {
                 self.catalog.schema(name.name()).ok_or_else(|| missing_schema(name.name()))?
             }
-            _ => match self.target(legacy_kind(kind), name, if_exists)? {
+            _ => match self.target(kind, name, if_exists)? {
                 Some(Target::Relation(object)) => object.id(),
                 Some(Target::Index(..)) => {
                     self.notices.push(format!("WARNING: cannot change owner of index \"{}\"", name.name()));
@@ -150,7 +142,7 @@ impl Schema<'_> {
             ObjectKind::Schema => self.rename_schema(name.name(), &to.name),
             ObjectKind::Database => self.rename_database(name.name(), &to.name).await,
             _ => match self.target(
-                if kind == ObjectKind::Index { ObjectKind::Table } else { legacy_kind(kind) },
+                if kind == ObjectKind::Index { ObjectKind::Table } else { kind },
                 name,
                 if_exists,
             )? {

@@ -61,9 +61,7 @@ impl Schema<'_> {
                 Ddl::CreateSchema { name, if_not_exists, .. } => {
                     self.create_schema(&name.name, *if_not_exists).await
                 }
-                Ddl::CreateDatabase { name, if_not_exists, options } => {
-                    self.create_database(&name.name, *if_not_exists, options).await
-                }
+                Ddl::CreateDatabase { name, options } => self.create_database(&name.name, options).await,
                 Ddl::AlterDatabase { name, action } => self.alter_database(name, action).await,
                 Ddl::CreateExtension { name, if_not_exists, schema, version } => {
                     self.create_extension(name, *if_not_exists, schema.as_ref(), version.as_deref())
@@ -144,7 +142,9 @@ impl Schema<'_> {
     }
 
     fn as_statement(&self, stored: &str) -> Result<ast::Query> {
-        trandb_sql_types::parse::stored_query(&Stored::Query.for_statement(stored, self.environment))
+        let query =
+            trandb_sql_types::parse::stored_query(&Stored::Query.for_statement(stored, self.environment))?;
+        Ok(ast::Query { is_stored: true, ..query })
     }
 
     /// Creates the empty table for a query, or for a materialized view.

@@ -203,9 +203,10 @@ impl Schema<'_> {
 
     async fn set_statistics_owner(&mut self, object: &mut StatisticsObject, owner: &Ident) -> Result<()> {
         let mut editor = self.editor();
-        let Some(owner) = editor.new_owner(&owner.name).await?.filter(|owner| *owner != object.owner) else {
+        let owner = editor.new_owner(&owner.name).await?;
+        if owner == object.owner {
             return Ok(());
-        };
+        }
         let held = Rights::of(owner, &editor.directory()).on(object.schema, editor.catalog);
         if !editor.rights().owns_everything && !held.contains(Privileges::CREATE) {
             return Err(editor.environment.authority.denied(object.schema, editor.catalog));

@@ -61,10 +61,6 @@ impl Schema<'_> {
                 return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
             }
             _ if self.catalog.is_taken(schema, &name) => {
-                if create.if_not_exists {
-                    self.notices.push(format!("relation \"{name}\" already exists, skipping"));
-                    return Ok(());
-                }
                 return Err(self.already_exists(&name));
             }
             _ => None,

@@ -3,7 +3,7 @@
 //! ```text
 //! text ──limits──▶ squawk's grammar ──cst──▶ concrete tree ──lower──▶ ast ──print──▶ stored definition
 //!                        ▲    │ syntax error
-//!                        └─repair, then legacy
+//!                        └─repair; for a stored text, then legacy
 //! ```
 //!
 //! The grammar reads all of PostgreSQL. Lowering consumes or refuses every node of the concrete tree, so no clause is ignored, and applies
@@ -28,10 +28,11 @@ pub mod token;
 
 pub use error::{ParseError, Result};
 pub use limits::{DEPTH_MAX, memory_needed};
+pub use precedence::Dialect;
 
 use ast::{Expr, Query, Statement};
+use cst::Node;
 use lower::Lowering;
-use precedence::Dialect;
 use std::ops::Range;
 
 /// The stack that parsing the deepest accepted text needs, in an unoptimized build.
@@ -61,16 +62,24 @@ pub struct Script {
 /// # Errors
 /// `42601` for a syntax error, `54001` for a text that is nested too deeply.
 pub fn script(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
-    let parse = |text: &str| script_by_grammar(text, keeps_name);
-    bulk_insert::script(text, parse).map_or_else(|| parse(text), Ok)
+    script_in(Dialect::Postgres, text, keeps_name)
 }
 
-fn script_by_grammar(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
-    legacy::script(text, &|root| {
-        let mut lowering = Lowering::new(Dialect::Postgres, keeps_name);
+/// Parses statements by the rules of a dialect.
+///
+/// # Errors
+/// See [`script`].
+pub fn script_in(dialect: Dialect, text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
+    let lower = |root: Node<'_>| {
+        let mut lowering = Lowering::new(dialect, keeps_name);
         let statements = lowering.script(root)?;
         Ok(Script { statements, long_names: lowering.into_long_names() })
-    })
+    };
+    if dialect != Dialect::Postgres {
+        return legacy::script(text, &lower);
+    }
+    let parse = |text: &str| lower(repair::parse(text, 0)?.root());
+    bulk_insert::script(text, parse).map_or_else(|| parse(text), Ok)
 }
 
 /// Parses a query that the catalog stores.
@@ -88,15 +97,7 @@ pub fn stored_query(text: &str) -> Result<Query> {
 /// # Errors
 /// `42601` unless the text is one expression.
 pub fn stored_expression(text: &str) -> Result<Expr> {
-    lone_expression(text, Dialect::Stored)
-}
-
-/// Parses a client's expression.
-///
-/// # Errors
-/// `42601` unless the text is one expression.
-pub fn expression(text: &str) -> Result<Expr> {
-    lone_expression(text, Dialect::Postgres)
+    expression(Dialect::Stored, text)
 }
 
 /// Parses the name of a type.
@@ -104,17 +105,26 @@ pub fn expression(text: &str) -> Result<Expr> {
 /// # Errors
 /// `42601` unless the text is one type.
 pub fn type_name(text: &str) -> Result<ast::TypeName> {
-    match expression(&format!("NULL::{text}")).map_err(|error| ParseError { offset: None, ..error })? {
+    let cast = expression(Dialect::Postgres, &format!("NULL::{text}"));
+    match cast.map_err(|error| ParseError { offset: None, ..error })? {
         Expr::Cast { operand, ty, .. } if matches!(*operand, Expr::Literal(..)) => Ok(*ty),
         _ => Err(ParseError::syntax(format!("invalid type name \"{}\"", error::shortened(text)), 0)),
     }
 }
 
-fn lone_expression(text: &str, dialect: Dialect) -> Result<Expr> {
+/// Parses an expression by the rules of a dialect.
+///
+/// # Errors
+/// `42601` unless the text is one expression.
+pub fn expression(dialect: Dialect, text: &str) -> Result<Expr> {
     // The grammar starts only at statements.
     const PREFIX: &str = "SELECT WHERE ";
     let text = format!("{PREFIX}{text}");
-    legacy::single(&text, PREFIX.len(), dialect, &|root| {
+    let lower = |root: Node<'_>| {
         Lowering::new(dialect, &|_| dialect == Dialect::Stored).condition_of_empty_select(root.single()?)
-    })
+    };
+    match dialect {
+        Dialect::Postgres => lower(repair::parse(&text, PREFIX.len())?.root()),
+        _ => legacy::single(&text, PREFIX.len(), dialect, &lower),
+    }
 }

@@ -151,3 +151,15 @@ pub(crate) fn number(text: &str) -> Decoded {
     let number = u128::from_str_radix(&digits[2..], radix).map_err(|_| "integer constant is too large")?;
     Ok(number.to_string())
 }
+
+/// Whether a word is a unit of intervals that cannot follow an interval constant in PostgreSQL.
+pub(crate) fn is_interval_unit(word: &str) -> bool {
+    const UNITS: &str = "years months week weeks days hours minutes seconds millisecond milliseconds microsecond microseconds decade \
+        century millennium";
+    UNITS.split(' ').any(|unit| word.eq_ignore_ascii_case(unit))
+}
+
+/// Whether the text of an interval constant is a number without a unit.
+pub(crate) fn is_plain_number(text: &str) -> bool {
+    text.trim().parse::<f64>().is_ok() && text.bytes().all(|byte| b"0123456789+-. ".contains(&byte))
+}

@@ -1,10 +1,13 @@
 //! Operator precedence. A greater number binds more tightly.
 
 /// The rules by which a text is read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dialect {
-    /// A client's statement.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// A client's statement, or the body of a function that this release has defined.
+    #[default]
     Postgres,
+    /// The body of a function from release 0.1.4 or earlier. Its queries and changes of rows may have syntax that PostgreSQL rejects.
+    OldBody,
     /// A definition in the catalog, in the format of every release. It differs in the precedence of signs, prefix operators and pattern
     /// operators. The printer puts parentheses wherever that matters, so its output means the same in both dialects.
     Stored,
@@ -43,17 +46,17 @@ pub(crate) fn infix(operator: &str, dialect: Dialect) -> Level {
 
 pub(crate) fn prefix(operator: &str, dialect: Dialect) -> Level {
     match (operator, dialect) {
-        ("+" | "-", Dialect::Postgres) => SIGN,
         ("+" | "-", Dialect::Stored) => PRODUCT + 1,
-        (_, Dialect::Postgres) => OTHER,
+        ("+" | "-", _) => SIGN,
         (_, Dialect::Stored) => SUM + 1,
+        _ => OTHER,
     }
 }
 
 /// The level of `OPERATOR(…)`, whichever operator it names.
 pub(crate) fn qualified(dialect: Dialect) -> Level {
     match dialect {
-        Dialect::Postgres => OTHER,
+        Dialect::Postgres | Dialect::OldBody => OTHER,
         Dialect::Stored => LIKE,
     }
 }

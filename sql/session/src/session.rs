@@ -34,6 +34,7 @@ use trandb_sql_expr::functions::{Environment, cast};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::parse::{Dialect, script_in};
 use trandb_sql_types::value::zone::OwnZone;
 use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
 
@@ -371,13 +372,22 @@ impl Session {
     /// # Errors
     /// `42601`.
     pub fn parse<'f>(&'f mut self, text: &'f str) -> BoxFuture<'f, Result<Vec<Parsed>>> {
+        self.parse_in(Dialect::Postgres, text)
+    }
+
+    /// Parses statements by the rules of a dialect.
+    pub(crate) fn parse_in<'f>(
+        &'f mut self,
+        dialect: Dialect,
+        text: &'f str,
+    ) -> BoxFuture<'f, Result<Vec<Parsed>>> {
         boxed(|| async move {
-            let mut script = trandb_sql_types::parse::script(text, &|_| false)?;
+            let mut script = script_in(dialect, text, &|_| false)?;
             if !script.long_names.is_empty() {
                 // Release 7e9e899 stored long names whole.
                 let environment = self.environment(Box::pin(self.catalog(false)).await?);
                 let stored = environment.catalog.long_names();
-                script = trandb_sql_types::parse::script(text, &|name| {
+                script = script_in(dialect, text, &|name| {
                     stored.contains(name) || role_id(name, &environment).is_ok()
                 })?;
                 let notice = |name: &String| {

@@ -1,7 +1,7 @@
 //! Parses SQL within the memory budget of a statement. The parser is the crate `trandb-sql-parser`.
 
 pub(crate) use trandb_sql_parser::Script;
-pub use trandb_sql_parser::{ast, plpgsql, token, truncated, type_name};
+pub use trandb_sql_parser::{Dialect, ast, plpgsql, token, truncated, type_name};
 
 use crate::budget::reserve;
 use crate::error::{Result, SqlError};
@@ -15,8 +15,14 @@ impl From<ParseError> for SqlError {
 
 /// Parses a client's statements. Long identifiers are truncated unless `keeps_name` accepts them.
 pub fn script(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
+    script_in(Dialect::Postgres, text, keeps_name)
+}
+
+/// Parses statements by the rules of a dialect.
+pub fn script_in(dialect: Dialect, text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
     reserve(memory_needed(text))?;
-    trandb_sql_parser::script(text, keeps_name).map_err(|error| SqlError::from(error).located_in(text))
+    trandb_sql_parser::script_in(dialect, text, keeps_name)
+        .map_err(|error| SqlError::from(error).located_in(text))
 }
 
 /// Parses a query that the catalog stores.

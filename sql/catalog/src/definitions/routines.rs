@@ -4,6 +4,7 @@ use super::{Catalog, Name, Object, ObjectId, TEMPORARY, is_default};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::Dialect;
 
 /// The inputs that a function's result depends on, as in PostgreSQL.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +109,9 @@ pub struct Routine {
     /// In its body, columns without an alias have PostgreSQL's names, and not those of release b65120c.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_standard_names: bool,
+    /// Its body was defined after release 0.1.4, so it has no syntax that PostgreSQL rejects.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_standard_syntax: bool,
 }
 
 impl Routine {
@@ -170,6 +174,14 @@ impl Routine {
     /// Whether its body is a user's text that names columns as release b65120c did.
     pub fn has_release_names(&self) -> bool {
         !self.has_standard_names && !self.is_anonymous() && !self.is_built_in() && !self.has_standard_body()
+    }
+
+    /// The rules by which its body is read, and the statements that the body builds.
+    pub fn dialect(&self) -> Dialect {
+        match self.has_standard_syntax || self.is_anonymous() || self.is_built_in() {
+            true => Dialect::Postgres,
+            false => Dialect::OldBody,
+        }
     }
 
     /// Whether the names in its body are resolved when it is created.

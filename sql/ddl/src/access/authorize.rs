@@ -40,9 +40,6 @@ pub fn authorize(ddl: &Ddl, environment: &Environment) -> Result<Arc<Authority>>
 fn check_new_name(ddl: &Ddl, catalog: &Catalog) -> Result<()> {
     let check = |name: &QualifiedName| catalog.object_name(name).map(drop);
     match ddl {
-        Ddl::CreateSchema { database: Some(database), name, .. } => {
-            catalog.check_database(database, &name.name)
-        }
         Ddl::CreateIndex(index) => index.name.iter().try_for_each(check),
         Ddl::Rename { to, .. } => check(to),
         Ddl::AlterTable(alter) => alter.actions.iter().try_for_each(|action| match action {

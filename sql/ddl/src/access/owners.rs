@@ -17,11 +17,10 @@ impl Schema<'_> {
     pub(crate) async fn change_owner(&mut self, id: ObjectId, owner: &Ident) -> Result<()> {
         self.environment.authority.require_owner(id, &self.environment.catalog)?;
         let mut editor = self.editor();
-        let Some(owner) =
-            editor.new_owner(&owner.name).await?.filter(|owner| *owner != editor.access(id).owner)
-        else {
+        let owner = editor.new_owner(&owner.name).await?;
+        if owner == editor.access(id).owner {
             return Ok(());
-        };
+        }
         if let Some(sequence) = editor.catalog.sequence(id).filter(|sequence| sequence.owner.is_some()) {
             let error = SqlError::new(
                 state::FEATURE_NOT_SUPPORTED,
@@ -90,25 +89,17 @@ impl Editor<'_> {
         Ok(key)
     }
 
-    /// Resolves the role that is to own something. None: the owner stays, as it does with a warning if a dump names an unknown role.
-    pub async fn new_owner(&mut self, name: &str) -> Result<Option<RoleId>> {
-        let error = match self.entry(name) {
+    /// Resolves the role that is to own something.
+    pub async fn new_owner(&mut self, name: &str) -> Result<RoleId> {
+        match self.entry(name) {
             Ok(_) => {
                 self.require_member(name)?;
-                return self.stored_id(name).await.map(Some);
+                self.stored_id(name).await
             }
             // The initial superuser of any PostgreSQL installation.
-            Err(_) if name == "postgres" && self.rights().owns_everything => {
-                return Ok(Some(BOOTSTRAP_ROLE));
-            }
-            Err(error) => error,
-        };
-        // Every script of `pg_dump` begins by turning this off.
-        if self.environment.setting("check_function_bodies").as_deref() != Some("off") {
-            return Err(error);
+            Err(_) if name == "postgres" && self.rights().owns_everything => Ok(BOOTSTRAP_ROLE),
+            Err(error) => Err(error),
         }
-        self.warn(&format!("the owner is unchanged: {}", error.fields().message));
-        Ok(None)
     }
 
     /// Only a superuser may do more by this than by dropping the object and creating it as the new owner.

@@ -80,7 +80,7 @@ impl Editor<'_> {
     async fn adopt_new_objects(&mut self, ddl: &Ddl) -> Result<()> {
         let before = &self.environment.catalog;
         let named_owner = match ddl {
-            Ddl::CreateSchema { owner: Some(owner), .. } => self.new_owner(&owner.name).await?,
+            Ddl::CreateSchema { owner: Some(owner), .. } => Some(self.new_owner(&owner.name).await?),
             _ => None,
         };
         let is_new = |object: &&Object| match object {

@@ -31,12 +31,9 @@ pub(super) fn method_of(create: &CreateIndex) -> Result<IndexMethod> {
     let feature = match method {
         IndexMethod::Btree => return Ok(method),
         _ if !create.include.is_empty() && method != IndexMethod::Gist => "included columns",
-        // PostgreSQL rejects these. Earlier releases accepted them and built a B-tree.
-        IndexMethod::Hash if create.is_unique || is_sorted || create.keys.len() > 1 => {
-            return Ok(IndexMethod::Btree);
-        }
         _ if create.is_unique => "unique indexes",
         _ if is_sorted => "ASC/DESC options",
+        IndexMethod::Hash if create.keys.len() > 1 => "multicolumn indexes",
         _ if create.keys.len() > INVERTED_COLUMNS_MAX => {
             return Err(SqlError::new(
                 "54011",

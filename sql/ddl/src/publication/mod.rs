@@ -133,9 +133,8 @@ impl Schema<'_> {
             AlterPublication::Drop(objects) => self.remove_members(publication, objects)?,
             AlterPublication::Options(options) => set_options(publication, options)?,
             AlterPublication::Owner(name) => {
-                if let Some(owner) = self.editor().new_owner(&name.name).await? {
-                    self.editor().give_publication(publication, owner)?;
-                }
+                let owner = self.editor().new_owner(&name.name).await?;
+                self.editor().give_publication(publication, owner)?;
             }
             AlterPublication::Rename(name) => {
                 self.require_free_publication_name(&name.name)?;

@@ -42,9 +42,8 @@ impl Schema<'_> {
                 if change.old.is_none() {
                     new.id = editor.admit_subscription().await?;
                 }
-                if let Some(owner) = &change.owner
-                    && let Some(owner) = editor.new_owner(owner).await?
-                {
+                if let Some(owner) = &change.owner {
+                    let owner = editor.new_owner(owner).await?;
                     editor.require_subscription_owner(owner)?;
                     new.owner = owner;
                 }

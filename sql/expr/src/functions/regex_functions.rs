@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::data_types::Type::{self, Bool, Int4, Name, Text};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::value::collation::Ctype;
 use trandb_sql_types::value::{Array, Value, size};
 
@@ -127,14 +127,14 @@ fn split(args: &[Value], ctype: Option<Ctype>) -> Result<Vec<Value>> {
         splits.then(|| Value::text(&text[std::mem::replace(&mut start, whole.end)..whole.start]))
     };
     let mut parts = size::collect(
-        search(args, 1, text_at(args, 2), ctype)?.filter_map(|found| found.map(&mut before).transpose()),
+        search(args, 1, flags_at(args, 2)?, ctype)?.filter_map(|found| found.map(&mut before).transpose()),
     )?;
     parts.push(Value::text(&text[start..]));
     Ok(parts)
 }
 
 fn first_match(args: &[Value], ctype: Option<Ctype>) -> Result<Value> {
-    search(args, 1, text_at(args, 2), ctype)?.next().map_or(Ok(Value::Null), |found| groups(args, found?))
+    search(args, 1, flags_at(args, 2)?, ctype)?.next().map_or(Ok(Value::Null), |found| groups(args, found?))
 }
 
 fn substring(args: &[Value], pattern: &str, ctype: Option<Ctype>) -> Result<Value> {
@@ -177,17 +177,39 @@ const TEXTS: Type = Type::Array(&Text);
 /// A variant is a position in [`Ctype::ALL`], or this one for the database's collation.
 const DEFAULT: usize = Ctype::ALL.len();
 
-fn ctype_of(variant: usize, environment: &Environment) -> Option<Ctype> {
-    Ctype::ALL.get(variant).copied().or_else(|| environment.semantics().regex_ctype)
+/// The variant for stored definitions with a pattern or a flag that only releases up to 0.1.4 accepted. It is never pushed down.
+const FALLBACK: usize = DEFAULT + 1;
+
+fn run_variant<T>(
+    (name, variant): (&str, usize),
+    run: fn(&[Value], Option<Ctype>) -> Result<T>,
+    args: &[Value],
+    environment: &Environment,
+) -> Result<T> {
+    let ctype = Ctype::ALL.get(variant).copied().or_else(|| environment.semantics().regex_ctype);
+    if variant != FALLBACK {
+        return run(args, ctype);
+    }
+    let mut args = args.to_vec();
+    if args.len() == 3 && !args[2].is_null() && (name == "regexp_match" || name.starts_with("regexp_split")) {
+        args[2] = Value::text(text_at(&args, 2).replace('g', ""));
+    }
+    match run(&args, ctype) {
+        Err(error) if error.state() == state::INVALID_REGULAR_EXPRESSION => run(&args, None).or(Err(error)),
+        result => result,
+    }
 }
 
 const fn functions<const VARIANT: usize>() -> [Function; 36] {
     macro_rules! f {
         ($name:literal, $args:expr, $returns:expr, $run:expr) => {
-            f($name, $args, $returns, |args, environment| {
-                const RUN: fn(&[Value], Option<Ctype>) -> Result<Value> = $run;
-                RUN(args, ctype_of(VARIANT, environment))
-            })
+            Function {
+                is_local: VARIANT == FALLBACK,
+                ..f($name, $args, $returns, |args, environment| {
+                    const RUN: fn(&[Value], Option<Ctype>) -> Result<Value> = $run;
+                    run_variant(($name, VARIANT), RUN, args, environment)
+                })
+            }
         };
     }
     [
@@ -243,23 +265,32 @@ const fn rows_functions<const VARIANT: usize>() -> [RowsFunction; 2] {
         rows::f("regexp_split_to_table", ARGS, 1, &[("regexp_split_to_table", Text)], |args, environment| {
             match args.iter().any(Value::is_null) {
                 true => rows::one([]),
-                false => rows::one(split(args, ctype_of(VARIANT, environment))?),
+                false => {
+                    rows::one(run_variant(("regexp_split_to_table", VARIANT), split, args, environment)?)
+                }
             }
         }),
         rows::f("regexp_matches", ARGS, 1, &[("regexp_matches", TEXTS)], |args, environment| {
-            rows::one(all_groups(args, ctype_of(VARIANT, environment))?)
+            rows::one(run_variant(("regexp_matches", VARIANT), all_groups, args, environment)?)
         }),
     ]
 }
 
 pub(super) static FUNCTIONS: &[Function] = &functions::<DEFAULT>();
 static VARIANTS: [&[Function]; DEFAULT] = [&functions::<0>(), &functions::<1>(), &functions::<2>()];
+static FALLBACKS: &[Function] = &functions::<FALLBACK>();
 
 pub(super) static ROWS: &[RowsFunction] = &rows_functions::<DEFAULT>();
 static ROWS_VARIANTS: [&[RowsFunction]; DEFAULT] =
     [&rows_functions::<0>(), &rows_functions::<1>(), &rows_functions::<2>()];
+static ROWS_FALLBACKS: &[RowsFunction] = &rows_functions::<FALLBACK>();
 
 impl Function {
+    /// Its variant that falls back to the engine of earlier releases. None if it takes no regular expression.
+    pub fn with_fallback(&self) -> Option<&'static Self> {
+        FALLBACKS.iter().find(|variant| (variant.name, variant.args) == (self.name, self.args))
+    }
+
     /// Its variant with these character classes. None if it takes no regular expression.
     pub fn with_ctype(&self, ctype: Ctype) -> Option<&'static Self> {
         VARIANTS[ctype as usize].iter().find(|variant| (variant.name, variant.args) == (self.name, self.args))
@@ -274,6 +305,11 @@ impl Function {
 }
 
 impl RowsFunction {
+    /// See [`Function::with_fallback`].
+    pub fn with_fallback(&self) -> Option<&'static Self> {
+        ROWS_FALLBACKS.iter().find(|variant| variant.name == self.name)
+    }
+
     /// See [`Function::with_ctype`].
     pub fn with_ctype(&self, ctype: Ctype) -> Option<&'static Self> {
         ROWS_VARIANTS[ctype as usize].iter().find(|variant| variant.name == self.name)

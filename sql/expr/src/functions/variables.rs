@@ -5,6 +5,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::definitions::{ObjectId, Routine};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::parse::Dialect;
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::plpgsql::{Conflict, Name};
 use trandb_sql_types::value::{Row, Value};
@@ -24,6 +25,8 @@ pub struct Variables {
     pub is_stored: bool,
     /// See [`Routine::has_release_names`].
     pub has_release_names: bool,
+    /// See [`Routine::dialect`].
+    pub dialect: Dialect,
     pub collations: VariableCollations,
 }
 

@@ -33,8 +33,6 @@ pub enum Ddl {
         options: Vec<SequenceOption>,
     },
     CreateSchema {
-        /// The qualifier of the name, as other dialects allow it.
-        database: Option<String>,
         name: Ident,
         if_not_exists: bool,
         owner: Option<Ident>,
@@ -43,7 +41,6 @@ pub enum Ddl {
     },
     CreateDatabase {
         name: Ident,
-        if_not_exists: bool,
         options: Vec<NamedOption>,
     },
     CreateEnum {
@@ -251,7 +248,6 @@ pub struct CreateView {
     pub name: QualifiedName,
     pub or_replace: bool,
     pub is_temporary: bool,
-    pub if_not_exists: bool,
     pub columns: Vec<Ident>,
     /// `WITH CHECK OPTION` is given as the option `check_option`, with the value `local` or `cascaded`.
     pub options: Vec<NamedOption>,

@@ -12,6 +12,8 @@ pub struct Query {
     pub with_ties: bool,
     pub offset: Option<Expr>,
     pub locks: Vec<LockingClause>,
+    /// The query is a stored definition that a statement runs, as `REFRESH` does. The parser never sets this.
+    pub is_stored: bool,
 }
 
 impl Query {
@@ -50,6 +52,7 @@ impl From<QueryBody> for Query {
             with_ties: false,
             offset: None,
             locks: Vec::new(),
+            is_stored: false,
         }
     }
 }

@@ -307,17 +307,6 @@ impl<'a> Editor<'a> {
         }
     }
 
-    /// Turns an identifier into the string constant with the same text. Its case is not folded.
-    pub(super) fn name_to_string(&mut self, at: usize) {
-        let name = match self.tokens.get(at) {
-            Some(token) if token.kind == Kind::Word => Some(token.text.to_owned()),
-            token => token.and_then(Token::name),
-        };
-        if let Some(name) = name {
-            self.replace(at, format!("'{}'", name.replace('\'', "''")));
-        }
-    }
-
     /// Returns None if nothing was replaced.
     pub(super) fn finish(self) -> Option<Translation> {
         self.replacements.first_key_value()?;

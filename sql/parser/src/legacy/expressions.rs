@@ -1,17 +1,10 @@
 //! Constants, operators, types and calls.
 
 use super::editor::{Clause, Editor};
+use crate::literal::{is_interval_unit, is_plain_number};
 use crate::token::Kind;
 
-/// The units after an interval constant that PostgreSQL does not have.
-const INTERVAL_UNITS: &str = "years months week weeks days hours minutes seconds millisecond milliseconds microsecond microseconds decade \
-    century millennium";
-
 const INTERVAL_FIELDS: &str = "year|month|day|hour|minute|second";
-
-pub(super) fn is_interval_unit(word: &str) -> bool {
-    INTERVAL_UNITS.split(' ').any(|unit| word.eq_ignore_ascii_case(unit))
-}
 
 /// Whether the release read a binary and a prefix operator, as in `2^-1`. PostgreSQL reads one operator, which does not exist.
 pub(super) fn are_two_operators(first: &str, rest: &str) -> bool {
@@ -80,10 +73,7 @@ impl Editor<'_> {
             return;
         }
 
-        let is_number = |text: &String| {
-            text.trim().parse::<f64>().is_ok() && text.bytes().all(|c| b"0123456789+-. ".contains(&c))
-        };
-        let Some(number) = self.tokens[value].string().filter(is_number) else { return };
+        let Some(number) = self.tokens[value].string().filter(|text| is_plain_number(text)) else { return };
         if !is_field {
             self.replace(value, format!("'{number} {}'", self.word(unit)));
             self.replace(unit, "");

@@ -1,4 +1,4 @@
-//! Reads the syntax of other SQL dialects that release 7e9e899 accepted from clients and stored in definitions.
+//! Reads the syntax of other SQL dialects in definitions that releases up to 0.1.4 stored. No client's statement is read here.
 //!
 //! ```text
 //! statement ──PostgreSQL's reading fails──▶ translate tokens ──▶ parse ──▶ lower
@@ -9,29 +9,21 @@
 //! | file | job |
 //! |---|---|
 //! | `editor.rs` | the tokens of a statement, their clauses, and their replacements |
-//! | `expressions.rs`, `queries.rs`, `tables.rs`, `commands.rs` | the translations |
-//! | `statements.rs` | statements for which the grammar has no place |
+//! | `expressions.rs`, `queries.rs` | the translations |
 //! | `reserved.rs` | reserved words as names |
-//! | `conditions.rs` | the grouping of pattern operators in definitions |
 //!
-//! Each form keeps the meaning that it had in that release, and no translation changes a part that is valid in PostgreSQL. A clause that
-//! the release ignored is dropped only if that cannot make a result wrong; stored definitions must open, so they drop it regardless.
+//! Each form keeps the meaning that it had in release 7e9e899, and no translation changes a part that is valid in PostgreSQL.
 //! The planner's `bind/legacy.rs` handles the forms that parse and fail to bind.
 
-mod commands;
-mod conditions;
 mod editor;
 mod expressions;
 mod queries;
 mod reserved;
-mod statements;
-mod tables;
-
-pub(crate) use conditions::regrouped;
 
 use crate::ast::Statement;
 use crate::cst::Node;
-use crate::error::{ParseError, Result};
+use crate::error::Result;
+use crate::literal::is_interval_unit;
 use crate::precedence::Dialect;
 use crate::token::significant;
 use crate::{Script, repair};
@@ -41,9 +33,6 @@ use std::ops::Range;
 
 /// The bytes that the search for reserved words may parse again in one text. Beyond them, the syntax error stands.
 const REPARSED_BYTES_MAX: usize = 16 << 20;
-
-/// A client's text has a lower limit: these bytes, and 16 times its length.
-const REPARSED_BYTES_MIN: usize = 2 << 20;
 
 type Lower<'f, T> = &'f dyn Fn(Node<'_>) -> Result<T>;
 
@@ -59,7 +48,15 @@ struct Reader<'f, T> {
 }
 
 impl<T> Reader<'_, T> {
-    /// Reads a text that begins at the byte `start` of the client's, as PostgreSQL does. Also returns whether that is the final result.
+    /// Reads one statement, which begins at the byte `start` of the whole text.
+    fn read(&mut self, text: &str, start: usize) -> Result<T> {
+        match self.as_postgres(text, start) {
+            (result, true) => result,
+            (first, false) => self.as_release(text, start, first),
+        }
+    }
+
+    /// Reads a statement as PostgreSQL does. Also returns whether that is the final result.
     fn as_postgres(&self, text: &str, start: usize) -> (Result<T>, bool) {
         let mut is_misread = false;
         let result = repair::parse(text, self.origin).and_then(|tree| {
@@ -105,52 +102,23 @@ fn is_mistyped_delete(statement: &str) -> bool {
 /// Reads one query or expression, whose first `origin` bytes are not the client's.
 pub(crate) fn single<T>(text: &str, origin: usize, dialect: Dialect, lower: Lower<'_, T>) -> Result<T> {
     let mut reader = Reader { origin, dialect, lower, is_supported: |_| true, budget: REPARSED_BYTES_MAX };
-    match reader.as_postgres(text, 0) {
-        (result, true) => result,
-        (first, false) => reader.as_release(text, 0, first),
-    }
+    reader.read(text, 0)
 }
 
-/// Reads a client's statements. Only those that PostgreSQL's reading refuses are translated.
+/// Reads the statements of an old function. Only those that PostgreSQL's reading refuses are translated.
 pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
     let is_supported = |script: &Script| {
         !script.statements.iter().any(|(statement, _)| matches!(statement, Statement::Unsupported(_)))
     };
-    let budget = REPARSED_BYTES_MAX.min(REPARSED_BYTES_MIN + 16 * text.len());
-    let mut reader = Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget };
-    let whole = match reader.as_postgres(text, 0) {
-        (result, true) => return result,
-        (whole, false) => whole,
-    };
-
-    let ranges = statement_ranges(text);
-    let (mut all, mut has_legacy) = (Script { statements: Vec::new(), long_names: Vec::new() }, false);
-    for range in &ranges {
-        let (statement, start) = (&text[range.clone()], range.start);
-        let (first, is_final) = match &whole {
-            Err(error) if ranges.len() == 1 => (Err(error.clone()), false),
-            _ => reader.as_postgres(statement, start),
-        };
-        let was_refused = first.is_err();
-        let script = match if is_final { first } else { reader.statement_as_release(statement, start, first) }
-        {
-            Ok(script) => script,
-            // The first error of the whole text is in a statement that has been accepted.
-            Err(_) if has_legacy => {
-                let error = reader.as_postgres(statement, 0).0.err();
-                let moved =
-                    |error: ParseError| ParseError { offset: error.offset.map(|at| at + start), ..error };
-                return error.map_or(whole, |error| Err(moved(error)));
-            }
-            Err(_) => return whole,
-        };
-        has_legacy |= was_refused;
+    let mut reader =
+        Reader { origin: 0, dialect: Dialect::OldBody, lower, is_supported, budget: REPARSED_BYTES_MAX };
+    let mut all = Script { statements: Vec::new(), long_names: Vec::new() };
+    for range in statement_ranges(text) {
+        let script = reader.read(&text[range.clone()], range.start)?;
         all.statements.extend(script.statements.into_iter().map(|(statement, _)| (statement, range.clone())));
         all.long_names.extend(script.long_names);
     }
-    // An unterminated comment is part of no statement.
-    let rest = ranges.last().map_or(0, |last| last.end);
-    if repair::parse(&text[rest..], 0).is_ok() { Ok(all) } else { whole }
+    Ok(all)
 }
 
 /// Returns the bytes of each statement, with its semicolon.
@@ -180,8 +148,8 @@ fn statement_ranges(text: &str) -> Vec<Range<usize>> {
 }
 
 /// Whether a tree may have one of the few forms that parse with another meaning: an interval's unit as an alias, two operators as one that
-/// does not exist, or a stored alias as a column definition list. The grammar also accepts three forms that PostgreSQL's does not:
-/// `(VALUE (1))`, a string as a conflict target, and `CHARSET` as an option of a database.
+/// does not exist, or a stored alias as a column definition list. The grammar also accepts two forms that PostgreSQL's does not:
+/// `(VALUE (1))`, and a string as a conflict target.
 fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
     let (mut keyword, mut value) = (root, root);
     let is = |token: Node<'_>, word: &str| token.text().eq_ignore_ascii_case(word);
@@ -195,10 +163,9 @@ fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
         }
         COLUMN_DEF_LIST => dialect == Dialect::Stored,
         _ if node.is_token() => {
-            let is_unit = keyword.kind() == INTERVAL_KW && expressions::is_interval_unit(node.text());
-            let is_charset = is(node, "charset") && is(keyword, "database");
+            let is_unit = keyword.kind() == INTERVAL_KW && is_interval_unit(node.text());
             (keyword, value) = (value, node);
-            is_unit || is_charset
+            is_unit
         }
         _ => false,
     })
@@ -209,6 +176,5 @@ fn translate(text: &str, dialect: Dialect) -> Option<Translation> {
     let mut editor = Editor::new(text, dialect);
     editor.translate_expressions();
     editor.translate_queries();
-    editor.translate_command();
     editor.finish()
 }

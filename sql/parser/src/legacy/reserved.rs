@@ -39,13 +39,6 @@ pub(super) fn parse<'a>(
 
     let words = Editor::new(text, dialect);
     masked.mask_gaps().ok()?;
-    // Lowering finds this clause in the original text.
-    if let Some(at) = words.find(0..words.len().min(5), "database|view if not exists")
-        && words.matches(0, "create")
-        && !words.follows(at, "materialized")
-    {
-        masked.mask(words.tokens[at + 1].start..words.tokens[at + 3].range().end, "", " ");
-    }
     for at in (0..words.len()).filter(|&at| words.text(at) == "\"\"" && words.follows(at, "as")) {
         masked.mask(words.tokens[at].range(), "", "_");
     }

@@ -8,7 +8,6 @@ use crate::ast::{
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
-use crate::legacy::regrouped;
 use squawk_parser::SyntaxKind::*;
 
 /// Returns whether a constraint is deferrable, and whether it is initially deferred.
@@ -59,7 +58,7 @@ impl Lowering<'_> {
         }
 
         let kind = match (node.kind(), &rest[..]) {
-            (CHECK_CONSTRAINT, &[condition]) => ConstraintKind::Check(regrouped(self.expr(condition)?)),
+            (CHECK_CONSTRAINT, &[condition]) => ConstraintKind::Check(self.expr(condition)?),
             (EXCLUDE_CONSTRAINT, _) => ConstraintKind::Exclude(Box::new(self.exclusion(&rest)?)),
             (NOT_NULL_CONSTRAINT, _) => return Err(node.unsupported()),
             (_, []) if columns.is_empty() && options.using_index.is_none() => {

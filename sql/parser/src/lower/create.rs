@@ -99,7 +99,6 @@ impl Lowering<'_> {
             name,
             or_replace: node.has(OR_REPLACE),
             is_temporary: node.has(TEMP),
-            if_not_exists: node.child(VIEW_KW).and_then(Node::masked_after).is_some(),
             columns,
             options,
             query,
@@ -152,23 +151,13 @@ impl Lowering<'_> {
         let name = self.ident(target.required(target.nodes().next())?)?;
         let owner = target.nodes().last().filter(|_| target.has(AUTHORIZATION_KW));
         let owner = owner.map(|owner| self.role(owner)).transpose()?;
-        Ok(Ddl::CreateSchema {
-            database: None,
-            name,
-            if_not_exists: node.has(IF_NOT_EXISTS),
-            owner,
-            elements,
-        })
+        Ok(Ddl::CreateSchema { name, if_not_exists: node.has(IF_NOT_EXISTS), owner, elements })
     }
 
     pub(super) fn create_database(&mut self, node: Node<'_>) -> Result<Ddl> {
         let name = self.ident(node.required(node.child(DATABASE))?)?;
         let options = self.optional(node, DATABASE_OPTION_LIST, Self::database_options)?.unwrap_or_default();
-        Ok(Ddl::CreateDatabase {
-            name,
-            if_not_exists: node.child(DATABASE_KW).and_then(Node::masked_after).is_some(),
-            options,
-        })
+        Ok(Ddl::CreateDatabase { name, options })
     }
 
     pub(super) fn database_options(&mut self, list: Node<'_>) -> Result<Vec<NamedOption>> {

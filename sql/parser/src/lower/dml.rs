@@ -62,6 +62,9 @@ impl Lowering<'_> {
     }
 
     fn insert(&mut self, node: Node<'_>, clauses: &[Node<'_>]) -> Result<Insert> {
+        if self.is_strict() && !node.has(INTO_KW) {
+            return Err(node.expect(INSERT_KW)?.syntax_error_after());
+        }
         let mut insert = Insert::default();
         for &part in clauses {
             match part.kind() {
@@ -148,12 +151,14 @@ impl Lowering<'_> {
         list.nodes().map(|target| self.target(target)).collect()
     }
 
-    /// Lowers a list of whole columns. `t.a` stands for the column `a` if `t` is the statement's table.
+    /// Lowers a list of whole columns. In a stored text, `t.a` stands for the column `a` if `t` is the statement's table.
     fn whole_columns(&mut self, list: Node<'_>) -> Result<Vec<Ident>> {
         let targets = self.targets(list)?;
         let column = |(name, accessors): Target| match &accessors[..] {
             [] => Ok(name),
-            [Accessor::Field(column)] if self.target_names.contains(&name.name) => Ok(column.clone()),
+            [Accessor::Field(column)] if !self.is_strict() && self.target_names.contains(&name.name) => {
+                Ok(column.clone())
+            }
             _ => {
                 Err(ParseError::unsupported("a subscript or a field in this list of columns", list.offset()))
             }
@@ -177,6 +182,11 @@ impl Lowering<'_> {
             if is_query(value) {
                 all.push(Assignment::Subquery(self.whole_columns(target)?, self.query(value)?));
                 continue;
+            }
+            if self.is_strict() && !value.has(ROW_KW) && value.nodes().count() == 1 {
+                let message =
+                    "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+                return Err(ParseError::new("0A000", message, value.offset()));
             }
             let values: Vec<Expr> =
                 value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;

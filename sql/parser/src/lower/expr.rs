@@ -30,6 +30,11 @@ fn is_keyword_function(name: Node<'_>) -> bool {
     })
 }
 
+/// Whether a node is `[…]` without `ARRAY`, which may only be a row of another array.
+fn is_inner_array(node: Node<'_>) -> bool {
+    node.kind() == ARRAY_EXPR && node.text().starts_with('[')
+}
+
 impl Lowering<'_> {
     pub(super) fn expr(&mut self, node: Node<'_>) -> Result<Expr> {
         let expr =
@@ -71,7 +76,8 @@ impl Lowering<'_> {
             },
             TUPLE_EXPR => Expr::Row(self.exprs(node)?),
             ARRAY_EXPR if node.text().ends_with(')') => Expr::ArraySubquery(self.query(node.single()?)?),
-            ARRAY_EXPR => Expr::Array(self.exprs(node)?),
+            ARRAY_EXPR if is_inner_array(node) && self.is_strict() => return Err(node.syntax_error()),
+            ARRAY_EXPR => self.array(node)?,
             CAST_EXPR if node.has(CAST_KW) => {
                 let [operand, ty] = node.exactly()?;
                 Expr::Cast {
@@ -88,6 +94,17 @@ impl Lowering<'_> {
         })
     }
 
+    fn array(&mut self, node: Node<'_>) -> Result<Expr> {
+        if !node.nodes().all(is_inner_array) {
+            return self.exprs(node).map(Expr::Array);
+        }
+        let row = |inner: Node<'_>| {
+            let row = self.measured(|this| this.array(inner))?;
+            Ok(self.child(row))
+        };
+        node.nodes().map(row).collect::<Result<_>>().map(Expr::Array)
+    }
+
     fn literal(&mut self, node: Node<'_>) -> Result<Expr> {
         let token = node.required(node.tokens().next())?;
         let literal = match token.kind() {
@@ -102,7 +119,7 @@ impl Lowering<'_> {
             }
             DEFAULT_KW => return Ok(Expr::Default),
             // In stored definitions, the digits are text.
-            BIT_STRING | BYTE_STRING if self.dialect == Dialect::Postgres => {
+            BIT_STRING | BYTE_STRING if self.dialect != Dialect::Stored => {
                 let text = format!("{}{}", if token.kind() == BIT_STRING { 'b' } else { 'x' }, string(node)?);
                 let ty = TypeName::named(Ident::quoted("bit").into());
                 return Ok(Expr::TypedLiteral(Box::new(TypedLiteral {

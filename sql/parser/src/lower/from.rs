@@ -20,7 +20,7 @@ type ColumnDefinitions = Vec<(Ident, TypeName)>;
 struct Sequence<'a> {
     items: Peekable<std::vec::IntoIter<Node<'a>>>,
     whole: Node<'a>,
-    /// Each join that takes a condition has one. Otherwise joins do not nest, and one without a condition is a cross join.
+    /// Each join that takes a condition has one. Otherwise, in a stored text, joins do not nest, and one without a condition is a cross join.
     is_complete: bool,
 }
 
@@ -66,6 +66,7 @@ impl Lowering<'_> {
             return self.table_ref(node).map(JoinTree::from);
         }
         let mut sequence = Sequence::of(node);
+        sequence.is_complete |= self.is_strict();
         let tree = self.joins(&mut sequence, 0)?;
         sequence.items.next().map_or(Ok(tree), |rest| Err(rest.syntax_error()))
     }
@@ -92,6 +93,9 @@ impl Lowering<'_> {
             let condition = match sequence.items.next_if(|item| is_condition(item) && takes_condition(&join))
             {
                 None if join.has(NATURAL_KW) => JoinCondition::Natural,
+                None if takes_condition(&join) && self.is_strict() => {
+                    return Err(sequence.whole.syntax_error_after());
+                }
                 None => JoinCondition::None,
                 Some(on) if on.kind() == ON_CLAUSE => JoinCondition::On(self.inner_expr(on)?),
                 Some(using) => {

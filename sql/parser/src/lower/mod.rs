@@ -63,6 +63,11 @@ impl<'a> Lowering<'a> {
         self.long_names
     }
 
+    /// Whether PostgreSQL's rules apply without exception. A stored text may have forms that earlier releases accepted.
+    fn is_strict(&self) -> bool {
+        self.dialect == Dialect::Postgres
+    }
+
     /// Lowers one node. Operators are lowered in loops, so the depth of the recursion does not bound the height of a tree.
     fn measured<T>(&mut self, lower: impl FnOnce(&mut Self) -> Result<T>) -> Result<Measured<T>> {
         let outer = std::mem::take(&mut self.height);

@@ -117,6 +117,14 @@ impl<'a> Item<'a> {
         node
     }
 
+    /// The syntax error at an infix or postfix operator.
+    fn syntax_error(self) -> ParseError {
+        match self {
+            Self::Between { node, .. } => node.child(BETWEEN_KW).unwrap_or(node).syntax_error(),
+            _ => self.node().syntax_error(),
+        }
+    }
+
     /// The precedence of an item after an operand, or none if it ends the expression.
     fn level(self, dialect: Dialect) -> Option<Level> {
         Some(match self {
@@ -143,6 +151,15 @@ impl<'a> Item<'a> {
             },
         })
     }
+}
+
+/// Whether an operation at this level needs parentheses before another one of the same level, as in `(a = b) = c`.
+fn is_non_associative(expr: &Expr, level: Level) -> bool {
+    matches!(level, precedence::IS | precedence::COMPARISON | precedence::LIKE)
+        && matches!(
+            expr,
+            Expr::Binary { .. } | Expr::IsDistinctFrom { .. } | Expr::Like { .. } | Expr::Between { .. }
+        )
 }
 
 fn spelling(operator: &str) -> &str {
@@ -213,6 +230,13 @@ impl Lowering<'_> {
                     this.operation(operand, item, level, sequence, depth)
                 })?,
             };
+            if self.is_strict()
+                && is_non_associative(&left.0, level)
+                && let Some(next) =
+                    sequence.items.last().filter(|next| next.level(self.dialect) == Some(level))
+            {
+                return Err(next.syntax_error());
+            }
         }
         Ok(left)
     }
@@ -275,6 +299,9 @@ impl Lowering<'_> {
             }
             other => other.node(),
         };
+        if self.is_strict() && node.text() == "==" {
+            return Err(ParseError::new("42883", "operator does not exist: ==", node.offset()));
+        }
         let negated = node.kind() == NOTNULL_KW || node.has(NOT_KW);
         let like = match node.kind() {
             ISNULL_KW | NOTNULL_KW => return Ok(Expr::Is { operand, test: IsTest::Null, negated }),

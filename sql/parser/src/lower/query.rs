@@ -7,8 +7,9 @@ use crate::ast::{
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
-use crate::legacy::regrouped;
+use crate::literal::{is_interval_unit, is_plain_number};
 use crate::precedence::Dialect;
+use crate::token::{Token, significant};
 use squawk_parser::SyntaxKind::*;
 
 /// Whether a node is a query, in any number of parentheses.
@@ -281,7 +282,7 @@ impl Lowering<'_> {
                 }
                 TARGET_LIST => select.items = self.select_list(part)?,
                 FROM_CLAUSE => select.from = self.from(part)?,
-                WHERE_CLAUSE => select.condition = Some(regrouped(self.inner_expr(part)?)),
+                WHERE_CLAUSE => select.condition = Some(self.inner_expr(part)?),
                 GROUP_BY_CLAUSE => {
                     select.group_distinct = part.has(DISTINCT);
                     for list in part.nodes().filter(|list| !matches!(list.kind(), ALL | DISTINCT)) {
@@ -316,6 +317,9 @@ impl Lowering<'_> {
         let mut parts = target.children();
         let value = target.required(parts.next())?;
         let alias = parts.next().map(|alias| self.ident(alias.single()?)).transpose()?;
+        if alias.is_some() && self.is_strict() {
+            refuse_unit_as_alias(target)?;
+        }
         if value.kind() == STAR {
             return if alias.is_some() {
                 Err(value.syntax_error_after())
@@ -359,6 +363,25 @@ impl Lowering<'_> {
         } else {
             Ok(vec![self.expr(node)?])
         }
+    }
+}
+
+/// PostgreSQL reads `INTERVAL '7' DAYS` as seven seconds with the alias `days`. Earlier releases and other systems read seven days.
+fn refuse_unit_as_alias(target: Node<'_>) -> Result<()> {
+    let Some(unit) = target.tokens().last().filter(|last| is_interval_unit(last.text())) else {
+        return Ok(());
+    };
+    let tokens: Vec<Token<'_>> = significant(target.text()).collect();
+    match &tokens[..] {
+        [.., keyword, value, _]
+            if keyword.is_any(&["interval"])
+                && let Some(number) = value.string().filter(|text| is_plain_number(text)) =>
+        {
+            let word = unit.text().to_lowercase();
+            let message = format!("write INTERVAL '{number} {word}' for the unit, or AS {word} for an alias");
+            Err(ParseError::syntax(message, unit.offset()))
+        }
+        _ => Ok(()),
     }
 }
 

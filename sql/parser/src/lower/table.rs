@@ -44,7 +44,6 @@ impl Lowering<'_> {
     pub(super) fn create_table(&mut self, node: Node<'_>) -> Result<Ddl> {
         let name = self.name(node.required(node.child(TABLE_NAME).or(node.child(VIEW)))?)?;
         let mut table = CreateTable::named(name);
-        table.if_not_exists = node.child(VIEW_KW).and_then(Node::masked_after).is_some();
         let (mut column_names, mut query) = (Vec::new(), None);
         for part in node.nodes() {
             match part.kind() {

@@ -2,6 +2,7 @@
 
 use super::tree::{Name, Slot, Sql, Target, Variable};
 use crate::error::{ParseError, Result};
+use crate::precedence::Dialect;
 use crate::token::{Kind, Token, significant};
 use std::collections::BTreeSet;
 
@@ -32,6 +33,8 @@ pub struct Header<'a> {
     pub returns: Returns,
     /// It returns `SETOF` or `TABLE`.
     pub returns_set: bool,
+    /// The rules for its embedded SQL.
+    pub dialect: Dialect,
 }
 
 /// An enclosing block or loop.
@@ -275,13 +278,13 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn sql(&mut self, text: String) -> Result<Sql> {
-        crate::script(&text, &|_| false)?;
+        crate::script_in(self.header.dialect, &text, &|_| false)?;
         Ok(self.embed(text))
     }
 
     pub(super) fn expression_of(&mut self, text: &str) -> Result<Sql> {
         let query = format!("SELECT {text}");
-        match crate::expression(text) {
+        match crate::expression(self.header.dialect, text) {
             Ok(expr) => Ok(Sql { expr: Some(Box::new(expr)), ..self.embed(query) }),
             Err(_) => self.sql(query),
         }

@@ -174,7 +174,9 @@ impl Parser<'_> {
 
     fn call(&mut self) -> Result<StatementKind> {
         let text = format!("CALL {}", self.until(&[])?);
-        let Some((ast::Statement::Call(call), _)) = crate::script(&text, &|_| false)?.statements.pop() else {
+        let Some((ast::Statement::Call(call), _)) =
+            crate::script_in(self.header.dialect, &text, &|_| false)?.statements.pop()
+        else {
             return Ok(StatementKind::Run(Command::Static(self.sql(text)?), None));
         };
         let target = |arg: &Expr| {

@@ -10,7 +10,13 @@ const BODY: &str = "<< l >> declare a int := 1 ; r record ; c cursor ( p int ) f
 
 #[test]
 fn mutated_bodies_do_not_panic() {
-    let header = Header { name: "f", variables: &[], returns: Returns::Value, returns_set: false };
+    let header = Header {
+        name: "f",
+        variables: &[],
+        returns: Returns::Value,
+        returns_set: false,
+        dialect: trandb_sql_parser::Dialect::Postgres,
+    };
     parse(BODY, &header).expect("the body is valid");
 
     let words: Vec<&str> = BODY.split(' ').collect();

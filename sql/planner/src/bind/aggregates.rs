@@ -57,7 +57,7 @@ impl Binder<'_> {
             (ty, ..) => ty,
         });
         let Some((kind, ty)) = AggregateKind::named(name, first).transpose()? else { return Ok(None) };
-        if kind == AggregateKind::CountRows && !call.is_star && call.over.is_none() {
+        if kind == AggregateKind::CountRows && !call.is_star && (call.over.is_none() || self.is_strict()) {
             let message = "count(*) must be used to call a parameterless aggregate function";
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
         }
@@ -137,6 +137,16 @@ impl Binder<'_> {
             return self.window((WindowFunction::Aggregate { kind, ty, filter }, args, ty), over, scope);
         }
         let order = self.order_keys(&call.order_by, scope)?;
+        if call.is_distinct
+            && !call
+                .order_by
+                .iter()
+                .zip(&order)
+                .all(|(written, key)| is_argument((&written.expr, &key.expr), call, &args))
+        {
+            let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
+            self.refuse_if_strict(state::INVALID_COLUMN_REFERENCE, message)?;
+        }
         checked(Aggregate { kind, args, distinct: call.is_distinct, filter, order, ty })
     }
 
@@ -285,6 +295,19 @@ impl Binder<'_> {
             self.call_bound("+", vec![before, bit])
         })
     }
+}
+
+/// Whether a sort key is one of an aggregate's arguments. The bound arguments may have implicit casts, so the written ones count too.
+fn is_argument((written, key): (&ast::Expr, &Expr), call: &ast::Call, args: &[Expr]) -> bool {
+    let is_written = |arg: &ast::Expr| match (arg.without_parens(), written.without_parens()) {
+        (ast::Expr::Column(arg), ast::Expr::Column(key))
+            if arg.qualifier().is_none() || key.qualifier().is_none() =>
+        {
+            arg.name() == key.name()
+        }
+        (arg, key) => arg.to_string() == key.to_string(),
+    };
+    args.iter().any(|arg| arg.kind == key.kind) || call.args.iter().any(is_written)
 }
 
 fn checked(aggregate: Aggregate) -> Result<Expr> {

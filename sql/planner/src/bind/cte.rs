@@ -9,7 +9,7 @@ use std::rc::Rc;
 use trandb_sql_expr::plan::{Plan, SetOperation};
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
-use trandb_sql_types::parse::ast::{self, CteBody, QueryBody, SetOperator};
+use trandb_sql_types::parse::ast::{self, CteBody, DmlKind, QueryBody, SetOperator};
 
 impl Binder<'_> {
     /// Binds the queries of a `WITH` clause, and adds them to the scope.
@@ -25,6 +25,7 @@ impl Binder<'_> {
                 name: cte.alias.name.name.clone(),
                 id,
                 fields: query.fields,
+                returns_rows: !matches!(&cte.body, CteBody::Dml(dml) if dml.returning.is_none()),
             });
             plans.push(Cte { id, rows: query.plan, is_materialized: cte.is_materialized == Some(true) });
         }
@@ -50,6 +51,9 @@ impl Binder<'_> {
                     let message =
                         "WITH clause containing a data-modifying statement must be at the top level";
                     return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+                }
+                if matches!(dml.kind, DmlKind::Merge(_)) {
+                    self.refuse_if_strict(state::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query")?;
                 }
                 let before = self.named.replace(scope.named.clone());
                 let (change, fields) = self.change(dml)?;
@@ -108,14 +112,19 @@ impl Binder<'_> {
         let mut fields = start.fields.clone();
         fields.iter_mut().for_each(|field| field.modifier = field.modifier.only_domain());
         fields[width..].iter_mut().for_each(|field| (field.is_hidden, field.is_nameable) = (true, true));
-        Rc::make_mut(&mut scope.named).push(NamedQuery { name: name.clone(), id, fields });
+        Rc::make_mut(&mut scope.named).push(NamedQuery {
+            name: name.clone(),
+            id,
+            fields,
+            returns_rows: true,
+        });
         let mut step = self.set_expr(&*with_carried_columns(step, name, &start.fields[width..])?, &scope)?;
         let misplaced = match step.plan.cte_references(id) {
             0 => return self.combine(SetOperator::Union, all, start, step),
             1 => misplaced_reference(&step.plan, id),
             _ => Some("more than once"),
         };
-        if let Some(place) = misplaced.filter(|_| !self.is_stored.get()) {
+        if let Some(place) = misplaced.filter(|_| self.is_strict() || !self.is_stored.get()) {
             return Err(SqlError::new(
                 state::INVALID_RECURSION,
                 format!("recursive reference to query \"{name}\" must not appear {place}"),
@@ -127,6 +136,7 @@ impl Binder<'_> {
             let is_same =
                 (step.fields[column].ty, step.fields[column].modifier) == (field.ty, field.modifier);
             if !is_same && working_column(&step.plan, column, id) != Some(column) {
+                self.check_recursive_modifier(name, column, (field, &step.fields[column]))?;
                 field.modifier = Modifier::NONE;
             }
         }
@@ -141,6 +151,28 @@ impl Binder<'_> {
             plan: Plan::Recursive { id, start: Box::new(start.plan), step: Box::new(step), all },
             fields: start.fields,
         })
+    }
+
+    /// Refuses a recursive term whose length or precision differs from that of the other term. One that has none may have lost it in
+    /// `CASE` or in a subquery, where PostgreSQL keeps it.
+    fn check_recursive_modifier(
+        &self,
+        name: &str,
+        column: usize,
+        (start, step): (&Field, &Field),
+    ) -> Result<()> {
+        let is_limited =
+            |field: &Field| field.modifier != Modifier::NONE && field.modifier.domain().is_none();
+        if !is_limited(start) || step.ty == start.ty && !is_limited(step) {
+            return Ok(());
+        }
+        let message = format!(
+            "recursive query \"{name}\" column {} has a length or precision in non-recursive term but type {} overall",
+            column + 1,
+            start.ty
+        );
+        self.refuse_if_strict(state::DATATYPE_MISMATCH, message)
+            .map_err(|error| error.hint("Cast the output of the non-recursive term to the correct type."))
     }
 
     /// Casts the recursive term to the types of the other one.

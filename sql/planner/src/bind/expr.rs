@@ -201,6 +201,12 @@ impl Binder<'_> {
             });
             values.push(bind(result)?);
         }
+        if values.iter().chain(&tests).any(super::select::has_set) {
+            self.refuse_if_strict(
+                state::FEATURE_NOT_SUPPORTED,
+                "set-returning functions are not allowed in CASE",
+            )?;
+        }
         let (mut values, ty) = self.unify(values, "CASE")?;
         let otherwise = (values.len() > tests.len()).then(|| Box::new(values.remove(0)));
         if let Some(operand) = operand.filter(|_| is_switch) {

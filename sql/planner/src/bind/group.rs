@@ -113,10 +113,12 @@ impl Binder<'_> {
             let is_name = item.as_name().is_some();
             let is_own = |expr: &Expr| matches!(expr.kind, Kind::Column { level: 0, .. });
             let column = if is_name { self.expr(item, names).ok().filter(is_own) } else { None };
-            let (expr, output) = match (column, self.output_named(item, fields)?) {
-                (Some(column), _) => (column, None),
-                (None, Some(at)) => (self.copy(&outputs[at])?, Some(at)),
-                (None, None) => (self.settled(self.expr(item, names)?)?, None),
+            let (expr, output) = match column {
+                Some(column) => (column, None),
+                None => match self.output_named(item, (outputs, fields), "GROUP BY")? {
+                    Some(at) => (self.copy(&outputs[at])?, Some(at)),
+                    None => (self.settled(self.expr(item, names)?)?, None),
+                },
             };
             super::select::refuse_combining(&expr, "GROUP BY")?;
             let expr = self.derived(expr)?;

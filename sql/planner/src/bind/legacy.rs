@@ -1,7 +1,8 @@
-//! Binds what release 7e9e899 accepted, and what PostgreSQL's rules parse but cannot bind. The parser's `legacy/` handles the syntax.
+//! Binds the stored definitions that releases up to 0.1.4 accepted and PostgreSQL rejects. The parser's `legacy/` handles the syntax.
 //!
-//! A statement or a stored definition is bound by PostgreSQL's rules first. If that fails, and it has a form that the release read
-//! differently, it is bound again with all such forms in their old meaning. If that fails too, the first error is reported.
+//! A definition is bound by PostgreSQL's rules first, without the checks that [`Binder::is_strict`] guards. If that fails, and it has a form
+//! that release 7e9e899 read differently, it is bound again with all such forms in their old meaning. If that fails too, the first error is
+//! reported. A client's statement is bound once, and so is a new definition.
 
 use super::{Binder, Scope};
 use std::borrow::Cow;
@@ -10,7 +11,8 @@ use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::{CastKind, is_legacy_name};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::data_types::{Modifier, Type};
-use trandb_sql_types::error::{Result, state};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::Dialect;
 use trandb_sql_types::parse::ast::{self, Call, Ident, SelectItem, TableRef, TypeName};
 use trandb_sql_types::value::Value;
 
@@ -20,6 +22,9 @@ pub(super) enum BindingRules {
     /// Binding has not begun.
     #[default]
     None,
+    /// By PostgreSQL's rules alone.
+    Strict,
+    /// By PostgreSQL's rules, and the text may be from an earlier release.
     Postgres,
     /// By PostgreSQL's rules, and the text has a form that the release read differently.
     PostgresFirst,
@@ -76,13 +81,41 @@ fn replace_last_operand(expr: &mut ast::Expr, new: ast::Expr) {
 }
 
 impl Binder<'_> {
+    /// Whether all of PostgreSQL's checks apply. They do unless an earlier release may have stored the text.
+    pub(super) fn is_strict(&self) -> bool {
+        match self.reading.get() {
+            BindingRules::None => !self.has_resolved_calls() && !self.is_in_old_body(),
+            rules => rules == BindingRules::Strict,
+        }
+    }
+
+    pub(super) fn is_in_old_body(&self) -> bool {
+        self.variables().is_some_and(|variables| variables.dialect == Dialect::OldBody)
+    }
+
+    /// Fails with an error of PostgreSQL that earlier releases lacked, unless they may have stored the text.
+    pub(super) fn refuse_if_strict(&self, state: &'static str, message: impl Into<String>) -> Result<()> {
+        if self.is_strict() { Err(SqlError::new(state, message.into())) } else { Ok(()) }
+    }
+
     /// Binds a whole text, or a part of the one that is being bound.
     pub(super) fn or_as_release<T>(&self, bind: impl Fn() -> Result<T>) -> Result<T> {
         if self.reading.get() != BindingRules::None {
             return bind();
         }
+        if !self.is_strict() {
+            return self.as_stored(bind);
+        }
+        self.reading.set(BindingRules::Strict);
+        let result = bind();
+        self.reading.set(BindingRules::None);
+        result
+    }
+
+    /// Binds a whole text that an earlier release may have stored.
+    pub(super) fn as_stored<T>(&self, bind: impl Fn() -> Result<T>) -> Result<T> {
         let (params, named) = (self.params.borrow().clone(), self.named.borrow().clone());
-        self.reading.set(BindingRules::Postgres);
+        let outer = self.reading.replace(BindingRules::Postgres);
         let mut result = bind();
 
         let is_misfit = result.as_ref().is_err_and(|error| {
@@ -99,7 +132,7 @@ impl Binder<'_> {
                 result = second;
             }
         }
-        self.reading.set(BindingRules::None);
+        self.reading.set(outer);
         result
     }
 
@@ -114,6 +147,7 @@ impl Binder<'_> {
     /// Binds an expression in its old meaning. Returns None where PostgreSQL's rules apply.
     pub(super) fn legacy_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Option<Result<Expr>> {
         Some(match expr {
+            _ if self.is_strict() => return None,
             ast::Expr::Call(call) => return self.legacy_call(call, scope),
             ast::Expr::Binary { operator, left, right, schema: None, .. }
                 if is_computation(operator) && self.reads_as_release() =>
@@ -158,7 +192,7 @@ impl Binder<'_> {
         })
     }
 
-    /// `gcd` and `lcm` of integers returned `bigint`. They still do for constants, if the call or an operation on it overflows `integer`.
+    /// `gcd` and `lcm` of integers returned `bigint`. In a stored text they still do for constants, if the call or an operation on it overflows `integer`.
     fn widened(&self, bound: Expr) -> Result<Expr> {
         let Kind::Call { function, args } = &bound.kind else { return Ok(bound) };
         let is_constant =

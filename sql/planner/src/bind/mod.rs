@@ -11,7 +11,7 @@
 //! | `hints.rs` | the types of parameters, from their values |
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
-//! | `legacy.rs` | the meanings of release 7e9e899, where PostgreSQL's fail |
+//! | `legacy.rs`, `legacy_regex.rs` | the rules of earlier releases, for stored definitions |
 //! | `scope.rs` | name resolution |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |
@@ -42,6 +42,7 @@ pub mod hints;
 mod json;
 mod large_objects;
 mod legacy;
+mod legacy_regex;
 mod limit;
 mod literals;
 mod lock;

@@ -59,7 +59,10 @@ impl Binder<'_> {
         parent: Option<&Scope<'_>>,
         named: &Rc<Vec<NamedQuery>>,
     ) -> Result<Query> {
-        self.with_row_markers(|| self.or_as_release(|| self.query_clauses(query, parent, named)))
+        let bind = || self.query_clauses(query, parent, named);
+        self.with_row_markers(
+            || if query.is_stored { self.as_stored(bind) } else { self.or_as_release(bind) },
+        )
     }
 
     fn query_clauses(
@@ -138,7 +141,7 @@ impl Binder<'_> {
         let outputs = scope::columns(&query.fields);
         let mut keys = Vec::new();
         for key in order {
-            let expr = match self.output_named(&key.expr, &query.fields)? {
+            let expr = match self.output_named(&key.expr, (&outputs, &query.fields), "ORDER BY")? {
                 Some(at) => outputs[at].clone(),
                 None => self.expr(&key.expr, &names)?,
             };
@@ -148,7 +151,12 @@ impl Binder<'_> {
     }
 
     /// The output that a number or a name in `ORDER BY` or `GROUP BY` stands for.
-    pub(super) fn output_named(&self, expr: &ast::Expr, fields: &[Field]) -> Result<Option<usize>> {
+    pub(super) fn output_named(
+        &self,
+        expr: &ast::Expr,
+        (outputs, fields): (&[Expr], &[Field]),
+        clause: &str,
+    ) -> Result<Option<usize>> {
         match expr {
             ast::Expr::Literal(Literal::Number(digits), _) => {
                 let number =
@@ -161,9 +169,19 @@ impl Binder<'_> {
                 })
             }
             _ if let Some(name) = expr.as_name() => {
-                let mut found = fields.iter().enumerate().filter(|(_, field)| field.name == name);
-                Ok(found.next().map(|(at, _)| at))
+                let mut found = (0..fields.len()).filter(|&at| fields[at].name == name);
+                let Some(first) = found.next() else { return Ok(None) };
+                if found.any(|other| outputs[other].kind != outputs[first].kind) {
+                    self.refuse_if_strict(
+                        state::AMBIGUOUS_COLUMN,
+                        format!("{clause} \"{name}\" is ambiguous"),
+                    )?;
+                }
+                Ok(Some(first))
             }
+            ast::Expr::Literal(Literal::String(_) | Literal::Null | Literal::Bool(_), _) => self
+                .refuse_if_strict(state::SYNTAX_ERROR, format!("non-integer constant in {clause}"))
+                .map(|()| None),
             _ => Ok(None),
         }
     }

@@ -39,6 +39,10 @@ impl Binder<'_> {
         if name.schema.is_none()
             && let Some(query) = scope.named_query(&name.name)
         {
+            if !query.returns_rows {
+                let message = format!("WITH query \"{}\" does not have a RETURNING clause", name.name);
+                self.refuse_if_strict(state::FEATURE_NOT_SUPPORTED, message)?;
+            }
             let mut fields = query.fields.clone();
             rename(&mut fields, alias, Some(&name.name))?;
             super::lock::refuse_named(lock)?;

@@ -118,6 +118,8 @@ pub struct NamedQuery {
     pub id: usize,
     /// Its columns.
     pub fields: Vec<Field>,
+    /// False if it changes rows and has no `RETURNING`.
+    pub returns_rows: bool,
 }
 
 /// The names that are visible at one point in a query.

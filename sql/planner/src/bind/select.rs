@@ -73,7 +73,7 @@ impl Binder<'_> {
         let mut keys = Vec::new();
         let mut origins: Vec<Option<usize>> = (0..selected.outputs.len()).map(Some).collect();
         for key in order {
-            let output = self.output_named(&key.expr, &selected.fields)?;
+            let output = self.output_named(&key.expr, (&selected.outputs, &selected.fields), "ORDER BY")?;
             origins.push(output);
             let expr = match output {
                 Some(at) => self.copy(&selected.outputs[at])?,
@@ -84,7 +84,7 @@ impl Binder<'_> {
         let mut on = Vec::new();
         if let Distinct::On(exprs) = &select.distinct {
             for expr in exprs {
-                let output = self.output_named(expr, &selected.fields)?;
+                let output = self.output_named(expr, (&selected.outputs, &selected.fields), "DISTINCT ON")?;
                 origins.push(output);
                 let key = match output {
                     Some(at) => self.copy(&selected.outputs[at])?,
@@ -305,7 +305,7 @@ pub(super) fn lift_rows(input: &mut Plan, exprs: &mut [&mut Expr], mut width: us
     }
 }
 
-fn has_set(expr: &Expr) -> bool {
+pub(super) fn has_set(expr: &Expr) -> bool {
     expr.any(&mut |part| matches!(part.kind, Kind::Rows(_)))
 }
 

@@ -165,6 +165,9 @@ impl Binder<'_> {
             ast::FrameUnit::Groups => FrameUnit::Groups,
             ast::FrameUnit::Range => FrameUnit::Range,
         };
+        if unit == FrameUnit::Groups && order.is_empty() {
+            self.refuse_if_strict(state::WINDOWING_ERROR, "GROUPS mode requires an ORDER BY clause")?;
+        }
         let (written, mut distances) = (order.to_vec(), Vec::new());
         let mut bound = |bound: &ast::FrameBound| {
             let (offset, is_back) = match bound {
@@ -218,7 +221,13 @@ impl Binder<'_> {
     fn range_operands(&self, key: Expr, offset: Expr) -> Result<(Expr, Expr)> {
         let refused =
             SqlError::unsupported(format!("RANGE for column type {} and offset type {}", key.ty, offset.ty));
+        let is_misfit = match key.ty {
+            Type::Date => offset.ty.is_integer(),
+            Type::Numeric => matches!(offset.ty, Type::Float4 | Type::Float8),
+            ty => ty.is_integer() && offset.ty.is_number() && !offset.ty.is_integer(),
+        };
         let (key_type, offset_type) = match key.ty {
+            _ if is_misfit && self.is_strict() => return Err(refused),
             _ if offset.is_volatile() => return Err(SqlError::unsupported("RANGE with a volatile offset")),
             Type::Float4 | Type::Float8 => (Type::Float8, Type::Float8),
             ty if ty.is_number() && offset.ty == Type::Unknown => {

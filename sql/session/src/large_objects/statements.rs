@@ -63,9 +63,7 @@ pub(crate) async fn change_large_object(
     match change {
         LargeObjectChange::Comment(_) => {}
         LargeObjectChange::Owner(owner) => {
-            if let Some(owner) = schema.editor().new_owner(&owner.name).await? {
-                object.access.set_owner(owner);
-            }
+            object.access.set_owner(schema.editor().new_owner(&owner.name).await?);
         }
         LargeObjectChange::Privileges(grant) => {
             schema.editor().grant_on_large_object(&mut object, grant, &grantees)?

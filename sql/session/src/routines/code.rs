@@ -59,13 +59,18 @@ pub(crate) struct Code {
 fn parse_sql(routine: &Routine) -> Result<Vec<Sql>> {
     let names: Vec<Name> = trandb_sql_expr::functions::variables::parameter_names(routine);
     let text = routine.statements();
-    let statements = trandb_sql_types::parse::script(&text, &|_| false)?.statements.into_iter().enumerate();
+    let statements = trandb_sql_types::parse::script_in(routine.dialect(), &text, &|_| false)?
+        .statements
+        .into_iter()
+        .enumerate();
     let embed = |(id, (_, range)): (usize, (_, std::ops::Range<usize>))| {
         let text = text[range].trim_end_matches(';');
         let select = trandb_sql_types::parse::token::significant(text)
             .next()
             .filter(|first| first.text.eq_ignore_ascii_case("select"));
-        let expr = select.and_then(|select| trandb_sql_parser::expression(&text[select.range().end..]).ok());
+        let expr = select.and_then(|select| {
+            trandb_sql_parser::expression(routine.dialect(), &text[select.range().end..]).ok()
+        });
         Sql { id, text: text.to_owned(), expr: expr.map(Box::new), names: names.clone() }
     };
     Ok(statements.map(embed).collect())
@@ -86,8 +91,13 @@ fn parse_plpgsql(routine: &Routine) -> Result<Program> {
         None => Returns::Value,
     };
     reserve(trandb_sql_parser::memory_needed(&routine.body))?;
-    let header =
-        Header { name: &routine.name, variables: &variables, returns, returns_set: routine.returns_set };
+    let header = Header {
+        name: &routine.name,
+        variables: &variables,
+        returns,
+        returns_set: routine.returns_set,
+        dialect: routine.dialect(),
+    };
     Ok(plpgsql::parse(&routine.body, &header)?)
 }
 
@@ -173,6 +183,7 @@ impl Code {
             collations: self.collations.clone(),
             is_stored: self.routine.has_standard_body(),
             has_release_names: self.routine.has_release_names(),
+            dialect: self.routine.dialect(),
         }
     }
 }

@@ -87,6 +87,7 @@ impl Session {
         nesting.outermost.get_or_insert_with(|| (caller.statement_time, caller.rows_made.clone()));
         nesting.is_read_only = routine.volatility != Volatility::Volatile;
         nesting.has_release_names = routine.has_release_names();
+        nesting.dialect = routine.dialect();
         nesting.shared_catalog.take_if(|_| !nesting.is_read_only);
         nesting.may_detach &= routine.is_native();
         nesting.may_commit &= (routine.language == Language::PlPgSql || routine.is_native())

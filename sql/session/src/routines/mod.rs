@@ -38,6 +38,7 @@ use trandb_sql_exec::lazy::LazyMap;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::Frame;
 use trandb_sql_types::data_types::Type;
+use trandb_sql_types::parse::Dialect;
 
 /// The state of the innermost running function. It is restored when that returns.
 #[derive(Default, Clone)]
@@ -51,6 +52,8 @@ pub(crate) struct Nesting {
     pub(crate) is_read_only: bool,
     /// See [`Routine::has_release_names`](trandb_sql_catalog::definitions::Routine::has_release_names).
     pub(crate) has_release_names: bool,
+    /// The rules for the statements that the function builds.
+    pub(crate) dialect: Dialect,
     /// A schema change encloses it, so the transaction's catalog must not follow other sessions.
     pub(crate) is_catalog_fixed: bool,
     /// At `READ COMMITTED`, the catalog of the statement whose snapshot it reads.

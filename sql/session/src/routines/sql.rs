@@ -64,7 +64,9 @@ impl Activation<'_> {
         let mut fields = None;
         for sql in statements {
             let Some((statement, _)) =
-                trandb_sql_types::parse::script(&sql.text, &|_| false)?.statements.pop()
+                trandb_sql_types::parse::script_in(self.code.routine.dialect(), &sql.text, &|_| false)?
+                    .statements
+                    .pop()
             else {
                 continue;
             };

@@ -91,12 +91,15 @@ impl Session {
             constants: None,
             is_stored: false,
             has_release_names: self.nesting.has_release_names,
+            dialect: self.nesting.dialect,
             collations: Default::default(),
         });
         let values: Row = params.into_iter().map(|(value, _)| value).collect();
 
         let mut outcome = Outcome::default();
-        for (position, (statement, _)) in self.parse(text).await?.into_iter().enumerate() {
+        for (position, (statement, _)) in
+            self.parse_in(variables.dialect, text).await?.into_iter().enumerate()
+        {
             if position > 0 {
                 trandb_sql_types::budget::yield_now().await;
                 self.check_cancelled()?;
@@ -184,8 +187,12 @@ impl Activation<'_> {
             let prepared = match cached.prepared.get() {
                 Some(prepared) => prepared,
                 None => {
-                    let statement =
-                        self.session.parse(&sql.text).await?.pop().map(|(statement, _)| statement);
+                    let statement = self
+                        .session
+                        .parse_in(cached.variables.dialect, &sql.text)
+                        .await?
+                        .pop()
+                        .map(|(statement, _)| statement);
                     cached.prepared.get_or_init(|| Prepared::new(statement, Vec::new(), None))
                 }
             };

@@ -7,7 +7,7 @@
 //! A search takes the match that begins first, and of those the longest, or the shortest if the expression is non-greedy. It then divides
 //! the match among the subexpressions by the same rule. No library has these rules, so one serves only to skip text (`prefilter`).
 //!
-//! An expression that PostgreSQL rejects goes to the [`legacy`] engine, because earlier releases accept some, such as `\p{L}`.
+//! The [`legacy`] engine serves the databases and the stored definitions of earlier releases that depend on it.
 //!
 //! **Caveat:** as in PostgreSQL, a search can take quadratic time, and exponential time with back references. It can be cancelled.
 
@@ -98,12 +98,9 @@ fn after(text: &str, at: usize) -> Option<usize> {
 
 impl Matcher {
     fn new(pattern: &str, flags: &str, ctype: Option<Ctype>) -> Result<Self> {
-        let legacy = || Legacy::compile(pattern, flags).map(Self::Legacy);
-        let Some(ctype) = ctype else { return legacy() };
-        match parser::parse(pattern, flags, ctype).and_then(Engine::new) {
-            Ok(engine) => Ok(Self::Standard(Box::new(engine))),
-            Err(error) if error.state() == state::INVALID_REGULAR_EXPRESSION => legacy().or(Err(error)),
-            Err(error) => Err(error),
+        match ctype {
+            Some(ctype) => Ok(Self::Standard(Box::new(Engine::new(parser::parse(pattern, flags, ctype)?)?))),
+            None => Legacy::compile(pattern, flags).map(Self::Legacy),
         }
     }
 }

@@ -17,13 +17,15 @@ fn column_place(table: &Table, Ident { name, span, .. }: &Ident) -> Result<usize
     })
 }
 
-/// Resolves a column with subscripts and fields. Unlike PostgreSQL, it accepts `table.column` and `schema.table.column` too.
+/// Resolves a column with subscripts and fields. A stored text may have `table.column` and `schema.table.column` too.
 pub(super) fn assigned_place<'a>(
+    binder: &Binder<'_>,
     table: &Table,
     name: &Ident,
     path: &'a [Accessor],
 ) -> Result<(usize, &'a [Accessor])> {
     match (column_place(table, name), path) {
+        (Err(error), _) if binder.is_strict() => Err(error),
         (Err(error), [Accessor::Field(column)]) => Ok((column_place(table, column).or(Err(error))?, &[])),
         (Err(error), [.., Accessor::Field(owner), Accessor::Field(column)]) if owner.name == table.name => {
             Ok((column_place(table, column).or(Err(error))?, &[]))
@@ -76,7 +78,7 @@ impl Binder<'_> {
                     whole.push(self.assign_subquery(table, names, subquery, scope)?)
                 }
                 Assignment::Part(name, path, value) => {
-                    let (place, path) = assigned_place(table, name, path)?;
+                    let (place, path) = assigned_place(self, table, name, path)?;
                     let (column, value) = (&table.columns[place], self.value_or_default(value, scope)?);
                     if path.is_empty() {
                         whole.push((vec![place], self.updated(column, value)?));

@@ -131,7 +131,7 @@ impl Binder<'_> {
         implies(&Expr::conjuncts_of(Some(&premise)), &conclusion)
     }
 
-    /// Finds the unique indexes with these keys. A partial one matches if `predicate` implies its own, or if there is no predicate.
+    /// Finds the unique indexes with these keys. A partial one matches if `predicate` implies its own; a stored text may omit that.
     fn infer_indexes<'t>(
         &self,
         table: &'t Table,
@@ -165,9 +165,9 @@ impl Binder<'_> {
                 && keys.iter().zip(classes).all(|(key, class)| {
                     class.as_ref().is_none_or(|class| has_class(index, &parts, key, class))
                 })
-                && predicate
-                    .zip(index.only_if.and_then(value))
-                    .is_none_or(|(known, required)| self.implies(known.clone(), required))
+                && index.only_if.and_then(value).is_none_or(|required| {
+                    predicate.map_or(!self.is_strict(), |known| self.implies(known.clone(), required))
+                })
         };
         let indexes: Vec<&Index> = table.all_indexes().filter(matches).collect();
         if indexes.is_empty() {

@@ -24,11 +24,16 @@ pub(super) struct ColumnList<'a> {
 
 impl<'a> ColumnList<'a> {
     /// No names stand for all columns.
-    pub(super) fn new(table: &'a Table, names: &[Ident], accessors: &'a [Vec<Accessor>]) -> Result<Self> {
+    pub(super) fn new(
+        binder: &Binder<'_>,
+        table: &'a Table,
+        names: &[Ident],
+        accessors: &'a [Vec<Accessor>],
+    ) -> Result<Self> {
         let mut items: Vec<(usize, &[Accessor])> = Vec::new();
         for (position, name) in names.iter().enumerate() {
             let (place, path) =
-                assigned_place(table, name, accessors.get(position).map_or(&[], Vec::as_slice))?;
+                assigned_place(binder, table, name, accessors.get(position).map_or(&[], Vec::as_slice))?;
             if items.iter().any(|(known, other)| *known == place && (path.is_empty() || other.is_empty())) {
                 return Err(SqlError::new(
                     state::DUPLICATE_COLUMN,
@@ -107,7 +112,7 @@ impl Binder<'_> {
         insert: &ast::Insert,
         scope: &mut Scope<'_>,
     ) -> Result<Draft> {
-        let mut list = ColumnList::new(&target.table, &insert.columns, &insert.accessors)?;
+        let mut list = ColumnList::new(self, &target.table, &insert.columns, &insert.accessors)?;
         (list.overrides_identity, list.overrides_user_value) =
             (insert.overrides_identity, insert.overrides_user_value);
         let (places, source) = match &insert.source {
@@ -119,6 +124,16 @@ impl Binder<'_> {
                 self.insert_values(&list, rows)?
             }
             Some(query) => {
+                if query
+                    .with
+                    .iter()
+                    .flat_map(|with| &with.ctes)
+                    .any(|cte| matches!(cte.body, ast::CteBody::Dml(_)))
+                {
+                    let message =
+                        "WITH clause containing a data-modifying statement must be at the top level";
+                    self.refuse_if_strict(state::FEATURE_NOT_SUPPORTED, message)?;
+                }
                 let mut found = self.open_query(query, None, &self.base().named)?;
                 for (column, &(place, path)) in list.items.iter().enumerate().take(found.fields.len()) {
                     if found.fields[column].ty == Type::Unknown {
@@ -273,7 +288,7 @@ impl Binder<'_> {
         };
         let table = &target.table;
         let mut places: Vec<usize> =
-            ColumnList::new(table, names, &[])?.items.iter().map(|(place, _)| *place).collect();
+            ColumnList::new(self, table, names, &[])?.items.iter().map(|(place, _)| *place).collect();
         places.retain(|place| !names.is_empty() || table.columns[*place].generated.is_none());
         // The parser applies lengths and precisions, but not domains or the constraints of fields.
         let value = |(position, place): (usize, &usize)| {

@@ -1,10 +1,10 @@
 //! `MERGE`.
 
 use super::insert::ColumnList;
-use crate::bind::{Binder, Scope};
+use crate::bind::{Binder, Field, Scope};
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_expr::plan::{ChangeKind, MergeAction, MergeClause};
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast;
 
 impl Binder<'_> {
@@ -19,10 +19,23 @@ impl Binder<'_> {
         let found = self.other_relations(std::slice::from_ref(&merge.source), scope)?;
         let condition = self.condition(&merge.on, scope, "JOIN/ON")?;
 
-        // Without a target row, an unqualified name means the source.
+        for (at, clause) in merge.clauses.iter().enumerate().filter(|(_, clause)| clause.condition.is_none())
+        {
+            if merge.clauses[at + 1..].iter().any(|later| later.is_matched == clause.is_matched) {
+                let message = "unreachable WHEN clause specified after unconditional WHEN clause";
+                self.refuse_if_strict(state::SYNTAX_ERROR, message)?;
+            }
+        }
+
+        // Without a target row, its columns have no names. In a stored text they are NULL, unless the source has the same name.
         let mut unmatched = scope.clone();
         for field in &mut unmatched.fields[..width] {
-            field.is_merged = scope.fields[width..].iter().any(|other| other.name == field.name);
+            if self.is_strict() {
+                *field =
+                    Field { is_hidden: true, is_merged: true, ..Field::new("", field.ty, field.modifier) };
+            } else {
+                field.is_merged = scope.fields[width..].iter().any(|other| other.name == field.name);
+            }
         }
         let clauses = merge.clauses.iter().map(|clause| {
             self.merge_clause(table, clause, if clause.is_matched { scope } else { &unmatched })
@@ -48,7 +61,7 @@ impl Binder<'_> {
                 MergeAction::Update(self.assignments(table, assignments, scope)?)
             }
             ast::MergeAction::Insert { columns, values, overrides_identity, overrides_user_value } => {
-                let mut list = ColumnList::new(table, columns, &[])?;
+                let mut list = ColumnList::new(self, table, columns, &[])?;
                 (list.overrides_identity, list.overrides_user_value) =
                     (*overrides_identity, *overrides_user_value);
                 MergeAction::Insert(self.new_row(

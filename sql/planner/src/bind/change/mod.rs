@@ -35,6 +35,12 @@ impl Binder<'_> {
     }
 
     fn change_clauses(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
+        if matches!(dml.kind, DmlKind::Merge(_)) && dml.with.as_ref().is_some_and(|with| with.is_recursive) {
+            self.refuse_if_strict(
+                state::SYNTAX_ERROR,
+                "WITH RECURSIVE is not supported for MERGE statement",
+            )?;
+        }
         let mut outer = self.base();
         let with = self.with(dml.with.as_ref(), &mut outer)?;
         self.named.replace(outer.named);
@@ -101,6 +107,21 @@ impl Binder<'_> {
     /// Binds `FROM` or `USING`, and adds its columns to the scope.
     fn other_relations(&self, from: &[JoinTree], scope: &mut Scope<'_>) -> Result<Plan> {
         let others = self.from(from, &[], &self.base())?;
+        // As in PostgreSQL, two tables of one name in different schemas need no alias.
+        let is_own_name = |field: &Field| {
+            let table = field.row_type.and_then(|id| self.environment.catalog.table(id));
+            table.is_some_and(|table| field.table.as_ref() == Some(&table.name))
+        };
+        if let Some(target) = scope.fields.first()
+            && let Some(other) = others.fields.iter().find(|field| field.table == target.table)
+            && (other.row_type == target.row_type || !is_own_name(other) || !is_own_name(target))
+        {
+            let name = other.table.as_deref().unwrap_or_default();
+            self.refuse_if_strict(
+                state::DUPLICATE_ALIAS,
+                format!("table name \"{name}\" specified more than once"),
+            )?;
+        }
         scope.fields.extend(others.fields);
         Ok(others.plan)
     }

@@ -80,6 +80,7 @@ impl Binder<'_> {
                         .other_ctype(&call.args)?
                         .and_then(|ctype| function.with_ctype(ctype))
                         .unwrap_or(*function);
+                    *function = self.regex_rows_variant(function, &call.args)?;
                 }
                 RowsSource::Scalar(_) => {}
             },
@@ -140,6 +141,7 @@ impl Binder<'_> {
         if let Some(ctype) = self.other_ctype(args.iter().map(|arg| &**arg))? {
             *function = function.with_ctype(ctype).unwrap_or(*function);
         }
+        *function = self.regex_variant(function, args)?;
         match (function.name, args[0].ty) {
             ("@>" | "<@" | "&&" | "array_eq" | "array_position" | "array_positions", Type::Array(_)) => {
                 _ = self.collate(&mut args[..2], Equality)?

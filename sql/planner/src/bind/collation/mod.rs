@@ -41,7 +41,7 @@ fn inputs(expr: &Expr) -> Vec<&Expr> {
 }
 
 impl Binder<'_> {
-    /// Resolves a `COLLATE` clause for a type. None if the type has no collations, which earlier releases accept for a bytewise one.
+    /// Resolves a `COLLATE` clause for a type. None if the type has no collations, which a stored text may do with a bytewise one.
     ///
     /// # Errors
     /// `42704` for an unknown collation, `42804` for another type.
@@ -58,7 +58,7 @@ impl Binder<'_> {
 
         match ty.is_collatable() || ty == Type::Unknown {
             true => Ok(Some(id)),
-            false if is_legacy_collation(id) => Ok(None),
+            false if is_legacy_collation(id) && !self.is_strict() => Ok(None),
             false => Err(not_collatable(ty)),
         }
     }

@@ -12,6 +12,7 @@ use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{self, Accessor, Literal, QualifiedName, TypeName};
+use trandb_sql_types::parse::stored_expression;
 use trandb_sql_types::value::Value;
 
 impl Printer<'_> {
@@ -103,7 +104,7 @@ impl Printer<'_> {
         let Some(used) = self.names.get(&name.span().start) else { return unsupported() };
         let (table, column) = match &used.meaning {
             Meaning::WholeRow => return self.whole_row(name.name()),
-            Meaning::Parameter(numbered) => return self.expr(&trandb_sql_parser::expression(numbered)?),
+            Meaning::Parameter(numbered) => return self.expr(&stored_expression(numbered)?),
             Meaning::Column(field) => (field.table.as_deref(), &*field.name),
             Meaning::SystemColumn | Meaning::Target(_) => (name.qualifier(), name.name()),
         };

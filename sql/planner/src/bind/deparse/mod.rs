@@ -29,7 +29,7 @@ use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QueryBody, SelectItem, Statement, TableRef};
-use trandb_sql_types::parse::{script, stored_expression, stored_query};
+use trandb_sql_types::parse::{script_in, stored_expression, stored_query};
 
 /// Prints one definition.
 struct Printer<'a> {
@@ -196,7 +196,8 @@ pub fn shown_body(routine: &Routine, environment: &Environment) -> String {
     let (environment, kind) = (&unrestricted(environment), Stored::Body(routine));
     let print = |printer: &Printer<'_>, text: &str| {
         if routine.language == Language::SqlReturn {
-            let term = printer.settled(printer.expr(&trandb_sql_parser::expression(text)?)?)?;
+            let term =
+                printer.settled(printer.expr(&trandb_sql_parser::expression(routine.dialect(), text)?)?)?;
             return Ok(term.doc.render(0, None));
         }
         let statement = |(statement, _): (Statement, _)| -> Result<String> {
@@ -207,7 +208,7 @@ pub fn shown_body(routine: &Routine, environment: &Environment) -> String {
             };
             Ok(doc.render(1, Some(0)) + ";\n")
         };
-        script(text, &|_| false)?.statements.into_iter().map(statement).collect()
+        script_in(routine.dialect(), text, &|_| false)?.statements.into_iter().map(statement).collect()
     };
     canonical((&routine.body, kind), false, environment, print, str::to_owned)
         .unwrap_or_else(|_| kind.shown(&routine.body, environment))

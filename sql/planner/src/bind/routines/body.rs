@@ -66,14 +66,19 @@ impl Binder<'_> {
             constants: None,
             is_stored: !is_new,
             has_release_names: false,
+            dialect: routine.dialect(),
             collations: Default::default(),
         };
         self.body.variables = Some(Cow::Owned(variables));
 
         if routine.language == Language::SqlReturn {
-            return self.expr(&trandb_sql_parser::expression(text)?, &Scope::default()).map(drop);
+            return self
+                .expr(&trandb_sql_parser::expression(routine.dialect(), text)?, &Scope::default())
+                .map(drop);
         }
-        for (statement, _) in trandb_sql_types::parse::script(text, &|_| false)?.statements {
+        for (statement, _) in
+            trandb_sql_types::parse::script_in(routine.dialect(), text, &|_| false)?.statements
+        {
             match &statement {
                 Statement::Query(query) => {
                     self.whole_query(query)?;

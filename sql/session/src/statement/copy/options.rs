@@ -63,7 +63,7 @@ impl Format {
     /// `0A000`, naming the option, if one is not supported.
     pub(super) fn new(options: &[NamedOption], is_input: bool) -> Result<Self> {
         let name =
-            options.iter().rfind(|option| option.name == "format").and_then(|option| option.value.as_deref());
+            options.iter().find(|option| option.name == "format").and_then(|option| option.value.as_deref());
         let (is_csv, is_binary) = match name.unwrap_or("text").to_lowercase().as_str() {
             "text" => (false, false),
             "csv" => (true, false),
@@ -84,8 +84,11 @@ impl Format {
             force_not_null: Columns::default(),
         };
         let mut named_escape = None;
-        for option in options {
+        for (at, option) in options.iter().enumerate() {
             let name = option.name.as_str();
+            if options[..at].iter().any(|earlier| earlier.name == name) {
+                return Err(SqlError::new(state::SYNTAX_ERROR, "conflicting or redundant options"));
+            }
             let required = |what: &str| SqlError::new(state::SYNTAX_ERROR, format!("{name} requires {what}"));
             let text = || option.value.as_deref().ok_or_else(|| required("a parameter"));
             let character = || {
