@@ -1,7 +1,7 @@
 //! The console's pages find planted faults. With `SCREENSHOTS` set to a directory, their pictures are saved there.
 
 use crate::console::browser::Browser;
-use crate::console::sql::wait_for_text;
+use crate::console::sign_in::sign_in;
 use crate::harness::{Cluster, Node};
 use crate::monitoring::forecast::{node_with_one_thread, plant_history};
 use crate::sql::statements::connect;
@@ -14,11 +14,6 @@ const MARKUP: &str = "<img src=x onerror=alert(1)>";
 
 fn open_console(node: &Node) -> Browser {
     Browser::open(&format!("http://{}/", node.ports.http))
-}
-
-fn show(browser: &mut Browser, page: &str) {
-    browser.run(&format!("document.querySelector('#pages [href=\"#/{page}\"]').click()"));
-    browser.wait(&format!("!document.querySelector('#page-{page}').hidden"));
 }
 
 fn assert_no_faults(browser: &mut Browser) {
@@ -62,13 +57,13 @@ fn the_pages_find_a_missing_index_a_lock_holder_and_a_hot_key() {
     }
 
     let browser = &mut open_console(&cluster.nodes[0]);
-    show(browser, "statements");
-    wait_for_text(browser, "#missing-indexes", "CREATE INDEX ON public.sales (product)");
+    browser.show("statements");
+    browser.wait_text("#missing-indexes", "CREATE INDEX ON public.sales (product)");
     let row = "[...document.querySelectorAll('#cluster-statements tr')].find((row) => row.innerText.includes('<img'))";
     let cells = browser.run(&format!("[2, 7, 8].map((at) => {row}.cells[at].innerText)"));
     assert_eq!(cells, json!(["10", "6", "6"]), "calls, estimated rows and actual rows");
     browser.run(&format!("{row}.querySelector('button').click()"));
-    wait_for_text(browser, "#statement-plan .suggestion", "sales (product)");
+    browser.wait_text("#statement-plan .suggestion", "sales (product)");
     browser.screenshot("header", "statements");
     browser.run("document.querySelector('#missing-indexes .suggestion').click()");
     browser.wait("document.activeElement.value === 'CREATE INDEX ON public.sales (product)'");
@@ -79,30 +74,24 @@ fn the_pages_find_a_missing_index_a_lock_holder_and_a_hot_key() {
     let blocked = std::thread::spawn(move || {
         waiter.batch_execute("UPDATE sales SET total = 1 WHERE id = 7").map(|()| waiter)
     });
-    show(browser, "sessions");
-    wait_for_text(
-        browser,
-        "#lock-holders",
-        &format!("Session {pid} (ada, {MARKUP}, 127.0.0.1) blocks 1 session"),
-    );
-    wait_for_text(browser, "#lock-holders", "idle in transaction");
+    browser.show("sessions");
+    browser.wait_text("#lock-holders", &format!("Session {pid} (ada, {MARKUP}, 127.0.0.1) blocks 1 session"));
+    browser.wait_text("#lock-holders", "idle in transaction");
     browser.screenshot("header", "sessions");
-    browser.run("window.confirm = () => true, document.querySelector('#lock-holders .terminate').click()");
-    wait_for_text(browser, "#signalled", "was signalled");
+    browser.click("#lock-holders .terminate");
+    browser.wait_text("#signalled", "was signalled");
     let mut reader = blocked.join().expect("does not panic").expect("gets the lock");
 
     // A partition that would split at a lower rate samples more of its requests.
     crate::backups::cli(&cluster, "setting set split.enabled off");
     crate::backups::cli(&cluster, "setting set split.requests_per_second 10");
-    show(browser, "hot");
+    browser.show("hot");
     let client = cluster.client();
     let read_key = || assert!(client.get(MARKUP).expect("is read").is_none());
     let read_row = || reader.batch_execute("SELECT total FROM sales WHERE id = 4711").expect("is read");
-    during(read_row, || {
-        wait_for_text(browser, "#hot-partitions", "(4711) in table sales of database trandb")
-    });
+    during(read_row, || browser.wait_text("#hot-partitions", "(4711) in table sales of database trandb"));
     during(read_key, || {
-        wait_for_text(browser, "#hot-keys", &format!("Hot key: {MARKUP} in keyspace default"));
+        browser.wait_text("#hot-keys", &format!("Hot key: {MARKUP} in keyspace default"));
         browser.screenshot("header", "hot");
     });
     assert_no_faults(browser);
@@ -121,8 +110,8 @@ fn the_charts_find_a_slow_node() {
     };
     during(pause, || {
         let browser = &mut open_console(&cluster.nodes[0]);
-        show(browser, "charts");
-        wait_for_text(browser, "#slow-nodes", &format!("{name} lacks CPU time or is being paused"));
+        browser.show("charts");
+        browser.wait_text("#slow-nodes", &format!("{name} lacks CPU time or is being paused"));
         browser.wait("document.querySelectorAll('#chart-cpu_cores .u-series').length === 4");
         browser.screenshot("header", "charts");
         assert_no_faults(browser);
@@ -141,24 +130,27 @@ fn the_pages_show_the_forecast_jobs_logs_and_a_profile_to_administrators_only() 
         .expect("runs");
 
     let browser = &mut open_console(node);
-    show(browser, "capacity");
-    wait_for_text(browser, "#shortages", "Add 1 node for the next 90 days");
+    browser.show("capacity");
+    browser.wait_text("#shortages", "Add 1 node for the next 90 days");
     browser.wait("document.querySelectorAll('#forecasts canvas').length === 3");
     browser.screenshot("header", "capacity");
+    browser.wait("/CPU cores.*\\d{4}-\\d\\d-\\d\\d\\t1\\t/.test(find('forecast').innerText)");
+    browser.run("find('horizon').value = '365', find('horizon').dispatchEvent(new Event('change', { bubbles: true }))");
+    browser.wait_text("#shortages", "nodes for the next 365 days");
 
-    show(browser, "jobs");
-    wait_for_text(browser, "#jobs", "full backup 1");
-    wait_for_text(browser, "#backups", &backups.path().display().to_string());
+    browser.show("jobs");
+    browser.wait_text("#jobs", "full backup 1");
+    browser.wait_text("#backups", &backups.path().display().to_string());
     browser.screenshot("header", "jobs");
 
-    show(browser, "logs");
-    wait_for_text(browser, "#logs", MARKUP);
+    browser.show("logs");
+    browser.wait_text("#logs", MARKUP);
     browser.screenshot("header", "logs");
     browser.fill("#log-contains", "ONERROR");
     browser.run("document.activeElement.dispatchEvent(new Event('change', { bubbles: true }))");
     browser.wait("document.querySelectorAll('#logs tbody tr').length === 1");
 
-    show(browser, "profile");
+    browser.show("profile");
     let compute = || sql.batch_execute("SELECT sum(n) FROM generate_series(1, 100000) n").expect("runs");
     let narrow =
         "[...document.querySelectorAll('#flames button')].find((frame) => frame.style.width !== '100%')";
@@ -176,20 +168,43 @@ fn the_pages_show_the_forecast_jobs_logs_and_a_profile_to_administrators_only() 
     let root = [("Authorization", "Basic cm9vdDpwYXNzd29yZA==")];
     let guest = json!({ "sql": "CREATE USER guest PASSWORD 'password'" }).to_string();
     assert_eq!(node.http("POST", "/sql", &root, guest.as_bytes()).status, 200);
-    browser.wait("document.querySelector('#sign-in').open");
-    browser.fill("#user", "guest");
-    browser.fill("#password", "password");
-    browser.run("document.querySelector('#sign-in button').click()");
-    browser.wait("!document.querySelector('#sign-in').open");
-    for page in ["jobs", "capacity", "logs"] {
-        show(browser, page);
-        wait_for_text(browser, "#problem", "permission denied");
+    sign_in(browser, "guest", "password");
+    for (page, role) in [("capacity", "operator"), ("jobs", "admin"), ("logs", "operator")] {
+        browser.show(page);
+        browser.wait_text("#problem", &format!("permission denied: it requires the role {role}"));
     }
-    show(browser, "statements");
-    wait_for_text(browser, "#missing-indexes", "no recommendations");
+    browser.show("statements");
+    browser.wait_text("#missing-indexes", "no recommendations");
     assert_eq!(
         browser.run("document.querySelector('#cluster-statements').innerText.includes('<img')"),
         false
     );
+    assert_no_faults(browser);
+}
+
+#[test]
+#[ignore = "ci/console: needs Chromium"]
+fn a_standby_says_that_it_is_read_only_until_it_is_promoted() {
+    let [primary, standby] = [(); 2].map(|()| Cluster::single(&["--partitions", "1"]));
+    primary.client().put("copied", "old").expect("is written");
+    crate::backups::cli(&standby, &format!("standby start {} --plaintext", primary.addrs()));
+    let browser = &mut open_console(&standby.nodes[0]);
+    browser.wait_text("#read-only", "The cluster is read-only: it is a standby.");
+    browser.open_key("copied");
+    browser.fill("#value", "new");
+    browser.click("#save");
+    browser.wait_text("#said", "Not applied: ");
+    browser.wait_text("#said", "it is a standby");
+
+    browser.show("jobs");
+    browser.wait_text("#standby", &format!("This cluster follows {}", primary.addrs()));
+    browser.show("capacity");
+    browser.wait_text("#shortages", "There is too little history");
+
+    crate::backups::cli(&standby, "standby promote --yes");
+    browser.wait("find('read-only').hidden");
+    browser.show("overview");
+    browser.click("#save");
+    browser.wait_text("#said", "Saved");
     assert_no_faults(browser);
 }

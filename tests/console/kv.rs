@@ -1,7 +1,7 @@
 //! The page at `/` in a browser, and requests from pages of other origins.
 
 use crate::console::browser::Browser;
-use crate::harness::{Cluster, eventually, trandb};
+use crate::harness::{Cluster, eventually, request, trandb};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -24,7 +24,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
 
     // A key that another client has written appears in the list, as plain text.
     browser.wait("document.querySelectorAll('#entries li').length === 1");
-    assert_eq!(browser.run("document.querySelector('#entries li').key"), KEY);
+    assert_eq!(browser.run("document.querySelector('#entries button').dataset.key"), KEY);
     browser.run("document.querySelector('#entries button').click()");
     browser.wait("document.querySelector('#value').value === '<b>bold</b>'");
     browser.fill("#value", "changed <i>there</i>");
@@ -41,7 +41,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
         .wait("document.querySelector('#said').textContent.startsWith('Not applied: the key was modified')");
     assert_eq!(client.get(KEY).expect("is read").expect("is there").value, &b"theirs"[..]);
 
-    browser.run("document.querySelector('#new').click()");
+    browser.click("#new");
     browser.fill("#key", "by/page");
     browser.fill("#value", "new");
     browser.run("document.querySelector('#save').click()");
@@ -53,9 +53,6 @@ fn the_page_shows_the_cluster_and_writes_keys() {
         "[...document.querySelectorAll('#figures div')].some((figure) => figure.innerText === 'Keys\\n2')";
     browser.wait(held);
 
-    browser.run("document.querySelector('#transfers').click()");
-    browser.wait("document.querySelector('#accounts').innerText.split(/\\s+/).join(' ') === 'Alice 80 Bob 120 Total 200'");
-
     let backups = tempfile::tempdir().expect("a folder");
     crate::backups::cli(&cluster, &format!("backup create {}", backups.path().display()));
     browser.run("document.querySelector('#operations').open = true");
@@ -66,6 +63,26 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     browser.wait("document.querySelectorAll('#nodes tbody tr.up').length === 2");
     browser.wait("document.querySelector('#nodes tbody tr:not(.up) .number').textContent === '0'");
     browser.wait("document.querySelectorAll('#map .headless').length === 0");
+
+    // Without a quorum, the leaders still count the attempts to write.
+    cluster.nodes[1].kill9();
+    browser.wait("cluster.view.health.partitions.reads_and_writes === 0");
+    browser.run("cluster.history = []");
+    let attempts: Vec<_> = (0..16)
+        .map(|key| format!("/keys/{key}"))
+        .map(|path| {
+            let addr = cluster.nodes[0].ports.http.clone();
+            std::thread::spawn(move || {
+                request(&addr, "PUT", &path, &[], b"lost").map(|answer| answer.status).ok()
+            })
+        })
+        .collect();
+    browser.wait("cluster.history.length > 3");
+    assert_eq!(browser.run("cluster.history.some(({ writes }) => writes > 0)"), false);
+
+    cluster.nodes[0].kill9();
+    assert!(attempts.into_iter().all(|attempt| attempt.join().expect("does not panic") != Some(200)));
+    browser.wait_text("#figures", "Nodes up\n?");
     assert_eq!(browser.faults(), [] as [String; 0]);
 }
 
@@ -105,33 +122,6 @@ fn the_page_has_keyspaces_and_keeps_expiry_times() {
         assert_eq!((stored().value, expiry_ms()), (value.into(), expected));
     }
     assert_eq!(browser.faults(), [] as [String; 0]);
-}
-
-#[test]
-#[ignore = "ci/console: needs Chromium"]
-fn the_page_requires_sign_in() {
-    let cluster = Cluster::single(&["--partitions", "4"]);
-    let node = &cluster.nodes[0];
-    let user = json!({ "password": "correct horse", "roles": ["admin"] }).to_string();
-    assert_eq!(node.http("PUT", "/admin/users/ada", &[], user.as_bytes()).status, 204);
-    let mut browser = Browser::open(&format!("http://{}/", node.ports.http));
-    browser.wait("document.querySelector('#sign-in').open");
-    browser.fill("#user", "ada");
-    for (password, expected) in [
-        (
-            "wrong horse",
-            "document.querySelector('#refused').textContent.includes('invalid user name or password')",
-        ),
-        ("correct horse", "!document.querySelector('#sign-in').open"),
-    ] {
-        browser.fill("#password", password);
-        browser.run("document.querySelector('#sign-in button').click()");
-        browser.wait(expected);
-    }
-    browser.wait("document.querySelectorAll('#nodes tbody tr.up').length === 1");
-    assert_eq!(browser.run("document.cookie"), "", "no script reads it");
-    browser.run("document.querySelector('#sign-out').click()");
-    browser.wait("document.querySelector('#sign-in').open");
 }
 
 #[test]

@@ -2,5 +2,7 @@
 
 mod browser;
 mod diagnosis;
+mod editor;
 mod kv;
+mod sign_in;
 mod sql;

@@ -8,6 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use trandb_backend::FIRST_SQL_JOB_ID;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::Extension;
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobView};
@@ -125,6 +126,8 @@ pub(super) async fn jobs(State(http): State<Arc<Http>>, request: Request) -> Res
         return Err(Error::internal("unexpected response to a list of jobs").into());
     };
     let row = |job: JobView| {
+        // Holds and SQL jobs do not record their creation: their `created` moves.
+        let has_creation = job.id < FIRST_SQL_JOB_ID && !matches!(job.kind.as_str(), "hold" | "lost_hold");
         json!({
             "id": job.id,
             "kind": job.kind,
@@ -132,7 +135,7 @@ pub(super) async fn jobs(State(http): State<Arc<Http>>, request: Request) -> Res
             "target": job.target,
             "message": job.progress.message,
             "node": job.node,
-            "created_ms": job.created.millis(),
+            "created_ms": has_creation.then(|| job.created.millis()),
             "done_bytes": job.progress.done,
             "total_bytes": job.progress.total,
         })

@@ -147,7 +147,7 @@ fn kind(method: &Method, path: &str) -> Kind {
         "/txn" => Kind::TxnBegin,
         "/batch" => Kind::Batch,
         "/batch/id" => Kind::TxnNames,
-        session::PATH => Kind::SignIn,
+        session::PATH if method != Method::GET => Kind::SignIn,
         "/admin/cluster" => Kind::Cluster,
         "/admin/verify" => Kind::Verify,
         "/admin/checkpoint" => Kind::Checkpoint,

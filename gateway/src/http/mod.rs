@@ -19,6 +19,7 @@ mod keys;
 mod keyspaces;
 mod monitoring;
 mod nodes;
+mod nonces;
 mod paced;
 mod problem;
 mod process;
@@ -108,6 +109,8 @@ struct Http {
     sql: Option<SqlEngine>,
     /// Limits the concurrent SQL requests.
     sql_requests: Semaphore,
+    /// Those of the latest SQL requests.
+    nonces: nonces::Nonces,
 }
 
 impl Http {
@@ -122,7 +125,7 @@ impl Http {
             options,
             sessions: Sessions::default(),
             sql: None,
-
+            nonces: nonces::Nonces::default(),
             sql_requests: Semaphore::new(sql::REQUESTS_MAX),
         }
     }

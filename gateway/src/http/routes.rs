@@ -28,7 +28,7 @@ fn routes() -> Vec<Route> {
     let route = |patterns, methods| Route { patterns, documented: patterns, methods };
     vec![
         route(&["/"], get(console::page)),
-        route(&[session::PATH], post(session::begin).delete(session::end)),
+        route(&[session::PATH], get(session::describe).post(session::begin).delete(session::end)),
         route(&["/keys"], get(scan::page)),
         Route {
             documented: &["/keys/{key}"],

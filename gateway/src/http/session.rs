@@ -1,15 +1,16 @@
-//! `/session`: signs a browser in. It gets a cookie that scripts cannot read and that no other site's page can use.
+//! `/session`: signs a browser in and out, and names its user. It gets a cookie that scripts cannot read and that no other site's page can use.
 
 use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::Query;
 use super::server::Client;
 use super::txn::parse;
-use super::{Http, RequestInfo};
+use super::{Http, RequestInfo, json};
 use axum::extract::{Request, State};
 use axum::http::{self, HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -40,9 +41,14 @@ impl Sessions {
 
     /// The user of a session, unless it has expired.
     pub(super) fn user(&self, id: &str) -> Option<SignedIn> {
-        let sessions = self.lock();
-        let (user, ends) = sessions.get(&Token::new(id).digest())?;
-        (Instant::now() < *ends).then_some(*user)
+        self.find(id).map(|(user, _)| user)
+    }
+
+    /// The same, with the time that the session has left.
+    fn find(&self, id: &str) -> Option<(SignedIn, Duration)> {
+        let (user, ends) = *self.lock().get(&Token::new(id).digest())?;
+        let left = ends.saturating_duration_since(Instant::now());
+        (!left.is_zero()).then_some((user, left))
     }
 
     fn begin(&self, user: SignedIn) -> Token {
@@ -100,13 +106,40 @@ struct SignIn {
     password: Hidden,
 }
 
+/// Describes the caller. The console polls it, to notice the end of a session and a change of the user.
+pub(super) async fn describe(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    Query::parse(request.uri().query(), &[])?;
+    let signed = RequestInfo::of(&request).user;
+    let (rules, user) = http.backend.rules_for(signed);
+    let session = of(&request).and_then(|id| http.sessions.find(&id)).filter(|(own, _)| Some(*own) == signed);
+    let (method, left) = match (signed, session) {
+        (None, _) => (None, None),
+        _ if request.headers().contains_key(header::AUTHORIZATION) => (Some("header"), None),
+        (_, Some((_, left))) => (Some("cookie"), Some(left.as_millis() as u64)),
+        (_, None) => (Some("certificate"), None),
+    };
+    let body = json!({
+        "user": user.and_then(|user| rules.about(user)).map(|(name, _)| name),
+        "method": method,
+        "expires_in_ms": left,
+        "encrypted": is_encrypted(&request),
+        "read_only": rules.check_writable().err().map(|refusal| refusal.message),
+    });
+    let mut response = json(StatusCode::OK, &body);
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
 pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let (name, is_encrypted) = (cookie(request.headers()), is_encrypted(&request));
-    let from = RequestInfo::of(&request).from;
+    let (from, replaced) = (RequestInfo::of(&request).from, of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
     let SignIn { user, password } = parse(&body.bytes)?;
     let user = http.backend.sign_in(Some(Credentials::Password { user, password }), from).await?;
+    if let Some(id) = replaced {
+        http.sessions.end(&id);
+    }
     Ok(match user {
         Some(user) => set_cookie(&name, http.sessions.begin(user).expose(), SESSION_TTL, is_encrypted)?,
         // There are no users.

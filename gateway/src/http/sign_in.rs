@@ -5,11 +5,11 @@ use super::problem::Failure;
 use super::server::Client;
 use super::{Http, session};
 use crate::credentials::parse_authorization;
-use axum::http::{Request, header};
+use axum::http::{Method, Request, header};
 use trandb_cluster::access::{Credentials, SignedIn};
 
-/// The paths that need no authentication: health probes have no credentials, and browsers need the others to sign in.
-const PUBLIC_PATHS: [&str; 4] = ["/healthz", "/readyz", "/", session::PATH];
+/// The paths that need no authentication: health probes have no credentials, and the console's page has the sign-in form.
+const PUBLIC_PATHS: [&str; 3] = ["/healthz", "/readyz", "/"];
 
 /// The credentials that a request presents.
 pub(super) enum Presented {
@@ -26,7 +26,9 @@ pub(super) enum Presented {
 /// # Errors
 /// `invalid` for a header that cannot be read.
 pub(super) fn presented<B>(request: &Request<B>) -> Result<Presented, Failure> {
-    if PUBLIC_PATHS.contains(&request.uri().path()) {
+    let path = request.uri().path();
+    let signs_in_or_out = path == session::PATH && matches!(*request.method(), Method::POST | Method::DELETE);
+    if signs_in_or_out || PUBLIC_PATHS.contains(&path) {
         return Ok(Presented::NotRequired);
     }
     Ok(match request.headers().get(header::AUTHORIZATION) {

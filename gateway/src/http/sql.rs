@@ -44,6 +44,8 @@ const STATEMENT_TIMEOUT: &str = "60s";
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Script {
+    /// A second request with the same number is refused.
+    nonce: Option<u64>,
     sql: String,
     database: Option<String>,
     explain: Option<Explain>,
@@ -79,6 +81,7 @@ impl Script {
         };
         // Preparing refuses a text with a second statement, which a script would execute.
         let explain = format!("EXPLAIN ({option}, FORMAT JSON) {}", self.sql);
+        reply.prefix_chars = explain.len() - self.sql.len();
         for (statement, is_last) in [("BEGIN", false), (&*explain, false), ("ROLLBACK", true)] {
             session.prepare(reply, "", statement, &[]).await?;
             session.run_unnamed(reply, Vec::new(), is_last).await?;
@@ -116,6 +119,9 @@ struct Reply {
     bytes: usize,
     #[serde(skip)]
     rows_since_yield: usize,
+    /// The characters that were put before the caller's text. An error's position does not count them.
+    #[serde(skip)]
+    prefix_chars: usize,
 }
 
 /// The client of a request that runs SQL.
@@ -182,10 +188,18 @@ pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
     let mut script: Script = parse(&body.bytes)?;
 
     let database = script.database.take();
-    let result =
-        caller.with_session(&http, database.as_deref(), |session| Box::pin(script.run(session))).await?;
+    let node = Arc::clone(&http);
+    let result = caller
+        .with_session(&http, database.as_deref(), |session| {
+            Box::pin(async move {
+                // A request that was refused before its session opened may be repeated.
+                script.nonce.map_or(Ok(()), |nonce| node.nonces.claim(nonce))?;
+                script.run(session).await
+            })
+        })
+        .await?;
     let reply =
-        result.unwrap_or_else(|error| Ok(Reply { error: Some(report(&error)), ..Reply::default() }))?;
+        result.unwrap_or_else(|error| Ok(Reply { error: Some(report(&error, 0)), ..Reply::default() }))?;
     Ok(json(if reply.error.is_none() { StatusCode::OK } else { StatusCode::UNPROCESSABLE_ENTITY }, &reply))
 }
 
@@ -268,17 +282,18 @@ impl Reply {
 
     /// Only the first error is reported.
     fn fail(&mut self, error: &SqlError) {
-        self.error.get_or_insert_with(|| report(error));
+        self.error.get_or_insert_with(|| report(error, self.prefix_chars));
     }
 }
 
-fn report(error: &SqlError) -> Report {
+fn report(error: &SqlError, prefix_chars: usize) -> Report {
     let fields = error.fields();
     let mut report =
         Report::from([("state", error.code().to_owned()), ("message", report_text(&fields.message))]);
     for (name, text) in [("detail", &fields.detail), ("hint", &fields.hint), ("context", &fields.context)] {
         report.extend(text.as_deref().map(|text| (name, report_text(text))));
     }
-    report.extend(fields.position.map(|position| ("position", position.to_string())));
+    let position = fields.position.filter(|&position| position > prefix_chars);
+    report.extend(position.map(|position| ("position", (position - prefix_chars).to_string())));
     report
 }

@@ -1,5 +1,4 @@
 /* The page of the capacity forecast. */
-/// <reference path="base.d.ts" />
 /* global make, ask, addPage, chosen, dataTable, showFindings, showUnreachable, drawPlot, UNITS, NUMBER */
 
 /**
@@ -59,4 +58,4 @@ async function loadCapacity() {
 }
 
 find('forecasts').append(...Object.entries(RESOURCES).map(([name, { title }]) => make('figure', { id: `forecast-${name}`, hidden: true }, make('figcaption', {}, title))));
-addPage('capacity', loadCapacity, () => 300000);
+addPage('capacity', loadCapacity, () => 300000, 'operator');

@@ -1,5 +1,4 @@
 /* The page of charts, and the comparison that finds a slow node. */
-/// <reference path="base.d.ts" />
 /* global make, tell, ask, addPage, chosen, dataTable, nodeLabel, showFindings, showUnreachable, drawPlot, UNITS, NUMBER */
 
 /**

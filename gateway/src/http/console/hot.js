@@ -1,5 +1,4 @@
 /* The page of the busiest partitions and their hot keys. */
-/// <reference path="base.d.ts" />
 /* global make, count, ask, visible, addPage, dataTable, nodeLabel, queryRows, listDatabases, showFindings, showUnreachable, NUMBER */
 
 /**

@@ -1,9 +1,8 @@
 /* The page of jobs, backups and the lag of a standby. */
-/// <reference path="base.d.ts" />
 /* global make, tell, ask, bytes, addPage, dataTable, duration, nodeLabel, showUnreachable, drawPlot, UNITS, NUMBER */
 
 /**
- * @typedef {{ id: number, kind: string, state: string, target: string, message: string, node: number | null, created_ms: number,
+ * @typedef {{ id: number, kind: string, state: string, target: string, message: string, node: number | null, created_ms: number | null,
  *   done_bytes: number, total_bytes: number }} Job
  */
 
@@ -64,4 +63,4 @@ async function loadJobs() {
   };
 }
 
-addPage('jobs', loadJobs, () => 5000);
+addPage('jobs', loadJobs, () => 5000, 'admin');

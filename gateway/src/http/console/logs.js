@@ -1,5 +1,4 @@
 /* The page of the nodes' recent log records. */
-/// <reference path="base.d.ts" />
 /* global make, ask, addPage, chosen, dataTable, nodeLabel, showUnreachable */
 
 /** @typedef {{ node: number, time_us: number, level: string, target: string, message: string }} LogRecord */
@@ -28,4 +27,4 @@ async function loadLogs() {
   };
 }
 
-addPage('logs', loadLogs, () => 5000);
+addPage('logs', loadLogs, () => 5000, 'operator');

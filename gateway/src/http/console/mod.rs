@@ -18,14 +18,18 @@ const STYLE: &str = concat!(include_str!("vendor/uplot/uPlot.min.css"), include_
 
 const SCRIPT: &str = concat!(
     include_str!("base.js"),
+    include_str!("requests.js"),
+    include_str!("sign-in.js"),
     "/* The licence of uPlot:\n",
     include_str!("vendor/uplot/LICENSE"),
     "*/\n",
     include_str!("vendor/uplot/uPlot.iife.min.js"),
     include_str!("cluster.js"),
     include_str!("keys.js"),
+    include_str!("editor.js"),
     include_str!("transaction.js"),
     include_str!("sql.js"),
+    include_str!("script.js"),
     include_str!("pages.js"),
     include_str!("plot.js"),
     include_str!("charts.js"),

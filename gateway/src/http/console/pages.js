@@ -1,11 +1,10 @@
 /* Switches between the pages, refreshes the one that is shown, and has the parts that several pages use. */
-/// <reference path="base.d.ts" />
-/* global make, tell, cluster, swatch, sendSql */
+/* global field, make, notify, cluster, swatch, sendSql, sqlDatabase, BUILT_IN_DATABASE */
 /* exported addPage, refreshPage, chosen, dataTable, duration, nodeLabel, queryRows, showFindings, showUnreachable, listDatabases, NUMBER */
 
 /**
- * A page's `load` fetches its data, and returns the function that shows it.
- * @typedef {{ load: () => Promise<() => void>, everyMs: () => number }} Page
+ * A page's `load` fetches its data, and returns the function that shows it. `role` is the built-in role that it requires.
+ * @typedef {{ load: () => Promise<() => void>, everyMs: () => number, role?: string }} Page
  * @typedef {{ node: number, error: string }} Unreachable
  * @typedef {Node | string} Cell
  */
@@ -20,9 +19,9 @@ const DATABASES_MAX = 20;
 const pages = new Map();
 const shownPage = { name: 'overview', turn: 0, timer: 0 };
 
-/** @param {string} name @param {Page['load']} load @param {Page['everyMs']} everyMs */
-function addPage(name, load, everyMs) {
-  pages.set(name, { load, everyMs });
+/** @param {string} name @param {Page['load']} load @param {Page['everyMs']} everyMs @param {string} [role] */
+function addPage(name, load, everyMs, role) {
+  pages.set(name, { load, everyMs, role });
   const controls = find(`page-${name}`).querySelector('.controls');
   controls?.addEventListener('change', () => refreshPage());
   controls?.addEventListener('submit', (event) => event.preventDefault());
@@ -36,13 +35,32 @@ async function refreshPage(isPeriodic = false) {
   if (!page) return;
 
   if (!isPeriodic || (!document.hidden && !getSelection()?.toString())) {
-    const outcome = await page.load().catch((/** @type {Error} */ error) => error);
+    const outcome = await page.load().catch((/** @type {Refusal} */ error) => error);
     if (turn !== shownPage.turn) return;
-    find(`page-${shownPage.name}`).classList.toggle('failed', outcome instanceof Error);
-    showProblem(outcome instanceof Error ? `This page cannot be shown: ${outcome.message}` : '');
-    if (!(outcome instanceof Error)) outcome();
+    const main = find(`page-${shownPage.name}`);
+    main.classList.toggle('failed', outcome instanceof Error);
+    if (outcome instanceof Error) {
+      const isDenied = outcome.code === 'denied' && page.role;
+      showProblem(`This page cannot be shown: ${isDenied ? `permission denied: it requires the role ${page.role}` : outcome.message}`);
+    } else {
+      showProblem('');
+      keepingPlace(main, outcome);
+    }
   }
   shownPage.timer = window.setTimeout(() => refreshPage(true), page.everyMs());
+}
+
+/**
+ * Restores the scrolling of tables after a redraw, and the focus on the button with the same `data-action`.
+ * @param {HTMLElement} main @param {() => void} redraw
+ */
+function keepingPlace(main, redraw) {
+  const action = document.activeElement?.getAttribute('data-action');
+  const offsets = [...main.querySelectorAll('.scroll')].map(({ scrollLeft }) => scrollLeft);
+  redraw();
+  main.querySelectorAll('.scroll').forEach((table, at) => { table.scrollLeft = offsets[at] ?? 0; });
+  if (!action || main.contains(document.activeElement)) return;
+  [...main.querySelectorAll('button')].find(({ dataset }) => dataset.action === action)?.focus({ preventScroll: true });
 }
 
 /** `#/name` is a page. Any other fragment is a section of the overview. */
@@ -57,10 +75,7 @@ function followLocation() {
 }
 
 /** @param {string} text */
-function showProblem(text) {
-  find('problem').hidden = !text;
-  tell(find('problem'), text);
-}
+const showProblem = (text) => notify('problem', text);
 
 /** @param {Unreachable[]} nodes */
 function showUnreachable(nodes) {
@@ -74,7 +89,7 @@ function showFindings(id, findings, otherwise) {
 }
 
 /** The value of a control. @param {string} id */
-const chosen = (id) => /** @type {HTMLInputElement | HTMLSelectElement} */ (find(id)).value;
+const chosen = (id) => field(id).value;
 
 /** @param {string[]} headings @param {Cell[][]} rows @param {string} otherwise Shown if there are no rows. */
 function dataTable(headings, rows, otherwise) {
@@ -97,9 +112,13 @@ function duration(seconds) {
   return seconds > 0 ? `${Number((seconds / size).toPrecision(3))} ${unit}` : '0';
 }
 
-/** The rows of each statement. @param {string} sql @param {string} [database] */
+/**
+ * The rows of each statement. Without a database, it uses the built-in one, or the editor's for a user who may not connect to that.
+ * @param {string} sql @param {string} [database]
+ */
 async function queryRows(sql, database) {
-  const { results, error } = await sendSql({ sql, database });
+  let { results, error } = await sendSql({ sql, database: database ?? BUILT_IN_DATABASE });
+  if (!database && error?.state === '42501' && sqlDatabase.value !== BUILT_IN_DATABASE) ({ results, error } = await sendSql({ sql }));
   if (error) throw new Error(error.message);
   return results.map(({ rows }) => rows);
 }

@@ -1,5 +1,5 @@
 /* Draws time series with uPlot. */
-/// <reference path="base.d.ts" />
+/// <reference path="uplot.d.ts" />
 /* global uPlot, bytes, duration */
 /* exported drawPlot, UNITS */
 

@@ -1,6 +1,5 @@
 /* The page that takes a CPU profile, and draws it as a flame graph with the callers on top. */
-/// <reference path="base.d.ts" />
-/* global make, tell, count, askOnce, addPage, chosen, dataTable, NUMBER */
+/* global make, tell, count, ask, addPage, chosen, dataTable, NUMBER */
 
 /**
  * `own` counts the samples in the function itself, and `samples` also those in its callees.
@@ -122,11 +121,11 @@ async function takeProfile() {
   showProfile();
 
   try {
-    takenProfile.folded = await askOnce('GET', `/admin/profile?${query}`, undefined, 1000 * seconds + PROFILE_GRACE_MS);
+    takenProfile.folded = await ask('GET', `/admin/profile?${query}`, { timeoutMs: 1000 * seconds + PROFILE_GRACE_MS });
     const samples = showProfile();
     tell(find('profile-status'), samples ? `${count(samples)} samples. Click a frame to zoom.` : 'No samples: the node was idle.');
-  } catch (error) {
-    tell(find('profile-status'), `The profile failed: ${/** @type {Error} */ (error).message}`);
+  } catch (/** @type {any} */ { code, message }) {
+    tell(find('profile-status'), `The profile failed: ${code === 'denied' ? 'permission denied: it requires the role operator' : message}`);
   }
   find('profile-take').toggleAttribute('disabled', false);
 }

@@ -1,5 +1,4 @@
 /* The page of the cluster's SQL sessions, and of who blocks whom. */
-/// <reference path="base.d.ts" />
 /* global make, tell, addPage, refreshPage, dataTable, duration, nodeLabel, queryRows, showFindings, NUMBER */
 
 /**
@@ -33,8 +32,8 @@ function waitersOf(pid, blockers) {
   return [...found];
 }
 
-/** @param {'cancel' | 'terminate'} verb @param {number} pid */
-function signalButton(verb, pid) {
+/** @param {'cancel' | 'terminate'} verb @param {number} pid @param {string} place */
+function signalButton(verb, pid, place) {
   const signal = async () => {
     if (verb === 'terminate' && !confirm(`Terminate session ${pid}? Its transaction is rolled back.`)) return;
     try {
@@ -45,7 +44,7 @@ function signalButton(verb, pid) {
     }
     refreshPage();
   };
-  return make('button', { type: 'button', className: verb, onclick: signal }, verb === 'cancel' ? 'Cancel' : 'Terminate');
+  return make('button', { type: 'button', className: verb, 'data-action': `${place} ${verb} ${pid}`, onclick: signal }, verb === 'cancel' ? 'Cancel' : 'Terminate');
 }
 
 /** @param {number} pid @param {SqlSession | undefined} session @param {number[]} waiters @returns {Cell[]} */
@@ -53,7 +52,7 @@ function holderFinding(pid, session, waiters) {
   const who = [session?.user, session?.application, session?.client].filter(Boolean).join(', ');
   const blocks = `Session ${pid}${who ? ` (${who})` : ''} blocks ${waiters.length} ${waiters.length === 1 ? 'session' : 'sessions'}.`;
   const state = session?.state ? ` It has been ${session.state} for ${duration(session.seconds)}. Its latest statement:` : '';
-  return [blocks + state, make('code', { className: 'text' }, session?.query ?? ''), signalButton('terminate', pid)];
+  return [blocks + state, make('code', { className: 'text' }, session?.query ?? ''), signalButton('terminate', pid, 'finding')];
 }
 
 /** @param {SqlSession} session @param {number[]} holders @returns {Cell[]} */
@@ -66,7 +65,7 @@ function sessionRow({ pid, user, database, application, client, state, wait, sec
     String(pid), nodeLabel(pid >> PID_COUNTER_BITS), twoLines(user, database), twoLines(client, application),
     twoLines(state, wait && `waits for a lock: ${wait}`), make('strong', { className: 'bad text' }, holders.join(' ')),
     age(seconds), age(transactionSeconds), make('code', { className: 'text' }, query),
-    signalButton(state === 'active' ? 'cancel' : 'terminate', pid),
+    signalButton(state === 'active' ? 'cancel' : 'terminate', pid, 'row'),
   ];
 }
 

@@ -1,10 +1,11 @@
 /* The SQL editor, the schema browser, plans, the slowest statements and the index advisor. */
-/// <reference path="base.d.ts" />
-/* global make, tell, count, signIn */
+/* global field, make, tell, count, ask, queryRows, scriptFailure, rolledBackFrom */
+/* exported BUILT_IN_DATABASE */
 
 /**
  * @typedef {{ tag: string, columns: { name: string, type_oid: number }[], rows: (string | null)[][], truncated: boolean }} SqlResult
- * @typedef {{ state?: string, message: string, detail?: string, hint?: string, context?: string }} SqlError
+ * @typedef {{ state?: string, message: string, detail?: string, hint?: string, context?: string, position?: string,
+ *   isOutcomeUnknown?: boolean }} SqlError
  * @typedef {{ results: SqlResult[], notices: string[], error?: SqlError }} SqlReply
  * @typedef {{ Plans?: PlanNode[], [property: string]: unknown }} PlanNode
  */
@@ -15,20 +16,39 @@ const sqlDatabase = /** @type {HTMLSelectElement} */ (find('database'));
 /** The OIDs of the types that are aligned to the right. */
 const NUMBER_TYPES = [20, 21, 23, 700, 701, 1700];
 
+/** It cannot be dropped or renamed. */
+const BUILT_IN_DATABASE = 'trandb';
+
+/** Further rows of a result are not requested. */
+const ROWS_SHOWN = 1000;
+
+/** The states after which a commit may have happened: a lost connection, an unknown completion, a terminated session, an internal error. */
+const UNKNOWN_STATES = /^(08...|40003|57P0[12]|XX...)$/;
+
+/** The tags of statements whose effect ends with their session. */
+const SESSION_TAGS = /^(SET|PREPARE|LISTEN|DECLARE CURSOR)$/;
+
+/**
+ * The condition on `query` that omits the console's own statements. Its queries name `trandb_console`, and the node wraps those
+ * for plans in `BEGIN` and `ROLLBACK`.
+ */
+const NOT_OF_CONSOLE = "queryid IS NOT NULL AND query !~ 'trandb_console|^EXPLAIN \\((GENERIC_PLAN|ANALYZE), FORMAT JSON|^(BEGIN|ROLLBACK)$'";
+
 /** @type {AbortController | null} */
 let runningScript = null;
 
-/** @param {{ sql: string, explain?: string, database?: string }} script @param {AbortSignal} signal @returns {Promise<SqlReply>} */
-async function sendSql(script, signal = AbortSignal.timeout(15000)) {
-  /** @param {string} message */
-  const failure = (message) => ({ results: [], notices: [], error: { message } });
+/**
+ * Runs in the editor's database unless the script names one.
+ * @param {{ sql: string, explain?: string, database?: string, max_rows?: number, nonce?: number }} script @param {AbortSignal} [signal]
+ * @returns {Promise<SqlReply>}
+ */
+async function sendSql(script, signal) {
   try {
-    const response = await fetch('/sql', { method: 'POST', body: JSON.stringify({ ...script, database: script.database ?? sqlDatabase.value }), signal });
-    if (response.status === 401) return signIn().then(() => sendSql(script, runningScript?.signal));
-    const reply = await response.json();
-    return reply.results ? reply : failure(reply.detail);
-  } catch {
-    return failure(`${signal.aborted ? 'Cancelled' : 'The node is not responding'}. Changes may already have been committed.`);
+    const reply = await ask('POST', '/sql', { body: { ...script, database: script.database ?? sqlDatabase.value }, signal });
+    if (reply.error) reply.error.isOutcomeUnknown = UNKNOWN_STATES.test(reply.error.state);
+    return reply;
+  } catch (/** @type {any} */ { message, isOutcomeUnknown }) {
+    return { results: [], notices: [], error: { message: signal?.aborted ? 'Cancelled' : message, isOutcomeUnknown } };
   }
 }
 
@@ -47,12 +67,28 @@ function resultTable({ columns, rows }) {
   return make('div', { className: 'scroll', tabIndex: 0 }, make('table', {}, make('thead', {}, head), make('tbody', {}, ...body)));
 }
 
-/** @param {SqlResult[]} results */
-function resultTables(results) {
-  return results.flatMap((result) => [
+/** @param {SqlResult} result */
+function truncation({ truncated, rows }) {
+  if (!truncated) return '';
+  if (rows.length === ROWS_SHOWN) return `; the first ${count(ROWS_SHOWN)} rows are shown`;
+  const shown = rows.length > 1 ? `only the first ${count(rows.length)} rows are` : rows.length ? 'only the first row is' : 'no row is';
+  return `; ${shown} shown, because a response is limited to 4 MiB`;
+}
+
+/** @param {SqlReply} reply */
+function resultTables({ results, error }) {
+  const fate = error?.isOutcomeUnknown ? ' (outcome unknown)' : ' (rolled back)';
+  const firstUndone = error ? rolledBackFrom(results) : Infinity;
+  return results.flatMap((result, at) => [
     ...(result.columns.length || result.rows.length ? [resultTable(result)] : []),
-    make('p', { className: 'quiet' }, result.truncated ? `${result.tag}; the first ${count(result.rows.length)} rows are shown` : result.tag),
+    make('p', { className: 'quiet' }, result.tag + (at >= firstUndone ? fate : '') + truncation(result)),
   ]);
+}
+
+/** Selects a database, which need not be listed yet. @param {string} name */
+function chooseDatabase(name) {
+  if (![...sqlDatabase.options].some(({ value }) => value === name)) sqlDatabase.append(make('option', { value: name }, name));
+  sqlDatabase.value = name;
 }
 
 /** Appends a statement to the editor and selects it. @param {string} sql */
@@ -73,11 +109,11 @@ function indexSuggestion(node, database) {
 function proposal(sql, label = sql, database) {
   const onclick = () => {
     if (database === undefined) return propose(sql);
-    sqlDatabase.replaceChildren(make('option', { value: database }, database));
+    chooseDatabase(database);
     window.addEventListener('hashchange', () => propose(sql), { once: true });
     location.hash = '#sql';
   };
-  return make('button', { type: 'button', className: 'suggestion', title: 'Copy to the editor', onclick }, label);
+  return make('button', { type: 'button', className: 'suggestion', title: 'Copy to the editor', 'data-action': `${database} ${sql}`, onclick }, label);
 }
 
 /** @param {PlanNode} node @param {string} [database] @returns {HTMLElement} */
@@ -103,20 +139,31 @@ function plansOf(results) {
 /** Runs the selection, or else all of the editor's text. @param {'plan' | 'analyze'} [explain] */
 async function runEditor(explain) {
   if (runningScript) return;
-  const sql = sqlEditor.value.slice(sqlEditor.selectionStart, sqlEditor.selectionEnd).trim() || sqlEditor.value;
+  const { value, selectionStart, selectionEnd } = sqlEditor;
+  const selected = value.slice(selectionStart, selectionEnd);
+  const [before, sql] = selected.trim() ? [value.slice(0, selectionStart), selected] : ['', value];
   const began = performance.now();
   runningScript = new AbortController();
   find('sql-cancel').hidden = false;
   tell(find('sql-status'), 'Running');
+  find('results').replaceChildren();
 
-  const { results, notices, error } = await sendSql({ sql, explain }, runningScript.signal);
+  // The nonce keeps the script from running twice if the browser resends the request.
+  const nonce = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
+  const reply = await sendSql(explain ? { sql, explain } : { sql, max_rows: ROWS_SHOWN, nonce }, runningScript.signal);
+  const { results, notices } = reply;
+  // A statement that is explained never commits.
+  const error = explain && reply.error ? { ...reply.error, isOutcomeUnknown: false } : reply.error;
   runningScript = null;
   find('sql-cancel').hidden = true;
-  tell(find('sql-status'), `${error ? 'Failed after ' : ''}${count(performance.now() - began)} ms`);
+  const failure = error?.isOutcomeUnknown ? 'Outcome unknown after ' : 'Failed after ';
+  tell(find('sql-status'), `${error ? failure : ''}${count(performance.now() - began)} ms`);
+  const last = results.at(-1)?.tag ?? '';
+  if (!error && SESSION_TAGS.test(last)) notices.push(`${last} has no effect on later runs: each run has its own session.`);
   find('results').replaceChildren(
-    ...(error ? [errorNotice(error)] : []),
+    ...(error ? [scriptFailure(before, sql, explain ? [] : results, error)] : []),
     ...notices.map((notice) => make('p', { className: 'notice calm' }, notice)),
-    ...(explain ? plansOf(results).map((plan) => make('ul', { className: 'plan' }, planTree(plan))) : resultTables(results)));
+    ...(explain ? plansOf(results).map((plan) => make('ul', { className: 'plan' }, planTree(plan))) : resultTables(reply)));
   if (!explain) await showRelations().then(showAdvice);
 }
 
@@ -124,9 +171,9 @@ async function runEditor(explain) {
 async function showColumns(list, oid) {
   const { results, error } = await sendSql({ sql: `
     SELECT attname, format_type(atttypid, atttypmod) || CASE WHEN attnotnull THEN ' not null' ELSE '' END
-    FROM pg_attribute WHERE attrelid = ${oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum;
+    FROM pg_attribute AS trandb_console WHERE attrelid = ${oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum;
     SELECT relname, split_part(pg_get_indexdef(indexrelid), ' USING ', 2)
-    FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid WHERE indrelid = ${oid} ORDER BY 1` });
+    FROM pg_index AS trandb_console JOIN pg_class ON pg_class.oid = indexrelid WHERE indrelid = ${oid} ORDER BY 1` });
   const items = results.flatMap(({ rows }) => rows).map(([name, type]) => make('li', {}, `${name} `, make('span', { className: 'quiet' }, type ?? '')));
   list.replaceChildren(...(error ? [errorNotice(error)] : items));
 }
@@ -144,18 +191,29 @@ function relationEntry([oid, name, kind]) {
     list, make('button', { type: 'button', onclick: showRows }, 'Show rows'));
 }
 
+/** The chosen database stays chosen even if it was dropped, so that no script runs in another one by accident. */
+async function showDatabases() {
+  const [rows] = await queryRows('SELECT datname FROM pg_database AS trandb_console WHERE datallowconn ORDER BY 1').catch(() => [null]);
+  find('database-name').hidden = rows !== null;
+  if (!rows) return;
+  const chosen = sqlDatabase.value;
+  sqlDatabase.replaceChildren(...rows.map(([name]) => make('option', { value: name }, name ?? '')));
+  chooseDatabase(chosen);
+}
+
 async function showRelations() {
-  const { results: [databases, relations], error } = await sendSql({ sql: `
-    SELECT datname FROM pg_database WHERE datallowconn ORDER BY 1;
-    SELECT c.oid, c.oid::regclass::text, CASE relkind WHEN 'v' THEN 'view' WHEN 'm' THEN 'materialized view' WHEN 'p' THEN 'partitioned' END
+  await showDatabases();
+  const database = sqlDatabase.value;
+  const { results: [relations], error } = await sendSql({ max_rows: ROWS_SHOWN, sql: `
+    SELECT c.oid AS trandb_console, c.oid::regclass::text,
+      CASE relkind WHEN 'v' THEN 'view' WHEN 'm' THEN 'materialized view' WHEN 'p' THEN 'partitioned' END
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'v', 'm', 'p') AND nspname NOT IN ('pg_catalog', 'information_schema') ORDER BY 2` });
+  if (database !== sqlDatabase.value) return;
   if (error) {
     find('relations').replaceChildren(errorNotice(error));
     return;
   }
-  const chosen = sqlDatabase.value;
-  sqlDatabase.replaceChildren(...databases.rows.map(([name]) => make('option', { value: name, selected: name === chosen }, name ?? '')));
   const remark = relations.truncated ? 'Further tables are not shown.' : relations.rows.length ? '' : 'No tables yet.';
   find('relations').replaceChildren(...relations.rows.map(relationEntry), make('p', { className: 'quiet' }, remark));
 }
@@ -176,7 +234,7 @@ async function showSlowest() {
   if (!find('slowest').hasAttribute('open')) return;
   const { results: [slowest], error } = await sendSql({ sql: `
     SELECT query AS "Statement", calls AS "Calls", round(mean_exec_time::numeric, 1) AS "Mean ms", round(total_exec_time::numeric) AS "Total ms"
-    FROM pg_stat_statements WHERE queryid IS NOT NULL AND query !~* '^explain|from (pg_|trandb_auto_indexes)' ORDER BY total_exec_time DESC LIMIT 15` });
+    FROM pg_stat_statements AS trandb_console WHERE ${NOT_OF_CONSOLE} ORDER BY total_exec_time DESC LIMIT 15` });
   const table = error ? errorNotice(error) : resultTable(slowest);
   find('statements').replaceChildren(table);
   // A statement of another database cannot be planned, and gets no suggestion.
@@ -190,11 +248,11 @@ async function showSlowest() {
 async function showAdvice() {
   if (!find('advisor').hasAttribute('open')) return;
   const { results: [setting, advice], error } = await sendSql({ sql: `
-    SHOW trandb.auto_index;
+    SELECT current_setting('trandb.auto_index') AS trandb_console;
     SELECT definition AS "Index", state AS "State", calls AS "Calls", cost_before || ' → ' || cost_after + write_cost AS "Estimated cost",
       coalesce(round(ms_before::numeric, 1) || ' → ' || round(ms_after::numeric, 1), '') AS "Measured ms",
       pg_size_pretty(estimated_bytes) AS "Size", reason, to_json(queries)
-    FROM trandb_auto_indexes ORDER BY decided_at DESC, calls * (cost_before - cost_after) DESC` });
+    FROM trandb_auto_indexes AS trandb_console ORDER BY decided_at DESC, calls * (cost_before - cost_after) DESC` });
   if (error) {
     find('advice').replaceChildren(errorNotice(error));
     return;
@@ -219,7 +277,14 @@ find('sql-analyze').addEventListener('click', () => runEditor('analyze'));
 find('sql-cancel').addEventListener('click', () => runningScript?.abort());
 find('slowest').addEventListener('toggle', showSlowest);
 find('advisor').addEventListener('toggle', showAdvice);
-sqlDatabase.addEventListener('change', () => showRelations().then(showSlowest).then(showAdvice));
+sqlDatabase.addEventListener('change', () => {
+  find('relations').replaceChildren();
+  showRelations().then(showSlowest).then(showAdvice);
+});
+find('database-name').addEventListener('change', () => {
+  chooseDatabase(field('database-name').value);
+  sqlDatabase.dispatchEvent(new Event('change'));
+});
 sqlEditor.addEventListener('keydown', (event) => {
   if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) runEditor();
 });

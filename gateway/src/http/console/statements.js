@@ -1,7 +1,6 @@
 /* The page of the cluster's statements, and the indexes that they lack. */
-/// <reference path="base.d.ts" />
 /* global make, count, addPage, chosen, dataTable, duration, queryRows, listDatabases, showFindings, NUMBER */
-/* global sendSql, proposal, plansOf, planTree, withParameters, errorNotice */
+/* global sendSql, proposal, plansOf, planTree, withParameters, errorNotice, NOT_OF_CONSOLE */
 
 const STATEMENTS_SHOWN = 50;
 
@@ -40,7 +39,7 @@ function statementRow([query, user, tokens, ...figures]) {
   const successes = Math.max(1, calls - failures);
   const [actual, estimate] = [rows / successes, Number(figures[6] ?? NaN) / successes];
   const isOff = Math.max(actual, estimate) > MISESTIMATE.factor * Math.min(actual, estimate) && Math.abs(actual - estimate) > MISESTIMATE.rows;
-  const explain = make('button', { type: 'button', onclick: () => showStatementPlan(text) }, 'Plan');
+  const explain = make('button', { type: 'button', 'data-action': `plan ${user} ${text}`, onclick: () => showStatementPlan(text) }, 'Plan');
   return [
     make('code', { className: 'text' }, text), user ?? '', count(calls), count(failures),
     ...[total, mean, most].map((ms) => duration(ms / 1000)),
@@ -50,13 +49,16 @@ function statementRow([query, user, tokens, ...figures]) {
   ];
 }
 
+/** @param {number} gain The ratio of the costs without and with an index. */
+const saving = (gain) => (gain >= 2 ? `${count(gain)} times` : `${Math.max(1, Math.round(100 - 100 / gain))} %`);
+
 /** The advisor's recommendations, from the workload of all nodes. @param {string} database @returns {Promise<Cell[][]>} */
 async function missingIndexes(database) {
   const [rows] = await queryRows(`
     SELECT definition, calls, cost_before / greatest(cost_after + write_cost, 1), to_json(queries)
     FROM trandb_auto_indexes AS trandb_console WHERE state = 'recommended' ORDER BY calls * (cost_before - cost_after) DESC LIMIT 10`, database);
   return rows.map(([definition, calls, gain, queries]) => [
-    `An index is missing in ${database}. It would make ${count(Number(calls))} recent calls about ${count(Number(gain))} times cheaper:`,
+    `An index is missing in ${database}. It would make ${count(Number(calls))} recent calls about ${saving(Number(gain))} cheaper:`,
     ...JSON.parse(queries ?? '[]').map((/** @type {string} */ query) => make('code', { className: 'text' }, query)),
     proposal(definition ?? '', definition ?? '', database),
   ]);
@@ -66,7 +68,7 @@ async function loadStatements() {
   const [rows] = await queryRows(`
     SELECT query, pg_get_userbyid(userid), tokens, calls, failures, total_exec_time, mean_exec_time, max_exec_time, rows, estimated_rows
     FROM trandb_cluster_statements AS trandb_console
-    WHERE queryid IS NOT NULL AND query !~ 'trandb_console|^EXPLAIN \\(GENERIC_PLAN'
+    WHERE ${NOT_OF_CONSOLE}
     ORDER BY ${STATEMENT_ORDERS[chosen('statement-order')]} DESC LIMIT ${STATEMENTS_SHOWN}`);
   const { names, isComplete } = await listDatabases();
   /** @type {Cell[][]} */
