@@ -6,7 +6,7 @@ use crate::context::{Fatal, NodeContext, propose_local};
 use crate::database::serve_node_request;
 use crate::mailboxes::{ControlCall, ControlMessage, ControlResponse, LocalPartition, PartitionMessage};
 use crate::replica::{deliver, hand_over, reconfigure};
-use crate::sql_peers::{notify_clients, serve_fragment, serve_sessions};
+use crate::sql_peers::{serve_fragment, serve_sessions};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,7 +69,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlR
             Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlResponse::Copied)
         }
         ControlCall::Announce(announcements) => {
-            notify_clients(context, &announcements);
+            crate::notifications::deliver(context, &announcements);
             Ok(ControlResponse::Done)
         }
         ControlCall::Sessions(request) => {

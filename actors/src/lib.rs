@@ -18,6 +18,7 @@
 //! txn, feeds                       transactions and locks; change feeds
 //! access, system                   privileges, rate limits and auditing; proposals to the system group
 //! status, sql_catalog, sql_peers   topology and health; catalog snapshots; calls to SQL on other nodes
+//! notifications                    carries SQL's notifications to the listeners of all nodes
 //! kv                               routes keys, scans and transaction steps to partitions
 //! replica                          starts and stops this node's replicas; the system group
 //! partition, oracle, router        the actors for a partition, for timestamps, and for routing
@@ -45,6 +46,7 @@ mod leaders;
 mod mailboxes;
 mod monitoring;
 pub mod node;
+mod notifications;
 mod oracle;
 mod partition;
 mod replica;

@@ -1,88 +1,16 @@
-//! Calls between the SQL services of different nodes: notifications (`NOTIFY`), plan fragments, and requests about sessions.
+//! Calls between the SQL services of different nodes: plan fragments, and requests about sessions.
 
 use crate::context::{NodeContext, Principal};
 use crate::mailboxes::{ControlCall, ControlResponse, FragmentCall};
 use bytes::Bytes;
-use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_backend::{Activity, GAP_DATABASE, RequestContext, SessionRequest};
-use trandb_cluster::wire::Announcement;
+use trandb_backend::{Activity, RequestContext, SessionRequest};
 use trandb_cluster::{Error, NodeId};
-
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::announce";
-
-/// The number of notifications that a node buffers for slow clients. A client that falls further behind loses some, and learns how many.
-pub(crate) const ANNOUNCEMENTS_MAX: usize = 4096;
-
-/// A node that has not answered after this time may have missed the notifications.
-const PEER_MAX: Duration = Duration::from_secs(1);
-
-/// Notifications in one message to another node.
-const NOTIFICATIONS_PER_MESSAGE: usize = 256;
 
 /// The weight of a request in a link's budget, in bytes.
 const REQUEST_WEIGHT: usize = 64;
-
-/// Delivers notifications to the clients of this node.
-pub(crate) fn notify_clients(context: &NodeContext, announcements: &[Announcement]) {
-    for announcement in announcements {
-        // Sending fails if no client is listening, which is not an error.
-        let _ = context.announcements.send(Arc::new(announcement.clone()));
-    }
-}
-
-/// Tells the listeners of this node that a link has gone down or come up. Notifications are not stored, so they may have missed some.
-pub(crate) fn notify_gap(context: &NodeContext, peer: NodeId) {
-    let database = Some(GAP_DATABASE.to_owned());
-    notify_clients(
-        context,
-        &[Announcement { database, channel: String::new(), payload: peer.to_string(), connection: 0 }],
-    );
-}
-
-/// Delivers notifications to the clients of all nodes, starting with this one.
-///
-/// # Errors
-/// A node that is up may have missed some. A node that is down warns its own listeners.
-pub(crate) async fn announce(
-    context: &NodeContext,
-    announcements: &[Announcement],
-    request: &RequestContext,
-) -> Result<(), Error> {
-    notify_clients(context, announcements);
-    let others = context.other_nodes();
-    join_all(others.map(|node| announce_to(context, node, announcements, request)))
-        .await
-        .into_iter()
-        .collect()
-}
-
-async fn announce_to(
-    context: &NodeContext,
-    node: NodeId,
-    announcements: &[Announcement],
-    request: &RequestContext,
-) -> Result<(), Error> {
-    for announcements in announcements.chunks(NOTIFICATIONS_PER_MESSAGE) {
-        let within = PEER_MAX.min(request.deadline.saturating_duration_since(Instant::now()));
-        let weight = |one: &Announcement| 64 + one.channel.len() + one.payload.len();
-        let weight = announcements.iter().map(weight).sum();
-        let call = ControlCall::Announce(announcements.to_vec());
-        if let Err(error) = context.call_control(node, call, within, weight).await {
-            tracing::warn!(target: LOG_TARGET, %node, %error, "clients of a node were not told what was announced");
-            let is_up = context.hub.states().borrow().get(&node).is_some_and(|state| state.is_up());
-            return if is_up {
-                Err(Error::unavailable(format!("{node} has not confirmed them: {error}")))
-            } else {
-                Ok(())
-            };
-        }
-    }
-    Ok(())
-}
 
 /// Runs another node's fragment.
 pub(crate) async fn serve_fragment(context: &Arc<NodeContext>, call: FragmentCall) -> Result<Bytes, Error> {

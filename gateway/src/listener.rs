@@ -6,8 +6,8 @@
 //!                 └── shutdown ── Drain ───┘
 //! ```
 //!
-//! On shutdown the socket is closed, every session is asked to finish its requests in flight, and the sessions that remain after `drain_ms`
-//! are aborted. The failure of a session affects no other.
+//! On shutdown the socket is closed, every session is asked to finish its requests in flight and its SQL transaction. Shortly before
+//! `drain_ms` have passed the remaining SQL sessions are terminated, and then all sessions are aborted. The failure of a session affects no other.
 
 use super::connection::{Closed, Connection, Slot, Slots};
 use super::listen::{Accepted, BoxedStream, Listener};
@@ -32,6 +32,9 @@ const LOG_TARGET: &str = "trandb_gateway::door";
 
 /// The pause after a failed accept. Without free file descriptors, accept fails immediately until a connection closes.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The time for terminated SQL sessions to roll back and tell their clients. It is at most a tenth of the drain time.
+const TERMINATION_TIME: Duration = Duration::from_secs(1);
 
 /// The limit of connections that are being sent a refusal. Further ones are closed without a response.
 const REFUSALS_MAX: usize = 64;
@@ -59,6 +62,8 @@ pub(crate) enum ListenerMessage {
     Accepted { client: Accepted, slot: Slot },
     /// From the accept task: the node is stopping.
     Drain,
+    /// From its timer: the drain timeout is about to expire.
+    DrainEnding,
     /// From its timer: the drain timeout has expired.
     DrainExpired,
 }
@@ -143,8 +148,14 @@ impl Actor for ListenerActor {
                     let _ = session.send_message(SessionMessage::Close(Error::node_stopping()));
                 }
                 let drain = Duration::from_millis(state.config.get().shutdown.drain_ms);
+                myself.send_after(drain - TERMINATION_TIME.min(drain / 10), || ListenerMessage::DrainEnding);
                 myself.send_after(drain, || ListenerMessage::DrainExpired);
                 stop_if_drained(&myself, state);
+            }
+            ListenerMessage::DrainEnding => {
+                for session in myself.get_cell().get_children() {
+                    let _ = session.send_message(SessionMessage::Terminate);
+                }
             }
             ListenerMessage::DrainExpired => {
                 tracing::warn!(

@@ -1,6 +1,7 @@
 //! The resource limits of the gateway.
 
 use std::time::Duration;
+use trandb_backend::Backend;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_runtime::config::LiveConfig;
 use trandb_runtime::foreign_clients::Places;
@@ -27,6 +28,17 @@ const SMALL_SHARE: u64 = 64;
 
 /// How long a request waits for memory before it fails with `overloaded`.
 pub(crate) const MEMORY_WAIT: Duration = Duration::from_secs(5);
+
+/// How often a listener considers disconnecting a client that reads nothing of its responses.
+pub(crate) const STALL_CHECK: Duration = Duration::from_secs(30);
+
+/// Whether such a client is disconnected. It may take its time, unless the node has no memory for another response.
+pub(crate) fn evicts_stalled_clients(backend: &dyn Backend) -> bool {
+    backend.check_memory(CLIENT_FRAME_BYTES_MAX as u64).is_err()
+}
+
+/// The reason for that.
+pub(crate) const STALLED: &str = "the client is not reading its responses, and the node is short of memory";
 
 impl Default for GatewayOptions {
     fn default() -> Self {

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use trandb_actors::node::{self, DiskWork, NodeOptions, ProcessInfo, StorageSource};
 use trandb_api::txn::{BeginOptions, Transaction};
@@ -268,7 +268,8 @@ impl Notifications for TestBackend {
     delegate! {
         fn announce(announcements: Vec<Announcement>, context: RequestContext) -> Reply<()>;
         fn relay_cancel(request: Announcement, context: RequestContext) -> BoxFuture<'static, ()>;
-        fn announcements() -> Option<broadcast::Receiver<Arc<Announcement>>>;
+        fn report_gap(database: Option<String>);
+        fn listeners() -> Option<Arc<trandb_backend::Listeners>>;
     }
 }
 

@@ -39,6 +39,7 @@ pub mod node_request;
 pub mod password;
 pub mod peer;
 pub mod pool;
+pub mod postgres_packets;
 mod priority;
 pub mod process_control;
 pub mod published;

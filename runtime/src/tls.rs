@@ -1,10 +1,12 @@
 //! A network whose streams are encrypted: wraps any other [`Net`].
 //!
-//! A client that does not use TLS gets an error in its own protocol, if that can be detected.
+//! A client that does not use TLS gets an error in its own protocol, if that can be detected. The exception is PostgreSQL's cancel
+//! request, which libpq sends without TLS.
 
 use crate::config::{ClientCertificates, TlsConfig};
 use crate::foreign_clients::reject_with_message;
 use crate::net::{Accepted, BoxedStream, CertifiedUser, Listener, Net};
+use crate::postgres_packets::{GSS_REQUEST, SSL_REQUEST, is_cancel_request, read_first_packet};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +15,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use trandb_tls::{Io, NodeTls, Policy, RequiredCertificate, TlsStream};
 
 pub use trandb_tls::TlsError;
@@ -25,6 +27,8 @@ pub struct Nets {
     pub clients: Arc<dyn Net>,
     /// The same with ALPN, which gRPC clients require.
     pub http2: Arc<dyn Net>,
+    /// The same with PostgreSQL's ALPN name, which `sslnegotiation=direct` requires.
+    pub postgres: Arc<dyn Net>,
     /// Between nodes.
     pub peers: Arc<dyn Net>,
 }
@@ -36,7 +40,7 @@ impl Nets {
     /// [`TlsError`] for certificates that cannot be used.
     pub fn of(config: &TlsConfig, net: Arc<dyn Net>) -> Result<Self, TlsError> {
         if !config.is_on() {
-            return Ok(Self { clients: net.clone(), http2: net.clone(), peers: net });
+            return Ok(Self { clients: net.clone(), http2: net.clone(), postgres: net.clone(), peers: net });
         }
         let policy = Policy::new(&config.min_version, &config.cipher_suites)
             .map_err(|reason| TlsError::Unfit { directory: config.dir.clone(), reason })?;
@@ -52,6 +56,7 @@ impl Nets {
         Ok(Self {
             clients: wrap(required, None),
             http2: wrap(required, Some("h2")),
+            postgres: wrap(required, Some(POSTGRES_ALPN)),
             peers: wrap(RequiredCertificate::Nodes, None),
         })
     }
@@ -60,8 +65,7 @@ impl Nets {
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
 
-/// The buffer size for the first read, which shows whether the client starts a handshake.
-const FIRST_BYTES: usize = 1024;
+const POSTGRES_ALPN: &str = "postgresql";
 
 /// The most encryption requests that a PostgreSQL client may send before the handshake.
 const ENCRYPTION_REQUESTS_MAX: usize = 2;
@@ -174,19 +178,23 @@ async fn open(
     alpn: Option<&'static str>,
     certified: CertifiedUser,
 ) -> io::Result<Box<dyn Io>> {
-    let mut first = Vec::with_capacity(FIRST_BYTES);
-    stream.read_buf(&mut first).await?;
+    let mut first = Vec::new();
+    read_first_packet(&mut stream, &mut first).await?;
     // A PostgreSQL client requests TLS before the handshake, and may request GSSAPI first.
     for _ in 0..ENCRYPTION_REQUESTS_MAX {
         let answer = match &first[..] {
-            [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f] => b"S",
-            [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x30] => b"N",
+            SSL_REQUEST => b"S",
+            GSS_REQUEST => b"N",
             _ => break,
         };
         stream.write_all(answer).await?;
         stream.flush().await?;
         first.clear();
-        stream.read_buf(&mut first).await?;
+        read_first_packet(&mut stream, &mut first).await?;
+    }
+    if alpn == Some(POSTGRES_ALPN) && is_cancel_request(&first) {
+        // The stream ends after the request, so nothing else is ever read without TLS.
+        return Ok(Box::new(tokio::io::join(io::Cursor::new(first), stream)));
     }
     match first.first() {
         Some(&HANDSHAKE) => {

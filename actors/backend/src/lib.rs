@@ -7,6 +7,7 @@
 
 mod catalog_lease;
 mod forwarding;
+mod listeners;
 mod probes;
 mod request;
 pub mod rules;
@@ -18,6 +19,7 @@ mod traits;
 
 pub use catalog_lease::{CATALOG_LEASE_MS, COPY_AGE_MS_MAX, CatalogLease};
 pub use forwarding::{ForwardedStatement, Leader, Origin};
+pub use listeners::{Listener, Listeners, Queued};
 pub use probes::ProbeTarget;
 pub use request::{LARGE_BYTES, REQUEST_MAX, RETRY_PAUSE, RequestContext};
 pub use sql_catalog::{
@@ -28,7 +30,7 @@ pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys, ClusterStatus,
-    Endpoint, FaultInjection, GAP_DATABASE, KeyValue, MemoryReservation, Notifications, OpReply, Place,
-    REQUEST_COPIES, RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
+    Endpoint, FaultInjection, KeyValue, MemoryReservation, Notifications, OpReply, Place, REQUEST_COPIES,
+    RemoteSql, Resources, SignInMethod, SlotFeeds, SqlIdentity, VersionPage, wait_for_memory,
 };
 pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

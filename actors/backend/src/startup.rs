@@ -11,7 +11,6 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, ready};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::broadcast;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_cluster::access::{
     AccessCommand, AccessRequest, AccessResponse, Credentials, Rules, SignedIn, UserId,
@@ -313,7 +312,9 @@ impl Notifications for Startup {
         Box::pin(async {})
     }
 
-    fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {
+    fn report_gap(&self, _database: Option<String>) {}
+
+    fn listeners(&self) -> Option<Arc<crate::Listeners>> {
         None
     }
 }

@@ -89,13 +89,12 @@ use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::broadcast;
+use tokio::sync::watch;
 use trandb_cluster::health::Unfit;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::switchover::WriteFence;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::table::RoutingTable;
-use trandb_cluster::wire::Announcement;
 use trandb_cluster::wire::{Fields, Message};
 use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
 use trandb_replica::Now;
@@ -123,8 +122,10 @@ pub(crate) struct NodeContext {
     pub transactions: Transactions,
     /// The memory and caches of change feeds.
     pub(crate) feeds: Feeds,
-    /// Notifications (`NOTIFY` of SQL) for the clients of this node.
-    pub announcements: broadcast::Sender<Arc<Announcement>>,
+    /// The SQL sessions of this node that receive notifications (`NOTIFY`).
+    pub(crate) listeners: Arc<trandb_backend::Listeners>,
+    /// The nodes that have yet to learn that they may have missed notifications, each with the database.
+    pub(crate) unreported_gaps: watch::Sender<std::collections::BTreeSet<(NodeId, Option<String>)>>,
     /// This node's SQL layer.
     pub sql: Arc<dyn trandb_backend::SqlService>,
     /// Performs the transaction steps that a partition needs from other partitions.

@@ -2,11 +2,10 @@
 
 use super::Database;
 use crate::access::Authorizer;
-use crate::sql_peers::{self, ANNOUNCEMENTS_MAX};
+use crate::notifications;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use tokio::sync::broadcast;
-use trandb_backend::{Notifications, RequestContext};
+use trandb_backend::{Listeners, Notifications, RequestContext};
 use trandb_cluster::Error;
 use trandb_cluster::access::Permission;
 use trandb_cluster::wire::Announcement;
@@ -20,22 +19,24 @@ impl Notifications for Database {
         let kv = self.kv.clone();
         Box::pin(async move {
             Authorizer::of(&kv).allow(&context, &Permission::SignedIn)?;
-            sql_peers::announce(&kv.context, &announcements, &context).await
+            notifications::announce(&kv.context, &announcements, context.deadline).await;
+            Ok(())
         })
     }
 
     /// Needs no right: the request has an effect only with the connection's secret key.
     fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()> {
         let kv = self.kv.clone();
-        // Cancellation is best effort, and its client gets no response.
-        Box::pin(async move { drop(sql_peers::announce(&kv.context, &[request], &context).await) })
+        Box::pin(async move { notifications::relay_cancel(&kv.context, request, context.deadline).await })
     }
 
-    fn announcement_queue_usage(&self) -> f64 {
-        self.kv.context.announcements.len() as f64 / ANNOUNCEMENTS_MAX as f64
+    /// Needs no right: it follows a failed commit, whose user may have lost all rights since.
+    fn report_gap(&self, database: Option<String>) {
+        notifications::report_gap(&self.kv.context, database);
     }
 
-    fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {
-        Some(self.kv.context.announcements.subscribe())
+    /// Needs no right: a session checks its user before it passes a notification on.
+    fn listeners(&self) -> Option<Arc<Listeners>> {
+        Some(self.kv.context.listeners.clone())
     }
 }

@@ -171,7 +171,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
     let peer = bind(&*nets.peers, "peer", &config.peer.addr).await?;
     let http = bind(&*nets.clients, "http", &config.http.addr).await?;
     let postgres = bind_optional(
-        &*nets.clients,
+        &*nets.postgres,
         "postgres",
         config.postgres_addr(),
         "the PostgreSQL protocol is off: use --pg",

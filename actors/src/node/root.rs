@@ -13,7 +13,6 @@ use crate::mailboxes::{COORDINATORS, RootMessage, RouterMessage, Turns};
 use crate::oracle::OracleActor;
 use crate::replica::{ReplicasActor, ReplicasArguments, ReplicasMessage, SystemMachine};
 use crate::router::RouterActor;
-use crate::sql_peers::notify_gap;
 use crate::supervise::Restarts;
 use crate::txn::CoordinatorsActor;
 use crate::wal::{Log, WalActor, WalMessage, WalSink};
@@ -379,7 +378,7 @@ async fn watch_gossip(context: Arc<NodeContext>) {
     }
 }
 
-/// Notifies the replicas and SQL's listeners when peers go down or come up.
+/// Notifies the replicas when peers go down or come up.
 async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessage>) {
     let mut states = context.hub.states();
     let mut up = std::collections::BTreeSet::new();
@@ -396,7 +395,6 @@ async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessa
             // The peer has missed everything published before its link was established.
             context.actors.notify_router(RouterMessage::Publish);
         }
-        up.symmetric_difference(&now).for_each(|peer| notify_gap(&context, *peer));
         up = now;
         if states.changed().await.is_err() {
             return;

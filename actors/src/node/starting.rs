@@ -28,7 +28,6 @@ use crate::mailboxes::Turns;
 use crate::replica::{SystemMachine, checkpoint_loop};
 use crate::retention::keep_log_short;
 use crate::snapshot_throttle::SnapshotThrottle;
-use crate::sql_peers::ANNOUNCEMENTS_MAX;
 use crate::txn::{Resolver, TxnIds, Txns};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
@@ -36,9 +35,9 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
+use tokio::sync::{Semaphore, SetOnce, watch};
 use tokio::time::Instant;
-use trandb_backend::{SqlService, Startup};
+use trandb_backend::{Listeners, SqlService, Startup};
 use trandb_cluster::system::{NodeAddresses, NodeInfo};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
@@ -124,7 +123,8 @@ impl Starting {
             hub: hub.clone(),
             random: self.random,
             sql,
-            announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),
+            listeners: Arc::new(Listeners::new(memory.limit())),
+            unreported_gaps: watch::Sender::default(),
             system: Published::default(),
             expected_system: Arc::new(ArcSwapOption::new(view.expected)),
             routes: Published::default(),
@@ -233,6 +233,7 @@ impl Starting {
             Task::new("readiness", Restart, &context, readiness::watch),
             Task::new("replica_monitor", Restart, &context, monitor::watch),
             Task::new("loads", Restart, &context, publish_loads),
+            Task::new("notification_gaps", Restart, &context, crate::notifications::watch_gaps),
             Task::new("cpu", Restart, &context, watch_cpu),
             Task::new("closed_timestamps", Restart, &kv, |kv| async move {
                 Publisher::of(&kv).close_timestamps().await

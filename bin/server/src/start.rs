@@ -1,8 +1,9 @@
 //! Starts the layers of a node in order.
 
 use crate::probes::Probes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_actors::node::{self, NodeOptions, ProcessInfo, RunningNode, StartError};
 use trandb_gateway::{
     Admission, GatewayOptions, HttpOptions, serve_grpc, serve_http, serve_native, serve_postgres,
@@ -14,6 +15,9 @@ use trandb_sql_service::{Sessions, SqlEngine, SqlOptions, sql_service};
 
 /// Bytes of a large disk that are kept free for the log. A statement that spills to disk fails before it uses them.
 const SCRATCH_FREE_MIN: u64 = 1 << 30;
+
+/// How long the SQL sessions of a failed node may take to report their errors. Its restart does not wait for their transactions.
+const FAILED_DRAIN: Duration = Duration::from_secs(2);
 
 /// Starts a node. On return it is a member of its cluster and serves all protocols. This waits for its seeds to start.
 ///
@@ -82,10 +86,21 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
         node.spawn_listener("HTTP", serve_http(http, backend, sql.clone(), http_options, node.closing())),
     ];
     let protocols: Vec<_> = tasks.into_iter().chain(postgres).chain(grpc).collect();
+    let (failed, closing) = (node.failed(), node.closing());
     let drained = tokio::spawn(async move {
-        for protocol in protocols {
+        let end_after_failure = async {
+            if failed.await.exit_code != 0 {
+                closing.cancelled().await;
+                tokio::time::sleep(FAILED_DRAIN).await;
+                sql.terminate_sessions();
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
             // An aborted listener has nothing left to drain.
-            let _ = protocol.await;
+            _ = join_all(protocols) => {}
+            () = end_after_failure => {}
         }
         sql.return_sequence_values().await;
     });

@@ -93,7 +93,7 @@ struct Grpc {
     routes: Arc<[Route]>,
 }
 
-/// Serves gRPC until `shutdown`. Then requests in flight are answered, and streams end as `unavailable`.
+/// Serves gRPC until `shutdown`. Then requests in flight are answered, and streams end as `unavailable`: those of SQL after their transaction.
 #[inline(never)]
 pub fn serve_grpc(
     listener: Box<dyn Listener>,

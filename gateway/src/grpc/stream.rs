@@ -3,6 +3,7 @@
 use super::call::Call;
 use super::quota::StreamKind;
 use super::status::{Failure, receive_error, status};
+use crate::options::{STALL_CHECK, STALLED, evicts_stalled_clients};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +13,8 @@ use tonic::{Response, Status, Streaming};
 use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 
-/// How long a client may leave a response unread.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a very large message waits for its budget.
+const BUDGET_WAIT: Duration = Duration::from_secs(30);
 
 /// Between two tries to reserve the budget of a very large message.
 const BUDGET_RETRY: Duration = Duration::from_millis(20);
@@ -70,7 +71,7 @@ impl<T: prost::Message> Responder<T> {
 
     /// Queues a message of a feed. A very large one waits for its budget, since a transaction of several would otherwise fail at every try.
     pub(super) async fn send_event(&self, message: T) -> Result<(), Error> {
-        let until = Instant::now() + READ_TIMEOUT;
+        let until = Instant::now() + BUDGET_WAIT;
         while let Err(error) = self.call.reserve_response(&message) {
             if message.encoded_len() <= CLIENT_FRAME_BYTES_MAX || Instant::now() >= until {
                 return Err(error);
@@ -81,13 +82,19 @@ impl<T: prost::Message> Responder<T> {
     }
 
     async fn send_reserved(&self, message: T) -> Result<(), Error> {
-        let unread = |_| {
-            Error::unavailable(format!(
-                "the client did not read a response within {} s",
-                READ_TIMEOUT.as_secs()
-            ))
-        };
-        self.sender.send_timeout(message, READ_TIMEOUT).await.map_err(unread)
+        loop {
+            match tokio::time::timeout(STALL_CHECK, self.sender.reserve()).await {
+                Ok(Ok(place)) => {
+                    place.send(message);
+                    return Ok(());
+                }
+                Ok(Err(_)) => return Err(Error::unavailable("the call was cancelled")),
+                Err(_) if evicts_stalled_clients(self.call.backend()) => {
+                    return Err(Error::unavailable(STALLED));
+                }
+                Err(_) => {}
+            }
+        }
     }
 
     /// Completes when the client has cancelled the call, or its deadline has passed.
@@ -108,10 +115,15 @@ impl<T: prost::Message> Responder<T> {
         }
     }
 
-    /// Releases the previous request, and waits for the next one.
+    /// Releases the previous request, and waits for the next one, unless the node stops.
     pub(super) async fn receive<R>(&self, requests: &mut Streaming<R>) -> Result<Option<R>, Error> {
+        self.interruptible(self.next_request(requests)).await?
+    }
+
+    /// The same without any interruption.
+    pub(super) async fn next_request<R>(&self, requests: &mut Streaming<R>) -> Result<Option<R>, Error> {
         drop(self.call.received.take());
         self.call.release_memory();
-        self.interruptible(requests.message()).await?.map_err(|status| receive_error(&status))
+        requests.message().await.map_err(|status| receive_error(&status))
     }
 }

@@ -1,9 +1,10 @@
 //! A stream with timeouts that distinguish a slow client from an idle one.
 //!
 //! hyper's own header timeout also closes connections that are idle between requests. This one starts at the first byte of a request head.
-//! The connection is also closed if the client stops reading a response.
+//! The connection is also closed if the client stops reading a response while the node is short of memory.
 
 use crate::listen::BoxedStream;
+use crate::options::{STALL_CHECK, STALLED, evicts_stalled_clients};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,13 +13,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
+use trandb_backend::Backend;
 use trandb_runtime::foreign_clients::{Opening, Protocol, recognise};
 
 /// How long a head may take from its first byte to its last.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a client may go without reading any of a response.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Counts the starts and ends of a connection's requests, so it is odd while one is being handled. During that time the service's read
 /// timeout applies instead of the stream's. Shared by the stream and the service.
@@ -39,6 +38,7 @@ impl RequestPhase {
 /// See the module.
 pub(super) struct PacedStream {
     inner: BoxedStream,
+    backend: Arc<dyn Backend>,
     phase: RequestPhase,
     /// The phase that `head` belongs to.
     seen: u64,
@@ -52,8 +52,17 @@ pub(super) struct PacedStream {
 }
 
 impl PacedStream {
-    pub(super) fn new(inner: BoxedStream, phase: RequestPhase) -> Self {
-        Self { inner, phase, seen: 0, head: None, write: None, is_opened: false, foreign_bytes: None }
+    pub(super) fn new(inner: BoxedStream, backend: Arc<dyn Backend>, phase: RequestPhase) -> Self {
+        Self {
+            inner,
+            backend,
+            phase,
+            seen: 0,
+            head: None,
+            write: None,
+            is_opened: false,
+            foreign_bytes: None,
+        }
     }
 
     /// The stream, and the client's first bytes if it speaks another protocol.
@@ -73,14 +82,15 @@ impl PacedStream {
         }
     }
 
-    /// Ready with an error when the client has not read for too long.
+    /// Ready with an error when a client that does not read must be disconnected.
     fn poll_stalled(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
-        let timer = self.write.get_or_insert_with(|| sleep(WRITE_TIMEOUT));
-        ready!(timer.as_mut().poll(cx));
-        Poll::Ready(timed_out(format!(
-            "the client did not read the response within {} s",
-            WRITE_TIMEOUT.as_secs()
-        )))
+        loop {
+            ready!(self.write.get_or_insert_with(|| sleep(STALL_CHECK)).as_mut().poll(cx));
+            if evicts_stalled_clients(&*self.backend) {
+                return Poll::Ready(timed_out(STALLED.to_owned()));
+            }
+            self.write = None;
+        }
     }
 }
 

@@ -87,7 +87,7 @@ pub(super) async fn serve(
     let Connection { stream, from, certified, mut close, slot, .. } = connection;
     let client = Client { from, certified, actor };
     let phase = RequestPhase::default();
-    let stream = TokioIo::new(PacedStream::new(stream, phase.clone()));
+    let stream = TokioIo::new(PacedStream::new(stream, http.backend.clone(), phase.clone()));
     let mut served = http1::Builder::new()
         .header_read_timeout(None)
         .max_buf_size(BUFFER_BYTES_MAX)

@@ -17,10 +17,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use trandb_cluster::Error;
-use trandb_sql::SqlError;
 use trandb_sql::bind::Field;
 use trandb_sql::session::Status;
 use trandb_sql::value::Value;
+use trandb_sql::{SqlError, state};
 use trandb_sql_service::session::{
     self as session, Abort, ClientSession, CopyInput, End, Profile, RowFormat, SessionOptions, SessionTask,
     SessionWork, check_no_zero_byte, report_text,
@@ -29,11 +29,11 @@ use trandb_sql_service::session::{
 /// Further concurrent requests are refused as `overloaded`.
 pub(super) const REQUESTS_MAX: usize = 64;
 
-/// Further rows of a result are omitted.
-const ROWS_MAX: usize = 1000;
+/// The size of all results of a response. A statement that exceeds it fails, unless the request has asked for truncation.
+const RESULT_BYTES_MAX: usize = 4 << 20;
 
-/// Rows, columns and notices beyond this size of a response are omitted.
-const RESPONSE_BYTES_MAX: usize = 4 << 20;
+/// Further notices are omitted, and a last one says so.
+const NOTICE_BYTES_MAX: usize = 1 << 20;
 
 /// A session yields to other tasks after this many rows of a result.
 pub(super) const YIELD_ROWS: usize = 1024;
@@ -49,6 +49,8 @@ struct Script {
     sql: String,
     database: Option<String>,
     explain: Option<Explain>,
+    /// Asks for truncation: of each result after so many rows, and of the response at its size limit.
+    max_rows: Option<usize>,
 }
 
 /// Returns the plan of a single statement instead of its result.
@@ -63,7 +65,7 @@ enum Explain {
 impl Script {
     async fn run(self, session: &mut ClientSession) -> Result<Reply, Error> {
         check_no_zero_byte(&self.sql)?;
-        let mut reply = Reply::default();
+        let mut reply = Reply { max_rows: self.max_rows, ..Reply::default() };
         if let Err(End::Fatal(error)) = self.execute(session, &mut reply).await {
             reply.fail(&error);
         }
@@ -116,7 +118,11 @@ struct Reply {
     #[serde(skip)]
     current: StatementResult,
     #[serde(skip)]
-    bytes: usize,
+    max_rows: Option<usize>,
+    #[serde(skip)]
+    result_bytes: usize,
+    #[serde(skip)]
+    notice_bytes: usize,
     #[serde(skip)]
     rows_since_yield: usize,
     /// The characters that were put before the caller's text. An error's position does not count them.
@@ -217,8 +223,18 @@ impl session::Client for Reply {
         let cell = |(value, field): (&Value, &Field)| {
             (!value.is_null()).then(|| format.text(value, field.ty).into_owned())
         };
-        self.add_row(row.iter().zip(format.fields).map(cell));
-        Ok(())
+        Ok(self.add_row(row.iter().zip(format.fields).map(cell))?)
+    }
+
+    fn may_refuse_rows(&self) -> bool {
+        self.max_rows.is_none()
+    }
+
+    fn rehearse(
+        &mut self,
+        send: &dyn Fn(&mut dyn session::Client) -> Result<(), Abort>,
+    ) -> Result<(), Abort> {
+        send(&mut Self { result_bytes: self.result_bytes, ..Self::default() })
     }
 
     fn complete(&mut self, tag: &str) {
@@ -230,9 +246,11 @@ impl session::Client for Reply {
     }
 
     fn notice(&mut self, _severity: &str, notice: &SqlError) {
-        let text = report_text(&notice.fields().message);
-        if self.error.is_none() && self.reserve(size_of::<String>() + text.len()) {
-            self.notices.push(text);
+        if self.error.is_none() && self.notice_bytes <= NOTICE_BYTES_MAX {
+            let text = report_text(&notice.fields().message);
+            self.notice_bytes += size_of::<String>() + text.len();
+            let fits = self.notice_bytes <= NOTICE_BYTES_MAX;
+            self.notices.push(if fits { text } else { "further notices were omitted".to_owned() });
         }
     }
 
@@ -246,8 +264,7 @@ impl session::Client for Reply {
     }
 
     fn copy_row(&mut self, row: &[u8]) -> Result<(), SqlError> {
-        self.add_row(std::iter::once_with(|| Some(String::from_utf8_lossy(row).into_owned())));
-        Ok(())
+        self.add_row(std::iter::once_with(|| Some(String::from_utf8_lossy(row).into_owned())))
     }
 
     fn copy_input(&mut self) -> BoxFuture<'_, Result<CopyInput, End>> {
@@ -256,27 +273,30 @@ impl session::Client for Reply {
 }
 
 impl Reply {
-    fn add_row(&mut self, cells: impl Iterator<Item = Option<String>>) {
+    fn add_row(&mut self, cells: impl Iterator<Item = Option<String>>) -> Result<(), SqlError> {
         self.rows_since_yield += 1;
-        self.current.truncated |= self.current.rows.len() == ROWS_MAX;
-        if self.current.truncated {
-            return;
+        self.current.truncated |= self.max_rows == Some(self.current.rows.len());
+        if !self.current.truncated {
+            let row: Vec<_> = cells.collect();
+            let bytes =
+                size_of_val(&row) + size_of_val(&*row) + row.iter().flatten().map(String::len).sum::<usize>();
+            self.current.truncated = !self.reserve(bytes);
+            self.current.rows.extend((!self.current.truncated).then_some(row));
         }
 
-        let row: Vec<_> = cells.collect();
-        let bytes =
-            size_of_val(&row) + size_of_val(&*row) + row.iter().flatten().map(String::len).sum::<usize>();
-        if self.reserve(bytes) {
-            self.current.rows.push(row);
-        } else {
-            self.current.truncated = true;
+        if self.current.truncated && self.max_rows.is_none() {
+            let message = format!("the results of the request exceed {} MiB", RESULT_BYTES_MAX >> 20);
+            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message).hint(
+                "Return fewer rows, set max_rows to truncate the results, or use a PostgreSQL driver.",
+            ));
         }
+        Ok(())
     }
 
-    /// Returns false if the bytes would exceed the response's limit.
+    /// Returns false if the bytes would exceed the limit of the results.
     fn reserve(&mut self, bytes: usize) -> bool {
-        let fits = self.bytes + bytes <= RESPONSE_BYTES_MAX;
-        self.bytes += if fits { bytes } else { 0 };
+        let fits = self.result_bytes + bytes <= RESULT_BYTES_MAX;
+        self.result_bytes += if fits { bytes } else { 0 };
         fits
     }
 

@@ -488,6 +488,21 @@ async fn read_some(stream: &mut tokio::io::DuplexStream) -> String {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_client_that_pauses_reading_keeps_its_connection() {
+    const REQUESTS: usize = 1000;
+    let (mut stream, _task) = served(TestBackend::starting());
+    let request = "GET /healthz HTTP/1.1\r\nhost: localhost\r\n";
+    let requests = format!("{request}\r\n").repeat(REQUESTS - 1) + request + "connection: close\r\n\r\n";
+    stream.write_all(requests.as_bytes()).await.expect("writes");
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+
+    let mut responses = String::new();
+    stream.read_to_string(&mut responses).await.expect("reads");
+    assert!(responses.len() > 64 << 10, "they exceed the stream's buffer");
+    assert_eq!(responses.matches("HTTP/1.1 200").count(), REQUESTS);
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_head_times_out_but_idle_connection_does_not() {
     let (mut stream, task) = served(TestBackend::starting());
     for _ in 0..2 {

@@ -65,7 +65,12 @@ pub(super) async fn events(State(http): State<Arc<Http>>, request: Request) -> R
             Err(error) => (Ok(error_event(&error)), (None, None)),
         })
     });
-    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CACHE_CONTROL, "no-store"),
+        // Without it, nginx holds events back until its buffer is full.
+        (header::HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
     Ok((headers, Body::from_stream(events)).into_response())
 }
 

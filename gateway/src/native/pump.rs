@@ -19,6 +19,7 @@ use super::output::Output;
 use super::reply::{self, Answered, Identity, Job};
 use super::request::{Call, Waiting, Work};
 use crate::metrics::Kind;
+use crate::options::{STALL_CHECK, STALLED, evicts_stalled_clients};
 use crate::postgres::serve_switched;
 use crate::share::Share;
 use futures_util::StreamExt;
@@ -44,9 +45,6 @@ use trandb_sql_service::connection::SessionMessage;
 
 /// The time limit from a frame's first byte to its last, not counting pauses in reading. It allows the largest frame at 140 kB/s.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How long a client may go without reading any of its pending replies.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 enum Phase {
     /// The Hello must arrive before this deadline.
@@ -77,7 +75,7 @@ pub(super) struct Pump {
     large: LargeFrame,
     /// The deadline of the partially received frame; none if there is no such frame, or reading is paused.
     frame_until: Option<Instant>,
-    /// The deadline for the client to read some of the output; none while the output is empty.
+    /// When the client counts as stalled, unless it reads some of the output; none while the output is empty.
     write_until: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
     used: OpenTransactions,
@@ -265,7 +263,7 @@ impl Pump {
                 Poll::Ready(Ok(_)) => self.write_until = None,
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => {
-                    self.write_until.get_or_insert_with(|| Instant::now() + WRITE_TIMEOUT);
+                    self.write_until.get_or_insert_with(|| Instant::now() + STALL_CHECK);
                     return Poll::Pending;
                 }
             }
@@ -452,12 +450,13 @@ impl Pump {
                 Closed::Fault(Error::invalid(format!("no hello within {} s", HELLO_TIMEOUT.as_secs())))
             } else if self.frame_until == Some(first) {
                 Closed::Fault(Error::invalid(format!("a frame took over {} s", FRAME_TIMEOUT.as_secs())))
-            } else {
+            } else if evicts_stalled_clients(&*self.native.backend) {
                 // The client is not reading, so no error is sent.
-                Closed::Io(std::io::Error::new(
-                    std::io::ErrorKind::TimedOut,
-                    format!("the client did not read a reply within {} s", WRITE_TIMEOUT.as_secs()),
-                ))
+                Closed::Io(std::io::Error::new(std::io::ErrorKind::TimedOut, STALLED))
+            } else {
+                self.answered.iter_mut().for_each(Answered::release_share);
+                self.write_until = Some(now + STALL_CHECK);
+                continue;
             });
         }
     }

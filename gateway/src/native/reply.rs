@@ -43,10 +43,15 @@ pub(super) struct Answered {
     results: IntoIter<(Result<Response, Error>, bool)>,
     started: Instant,
     /// The requests' share of the listener's budget, held until they are answered.
-    _permit: Arc<Share>,
+    _permit: Option<Arc<Share>>,
 }
 
 impl Answered {
+    /// Returns the share early, so that a client that does not read delays no other.
+    pub(super) fn release_share(&mut self) {
+        self._permit = None;
+    }
+
     /// Records the time that the requests have taken.
     pub(super) fn measure(&self, metrics: &RequestMetrics) {
         let elapsed = self.started.elapsed();
@@ -198,7 +203,7 @@ impl Job {
             waiting: waiting.into_iter(),
             results: results.into_iter(),
             started: self.started,
-            _permit: self.permit,
+            _permit: Some(self.permit),
         }
     }
 
@@ -250,7 +255,7 @@ impl Job {
             waiting: vec![Waiting { id, kind }].into_iter(),
             results: vec![(result, false)].into_iter(),
             started: self.started,
-            _permit: self.permit,
+            _permit: Some(self.permit),
         }
     }
 }

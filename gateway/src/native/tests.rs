@@ -364,7 +364,7 @@ async fn slow_frame_times_out_but_idle_connection_does_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_read_is_disconnected() {
+async fn a_client_that_pauses_reading_keeps_its_connection() {
     let (mut stream, task) = pumped();
     hello(&mut stream).await;
     let ping = framed(&encode(&RequestFrame { id: 1, deadline_ms: 0, trace: None, body: get("k") }));
@@ -373,12 +373,13 @@ async fn a_client_that_does_not_read_is_disconnected() {
         sent += 1;
         assert!(sent < 100_000, "nothing pushes back");
     }
-    let closed = task.await.expect("no panic");
-    assert!(
-        matches!(&closed, Closed::Io(error) if error.kind() == std::io::ErrorKind::TimedOut),
-        "{closed:?}"
-    );
-    drop(stream);
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+    assert!(!task.is_finished());
+    // The last request may be incomplete.
+    for _ in 0..sent {
+        let mut reply = vec![0; stream.read_u32().await.expect("a length") as usize];
+        stream.read_exact(&mut reply).await.expect("a reply");
+    }
 }
 
 #[tokio::test]

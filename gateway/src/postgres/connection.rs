@@ -83,6 +83,7 @@ async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Mes
     if let Some(message) = wire.has_input().then(|| wire.received()).transpose()?.flatten() {
         return Ok(Some(message));
     }
+    wire.interrupts.set_in_transaction(session.is_in_transaction());
     if !session.is_listening() {
         return session.wait(wire.next()).await;
     }
@@ -91,7 +92,7 @@ async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Mes
         if let Some(message) = wire.received()? {
             return Ok(Some(message));
         }
-        session.deliver_notifications(wire);
+        session.deliver_notifications(wire).await?;
         wire.send().await?;
         if session.wait_listening(wire.read(), since).await.transpose()? == Some(0) {
             return Ok(None);

@@ -5,7 +5,8 @@ use super::wire::Wire;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::data::NoData;
 use pgwire::messages::extendedquery::{
-    Bind, BindComplete, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_STATEMENT,
+    Bind, BindComplete, Close, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_PORTAL,
+    TARGET_TYPE_BYTE_STATEMENT,
 };
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
@@ -19,13 +20,18 @@ pub(super) async fn handle(
     let error = match message {
         Message::Parse(message) => return parse(message, wire, session).await,
         Message::Bind(message) => return bind(message, wire, session).await,
+        Message::Describe(Describe { target_type, .. }) | Message::Close(Close { target_type, .. })
+            if !matches!(target_type, TARGET_TYPE_BYTE_STATEMENT | TARGET_TYPE_BYTE_PORTAL) =>
+        {
+            SqlError::new(state::PROTOCOL_VIOLATION, format!("invalid message subtype {target_type}"))
+        }
         Message::Describe(message) => match describe(message, wire, session) {
             Ok(()) => return Ok(()),
             Err(error) => error,
         },
         Message::Execute(execute) => {
             let rows_max = usize::try_from(execute.max_rows).ok().filter(|rows| *rows > 0);
-            let is_last = wire.is_next(b'S');
+            let is_last = wire.is_sync_next();
             return session.execute(wire, &execute.name.unwrap_or_default(), rows_max, is_last).await;
         }
         Message::Close(close) => {
@@ -62,7 +68,27 @@ async fn parse(parse: Parse, wire: &mut Wire, session: &mut ClientSession) -> Re
     Ok(())
 }
 
+/// The session checks the number of result formats, because it knows the columns.
+fn check_formats(bind: &Bind) -> Result<()> {
+    let (formats, parameters) = (bind.parameter_format_codes.len(), bind.parameters.len());
+    if formats > 1 && formats != parameters {
+        let message = format!("bind message has {formats} parameter formats but {parameters} parameters");
+        return Err(SqlError::new(state::PROTOCOL_VIOLATION, message));
+    }
+    let used = &bind.parameter_format_codes[..formats.min(parameters)];
+    match used.iter().chain(&bind.result_column_format_codes).find(|code| !matches!(code, 0 | 1)) {
+        Some(code) => {
+            Err(SqlError::new(state::INVALID_PARAMETER_VALUE, format!("unsupported format code: {code}")))
+        }
+        None => Ok(()),
+    }
+}
+
 async fn bind(bind: Bind, wire: &mut Wire, session: &mut ClientSession) -> Result<(), End> {
+    if let Err(error) = check_formats(&bind) {
+        return session.fail(wire, error).await;
+    }
+
     let parameter = |(at, bytes)| match bytes {
         None => Parameter::Value(Value::Null),
         Some(bytes) if format_of(&bind.parameter_format_codes, at) == 1 => Parameter::Binary(bytes),

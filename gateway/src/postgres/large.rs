@@ -1,5 +1,5 @@
 //! Bounds the memory of large messages. `COPY` data is passed on in pieces, whatever the size of its messages. Any other large message
-//! waits for the node's memory before it is read. If there is none in time, it is discarded and its statement fails.
+//! waits for the node's memory before it is read. If there is none in time, or it exceeds the limit, it is discarded and its statement fails.
 
 use crate::listen::BoxedStream;
 use crate::options::MEMORY_WAIT;
@@ -16,6 +16,9 @@ use tokio::time::{Instant, timeout};
 use trandb_backend::{Backend, LARGE_BYTES, MemoryReservation, wait_for_memory};
 use trandb_sql::{SqlError, state};
 use trandb_sql_service::session::End;
+
+/// A longer message, other than `COPY` data, fails with `54000`.
+const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// The type and the length.
 const HEADER_BYTES: usize = 5;
@@ -42,7 +45,22 @@ fn incomplete(input: &[u8]) -> Option<(u8, usize)> {
     (bytes > LARGE_BYTES && input.len() < bytes).then_some((input[0], bytes))
 }
 
-/// A message for which there was no memory.
+async fn reserve(backend: &dyn Backend, bytes: usize) -> Result<MemoryReservation, SqlError> {
+    let length = bytes - 1;
+    if length > MESSAGE_BYTES_MAX {
+        let message = format!("a message has {length} bytes, the limit is {MESSAGE_BYTES_MAX}");
+        return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message)
+            .hint("Send the data in several statements, or with COPY."));
+    }
+    let reserve = || backend.reserve_memory(bytes as u64 * COPIES);
+    wait_for_memory(Instant::now() + MEMORY_WAIT, reserve).await.map_err(|why| {
+        SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+            .detail(why.message)
+            .hint("Send fewer large statements at once, or raise memory.limit.")
+    })
+}
+
+/// A message that is being discarded.
 struct Refused {
     kind: u8,
     /// Its bytes that have not been discarded yet.
@@ -90,15 +108,9 @@ impl LargeMessages {
         if let (None, Some(backend), Some((kind, bytes))) = (&self.reserved, &self.backend, incomplete(input))
             && kind != b'd'
         {
-            let reserve = || backend.reserve_memory(bytes as u64 * COPIES);
-            match wait_for_memory(Instant::now() + MEMORY_WAIT, reserve).await {
+            match reserve(&**backend, bytes).await {
                 Ok(reservation) => self.reserved = Some((reservation, bytes - input.len())),
-                Err(why) => {
-                    let error = SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-                        .detail(why.message)
-                        .hint("Send fewer large statements at once, or raise memory.limit.");
-                    self.refused = Some(Refused { kind, remaining: bytes, error });
-                }
+                Err(error) => self.refused = Some(Refused { kind, remaining: bytes, error }),
             }
         }
 

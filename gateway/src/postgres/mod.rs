@@ -75,6 +75,10 @@ impl Protocol for Postgres {
         )
     }
 
+    fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
+        Box::pin(startup::is_cancel(stream))
+    }
+
     fn refuse(&self, mut stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut output = output::Output::default();
@@ -84,7 +88,7 @@ impl Protocol for Postgres {
     }
 }
 
-/// Serves the PostgreSQL protocol until `shutdown`, then drains as the other listeners do.
+/// Serves the PostgreSQL protocol until `shutdown`, then drains: each connection is closed once it has no transaction.
 pub fn serve_postgres(
     listener: Box<dyn Listener>,
     engine: SqlEngine,

@@ -21,6 +21,8 @@ const BUFFER_BYTES_KEPT: usize = 256 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Output {
     buffer: BytesMut,
+    /// The bytes at the start of the buffer that have been sent.
+    sent: usize,
     /// The text of the value that is being written.
     text: String,
     /// The same in binary format.
@@ -32,18 +34,28 @@ pub(super) struct Output {
 
 impl Output {
     pub(super) fn bytes(&self) -> &[u8] {
-        &self.buffer
+        &self.buffer[self.sent..]
     }
 
     pub(super) fn len(&self) -> usize {
-        self.buffer.len()
+        self.buffer.len() - self.sent
     }
 
-    pub(super) fn clear(&mut self) {
-        self.buffer.clear();
-        if self.buffer.capacity() > BUFFER_BYTES_KEPT {
-            self.buffer = BytesMut::new();
+    /// Removes bytes that have been sent.
+    pub(super) fn advance(&mut self, bytes: usize) {
+        self.sent += bytes;
+        if self.sent == self.buffer.len() {
+            self.sent = 0;
+            self.buffer.clear();
+            if self.buffer.capacity() > BUFFER_BYTES_KEPT {
+                self.buffer = BytesMut::new();
+            }
         }
+    }
+
+    /// Removes the messages that were written since [`Self::len`] returned this.
+    pub(super) fn truncate(&mut self, len: usize) {
+        self.buffer.truncate(self.sent + len);
     }
 
     /// Writes a byte outside any message: the response to an SSL request.

@@ -26,6 +26,17 @@ impl Client for Wire {
         Ok(self.output.row(row, format)?)
     }
 
+    fn may_refuse_rows(&self) -> bool {
+        self.output.encoding() == Encoding::Latin1
+    }
+
+    fn rehearse(&mut self, send: &dyn Fn(&mut dyn Client) -> Result<(), Abort>) -> Result<(), Abort> {
+        let before = self.output.len();
+        let sent = send(self);
+        self.output.truncate(before);
+        sent
+    }
+
     fn function_result(&mut self, value: &Value, format: RowFormat<'_>) -> Result<()> {
         self.output.function_result(value, format)
     }
@@ -83,10 +94,12 @@ impl Client for Wire {
     }
 
     fn begin_copy_both(&mut self) {
+        self.interrupts.set_in_transaction(false);
         self.output.push(&CopyBothResponse::new(0, 0, Vec::new()));
     }
 
     fn begin_copy_in(&mut self, types: &[Type], is_binary: bool) {
+        self.interrupts.set_in_transaction(true);
         let width = types.len();
         self.output.push(&CopyInResponse::new(is_binary.into(), width as i16, vec![is_binary.into(); width]));
     }

@@ -2,19 +2,33 @@
 
 use super::authentication::SignIn;
 use super::wire::{Wire, violation};
-use crate::listen::CertifiedUser;
+use crate::listen::{BoxedStream, CertifiedUser};
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
 use pgwire::messages::{PgWireFrontendMessage as Message, SslNegotiationMetaMessage as Negotiation};
 use ractor::ActorRef;
 use std::net::IpAddr;
+use std::time::Duration;
 use trandb_cluster::access::SignedIn;
+use trandb_runtime::postgres_packets::{is_cancel_request, read_first_packet};
+use trandb_runtime::tls::replayed;
 use trandb_sql::session::Endpoints;
 use trandb_sql::{SqlError, state};
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
 use trandb_sql_service::session::{ClientSession, End, PROTOCOL_EXTENSION, Profile, SessionOptions};
+
+/// How long a connection over the limit may take to send a cancel request. After it the connection is refused.
+const SCREEN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether a client has sent a cancel request, which is served above the connection limit too. The returned stream yields it again.
+pub(super) async fn is_cancel(mut stream: BoxedStream) -> (BoxedStream, bool) {
+    let mut first = Vec::new();
+    let _ = tokio::time::timeout(SCREEN_TIMEOUT, read_first_packet(&mut stream, &mut first)).await;
+    let is_cancel = is_cancel_request(&first);
+    (replayed(first, stream), is_cancel)
+}
 
 /// The listener that has accepted a connection.
 pub(super) enum Origin {

@@ -10,8 +10,6 @@ use pgwire::messages::simplequery::Query;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
 use std::borrow::Cow;
 use std::io;
-use std::pin::pin;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 use trandb_backend::LARGE_BYTES;
@@ -21,16 +19,15 @@ use trandb_runtime::keepalive::{Keepalive, KeepaliveControl};
 use trandb_sql::session::Settings;
 use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::encoding::decode;
-use trandb_sql_service::session::{End, Interrupts, Timer};
+use trandb_sql_service::session::{End, Interrupts};
 
-/// A longer message ends the connection, because the start of the next one cannot be found.
-const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// As in PostgreSQL, a greater length is taken for an error in the framing, and ends the connection.
+const LENGTH_MAX: usize = 1 << 30;
+
+const FLUSH: &[u8] = b"H\0\0\0\x04";
 
 /// The limit of bytes read ahead while a statement runs. If a client has sent more, its disconnect cannot be detected meanwhile.
 const AHEAD_BYTES_MAX: usize = 64 << 10;
-
-/// How long a client may go without reading any of the output.
-const WRITE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn violation(message: impl ToString) -> End {
     End::Fatal(SqlError::new(state::PROTOCOL_VIOLATION, message.to_string()))
@@ -46,13 +43,12 @@ pub(super) struct Wire {
     input: BytesMut,
     pub(super) context: DecodeContext,
     pub(super) large: LargeMessages,
-    /// Why the last message failed: there was no memory for it, or its statement text is invalid in the client's encoding.
+    /// Why the last message failed: it was too large, or its statement text is invalid in the client's encoding.
     input_error: Option<SqlError>,
     /// The body of the last message if that was a FunctionCall, for which an empty Query stands.
     pub(super) function_call: Option<Bytes>,
     pub(super) output: Output,
     pub(super) interrupts: Interrupts,
-    write_timer: Timer,
     /// The client speaks another protocol.
     is_foreign: bool,
 }
@@ -74,7 +70,6 @@ impl Wire {
             function_call: None,
             output: Output::default(),
             interrupts: Interrupts::new(close),
-            write_timer: Timer::default(),
             is_foreign: false,
         }
     }
@@ -103,31 +98,31 @@ impl Wire {
         end.into_closed()
     }
 
-    /// Sends the buffered output.
+    /// Sends the buffered output, however long the client takes to read it. It is cancellation safe.
     pub(super) async fn send(&mut self) -> Result<(), End> {
-        if self.output.len() > 0 {
-            let sent = async {
-                self.stream.write_all(self.output.bytes()).await?;
-                self.stream.flush().await
-            };
-            match self.write_timer.limit(|| WRITE_MAX, pin!(sent)).await {
-                Some(sent) => sent?,
-                None => {
-                    return Err(io::Error::new(
-                        io::ErrorKind::TimedOut,
-                        "the client is not reading responses",
-                    )
-                    .into());
+        let Self { stream, output, interrupts, .. } = self;
+        if output.len() == 0 {
+            return Ok(());
+        }
+        let sent = async {
+            while output.len() > 0 {
+                match stream.write(output.bytes()).await? {
+                    0 => return Err(io::ErrorKind::WriteZero.into()),
+                    bytes => output.advance(bytes),
                 }
             }
-            self.output.clear();
+            stream.flush().await
+        };
+        tokio::select! {
+            biased;
+            sent = sent => Ok(sent?),
+            end = interrupts.terminated() => Err(end),
         }
-        Ok(())
     }
 
-    /// Whether the next message has begun to arrive, and is of this type.
-    pub(super) fn is_next(&self, kind: u8) -> bool {
-        self.input.first() == Some(&kind)
+    /// Whether a Sync has arrived as the next message, or as the next after a Flush.
+    pub(super) fn is_sync_next(&self) -> bool {
+        self.input.strip_prefix(FLUSH).unwrap_or(&self.input).first() == Some(&b'S')
     }
 
     /// Appends the data of the CopyData messages that have arrived completely. Many clients send one for each row.
@@ -175,7 +170,7 @@ impl Wire {
     /// decoded here first.
     fn decode(&mut self) -> Result<Option<Message>, End> {
         self.function_call = None;
-        if self.is_next(b'F') && self.large.are_accepted() {
+        if self.input.first() == Some(&b'F') && self.large.are_accepted() {
             return self.take_function_call();
         }
         let converted = self.next_statement_text().map(|text| match decode(text, self.output.encoding())? {
@@ -207,7 +202,7 @@ impl Wire {
 
     fn check_length(&self) -> Result<(), End> {
         let offset = usize::from(!self.context.awaiting_frontend_startup);
-        let bytes_max = if self.large.are_accepted() { MESSAGE_BYTES_MAX } else { LARGE_BYTES };
+        let bytes_max = if self.large.are_accepted() { LENGTH_MAX } else { LARGE_BYTES };
         let length = self.input.get(offset..offset + 4).map(|mut length| length.get_u32() as usize);
         match length {
             Some(length) if length > bytes_max => {

@@ -40,6 +40,8 @@ pub struct Session;
 pub enum SessionMessage {
     /// Sent by the listener when the node stops: finish the requests in flight, then close for this reason.
     Close(Error),
+    /// Ends the SQL session, if there is one, and rolls back its transaction.
+    Terminate,
     /// Sent by the pump when the connection has ended.
     Ended(Closed),
     /// Sent by the pump when the client has opened an SQL session.
@@ -163,6 +165,7 @@ impl Actor for Session {
                     let _ = close.send(reason);
                 }
             }
+            SessionMessage::Terminate => state.sql.iter().for_each(|sql| sql.signal(Signal::Terminate)),
             SessionMessage::Ended(closed) => {
                 note(state.protocol, &state.peer, &closed);
                 myself.stop(None);

@@ -48,6 +48,11 @@ impl SqlEngine {
         sessions.runner.get_or_init(|| Arc::<Workers>::downgrade(workers));
     }
 
+    /// Ends the sessions of all clients, and rolls back their transactions.
+    pub fn terminate_sessions(&self) {
+        self.0.sessions.terminate_all();
+    }
+
     /// The node, as SQL accesses it.
     pub fn backend(&self) -> &Arc<dyn Backend> {
         &self.0.backend

@@ -58,7 +58,7 @@ pub use planning::statement_cache::StatementKey;
 pub use replication::{decoding, external};
 pub use schema::placement::PolicyScope;
 pub use schema::table_locks::TableUsers;
-pub use session::{Parsed, Session, Status};
+pub use session::{Parsed, Session, Status, Subscribe};
 pub use settings::Settings;
 pub use shared::{NodeState, Shared};
 pub use statement::copy::{CopyIn, Format};

@@ -52,6 +52,20 @@ pub enum Status {
 /// A statement, with its position in the text.
 pub type Parsed = (Statement, Range<usize>);
 
+/// Takes a session's database, and all channels that it listens to.
+pub type Subscribe = Box<dyn Fn(Option<&str>, &BTreeSet<String>) + Send + Sync>;
+
+/// The place of the client's running statement among those that it has sent together.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    /// See [`Session::set_extended_query`].
+    pub(crate) is_extended_query: bool,
+    /// The statement has begun its transaction, and means the same as if no other followed.
+    pub(crate) is_first: bool,
+    /// The statement cannot share its transaction with later ones.
+    pub(crate) commits_at_once: bool,
+}
+
 /// One connection's SQL session.
 pub struct Session {
     pub(crate) shared: Arc<Shared>,
@@ -73,6 +87,9 @@ pub struct Session {
     pub(crate) database_lock: Option<Entry>,
     /// The channels that it listens to.
     pub(crate) channels: BTreeSet<String>,
+    /// Subscribes its client to these channels, whenever they change.
+    pub subscribe: Option<Subscribe>,
+    pub(crate) batch: Batch,
     pub(crate) settings: Settings,
     pub(crate) open: Option<Open>,
     pub(crate) is_failed: bool,
@@ -138,6 +155,8 @@ impl Session {
             database_id: None,
             database_lock: None,
             channels: BTreeSet::new(),
+            subscribe: None,
+            batch: Batch::default(),
             settings,
             open: None,
             is_failed: false,
@@ -187,10 +206,22 @@ impl Session {
         }
     }
 
+    /// Whether it has a transaction, including an implicit one that waits for the end of its batch.
+    pub fn is_in_transaction(&self) -> bool {
+        self.open.is_some() || self.is_failed
+    }
+
+    /// Whether the next statements arrive one by one, as in the extended query protocol, instead of in one text.
+    ///
+    /// It is then unknown whether another statement will follow, so that must not change a statement's meaning. As in PostgreSQL, the
+    /// first one runs as if it were alone, except that it commits with the batch. `CALL` and `DO` may commit at any position.
+    pub fn set_extended_query(&mut self, is_extended: bool) {
+        self.batch.is_extended_query = is_extended;
+    }
+
     /// Whether its running statement is part of a block, of a function, or of a message with several statements.
     pub(crate) fn is_in_block(&self) -> bool {
-        self.is_nested()
-            || self.open.as_ref().is_some_and(|open| !open.is_implicit || !open.store.is_single_statement())
+        self.is_nested() || !self.batch.is_first
     }
 
     /// Whether it has state that outlives a transaction, so that a pool cannot share it.

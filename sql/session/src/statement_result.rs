@@ -28,6 +28,19 @@ pub trait Receiver: Send {
     /// The same.
     fn take_copied(&mut self, width: usize, is_binary: bool, rows: Vec<Vec<u8>>)
     -> BoxFuture<'_, Result<()>>;
+
+    /// Whether [`Self::check`] can fail.
+    fn may_refuse(&self) -> bool {
+        false
+    }
+
+    /// Precedes the commit of a statement, whose remaining rows are sent after it.
+    ///
+    /// # Errors
+    /// They could not be delivered, so the statement must fail.
+    fn check(&mut self, _result: &StatementResult) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// The result of a statement.

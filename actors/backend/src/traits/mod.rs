@@ -23,7 +23,7 @@ pub use catalog_leases::CatalogLeases;
 pub use cluster_status::{ClusterStatus, Endpoint};
 pub use fault_injection::FaultInjection;
 pub use key_value::{ChangedKeys, KeyValue, OpReply};
-pub use notifications::{GAP_DATABASE, Notifications};
+pub use notifications::Notifications;
 pub use remote_sql::RemoteSql;
 pub use resources::{MemoryReservation, REQUEST_COPIES, Resources, wait_for_memory};
 pub use slot_feeds::{SlotFeeds, VersionPage};

@@ -21,14 +21,16 @@ pub(super) async fn serve(
     responder: Responder<SessionResponse>,
     mut requests: Streaming<SessionRequest>,
 ) -> Result<(), Failure> {
-    let Some(first) = receive(&responder, &mut requests).await? else { return Ok(()) };
+    let Some(first) = receive(&responder, &mut requests, TransactionStatus::Idle).await? else {
+        return Ok(());
+    };
     let mut session = unless_cancelled(&responder, Session::start(&responder, first)).await?;
     loop {
         let next = tokio::select! {
             biased;
             // Between two requests there are no responses, but the session may be terminated.
             None = session.responses.recv() => return Err(session.ended().await),
-            next = receive(&responder, &mut requests) => next?,
+            next = receive(&responder, &mut requests, session.status) => next?,
         };
         match next {
             Some(command) => unless_cancelled(&responder, session.run(command)).await?,
@@ -41,11 +43,21 @@ pub(super) async fn serve(
     }
 }
 
+/// Node shutdown ends the stream only outside a transaction.
 async fn receive(
     responder: &Responder<SessionResponse>,
     requests: &mut Streaming<SessionRequest>,
+    status: TransactionStatus,
 ) -> Result<Option<Command>, Error> {
-    responder.receive(requests).await?.map(Command::parse).transpose()
+    let request = match status {
+        TransactionStatus::Idle => responder.receive(requests).await?,
+        _ => tokio::select! {
+            biased;
+            () = responder.cancelled() => return Err(Error::unavailable("the call was cancelled or has timed out")),
+            request = responder.next_request(requests) => request?,
+        },
+    };
+    request.map(Command::parse).transpose()
 }
 
 async fn unless_cancelled<T>(

@@ -107,6 +107,7 @@ impl Worker {
             };
             self.respond(status).await?;
 
+            self.interrupts.set_in_transaction(session.is_in_transaction());
             match session.wait(self.next_command()).await? {
                 Command::Prepare(sql) => {
                     if let Some(prepared) = self.prepare(session, &sql, &[]).await? {
@@ -192,7 +193,11 @@ impl Worker {
             status: status.into(),
             has_session_state: self.has_session_state,
         };
-        self.responses.send(Ok(response)).await.map_err(|_| End::DISCONNECTED)
+        tokio::select! {
+            biased;
+            sent = self.responses.send(Ok(response)) => sent.map_err(|_| End::DISCONNECTED),
+            end = self.interrupts.terminated() => Err(end),
+        }
     }
 
     fn refuse(&mut self, message: String) -> End {
@@ -251,6 +256,7 @@ impl Client for Worker {
     }
 
     fn begin_copy_in(&mut self, types: &[Type], _is_binary: bool) {
+        self.interrupts.set_in_transaction(true);
         self.load_types = types.to_vec();
     }
 

@@ -324,7 +324,9 @@ pub trait ClusterSessions: Send + Sync {
     fn notification_queue_usage(&self) -> f64 {
         0.0
     }
-    /// Delivers notifications to the sessions of all reachable nodes.
+    /// Disconnects the sessions of a database that listen to any channel, on all nodes.
+    fn report_lost_notifications(&self, _database: Option<String>) {}
+    /// Delivers notifications to the sessions of all nodes. A listener that may have missed one is disconnected.
     fn notify(&self, _notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::unsupported("NOTIFY"))))
     }

@@ -80,6 +80,10 @@ impl Forwarder {
             && is_only_statement
             && let placement @ (Placement::Sole(_) | Placement::Spread) = self.placement(session, prepared)
             && let Some(candidate) = session.forwarding_candidate(prepared).await
+            // The leader would commit before the client has accepted the rows.
+            && !(candidate.may_write
+                && prepared.fields.is_some()
+                && receiver.as_ref().is_some_and(|receiver| receiver.may_refuse()))
         {
             let leader = match placement {
                 Placement::Sole(leader) => Some(leader),
@@ -96,6 +100,11 @@ impl Forwarder {
             }
         }
         let result = match forwarded {
+            Some(Err(error)) if error.state() == state::STATEMENT_COMPLETION_UNKNOWN => {
+                // The notifications of the statement, if it has sent any, are lost with its result.
+                session.report_lost_notifications();
+                Err(error)
+            }
             Some(result) => result,
             None if self.is_handed_back => return None,
             None => session.execute(prepared, params, is_only_statement, receiver).await,

@@ -86,7 +86,11 @@ impl ClusterSessions for Source {
     }
 
     fn notification_queue_usage(&self) -> f64 {
-        self.backend.announcement_queue_usage()
+        self.backend.listeners().map_or(0.0, |listeners| listeners.usage())
+    }
+
+    fn report_lost_notifications(&self, database: Option<String>) {
+        self.backend.report_gap(database);
     }
 
     fn notify(&self, notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {

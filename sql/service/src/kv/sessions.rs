@@ -128,6 +128,14 @@ impl Sessions {
         matches!(reply, Ok(CallResult::Success(true)))
     }
 
+    /// Terminates all sessions.
+    pub(crate) fn terminate_all(&self) {
+        for actor in lock(&self.entries).values() {
+            // The session may have just ended.
+            let _ = actor.cast(SessionMessage::Terminate);
+        }
+    }
+
     fn actor(&self, pid: i32) -> Option<ActorRef<SessionMessage>> {
         lock(&self.entries).get(&pid).cloned()
     }

@@ -6,7 +6,6 @@
 use crate::engine::SqlEngine;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
 use trandb_cluster::wire::Announcement;
@@ -38,21 +37,19 @@ impl SqlEngine {
     #[inline(never)]
     pub fn serve_relayed_cancels(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if let Some(mut announcements) = self.backend().announcements() {
-                loop {
-                    match announcements.recv().await {
-                        Ok(request) if request.database.as_deref() == Some(RELAY_DATABASE) => {
-                            if let Ok(secret) = request.payload.parse() {
-                                self.sessions().cancel(request.connection, secret).await;
-                            }
-                        }
-                        // Cancelling is best effort, in PostgreSQL too.
-                        Ok(_) | Err(RecvError::Lagged(_)) => {}
-                        Err(RecvError::Closed) => break,
+            let Some(listeners) = self.backend().listeners() else { return std::future::pending().await };
+            let listener = listeners.add();
+            listener.subscribe(Some(RELAY_DATABASE), &[String::new()].into());
+            loop {
+                listener.changed().await;
+                while let Some(queued) = listener.take() {
+                    if let Ok(secret) = queued.announcement.payload.parse() {
+                        self.sessions().cancel(queued.announcement.connection, secret).await;
                     }
                 }
+                // Cancelling is best effort, in PostgreSQL too.
+                listener.take_gap();
             }
-            std::future::pending().await
         })
     }
 }

@@ -134,6 +134,16 @@ pub trait Client: Send {
     /// A row of a result.
     fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<(), Abort>;
 
+    /// Whether valid rows may be refused. Those of a write are then rehearsed before its commit.
+    fn may_refuse_rows(&self) -> bool {
+        false
+    }
+
+    /// Calls `send` with this client, and discards what it has sent.
+    fn rehearse(&mut self, _send: &dyn Fn(&mut dyn Client) -> Result<(), Abort>) -> Result<(), Abort> {
+        Ok(())
+    }
+
     /// The result of a [`FunctionCall`](super::FunctionCall).
     fn function_result(&mut self, _value: &Value, _format: RowFormat<'_>) -> Result<()> {
         Err(SqlError::unsupported("a function call in this protocol"))
@@ -162,7 +172,7 @@ pub trait Client: Send {
         false
     }
 
-    /// Sends the buffered results. The statement waits meanwhile.
+    /// Sends the buffered results. The statement waits meanwhile, and drops the future if it is cancelled.
     fn flush(&mut self) -> BoxFuture<'_, Result<(), End>> {
         Box::pin(ready(Ok(())))
     }

@@ -142,6 +142,11 @@ impl ClientSession {
         self.runner.session.status()
     }
 
+    /// Whether it has a transaction, including an implicit one that waits for [`Self::sync`].
+    pub fn is_in_transaction(&self) -> bool {
+        self.runner.session.is_in_transaction()
+    }
+
     /// The current settings.
     pub fn settings(&self) -> &Settings {
         self.runner.session.settings()
@@ -176,8 +181,7 @@ impl ClientSession {
                 };
                 self.end_step(client, result).await?;
             }
-            self.end_batch(client).await;
-            Ok(())
+            self.end_batch(client).await
         })
     }
 
@@ -241,7 +245,7 @@ impl ClientSession {
     }
 
     /// A step that runs a portal, or fetches more of its rows. `is_last` promises that [`Self::sync`] follows.
-    /// A statement that is its whole transaction then commits at once, and is retried after a conflict.
+    /// That is an optimization: a statement that is its whole transaction may then be forwarded, and is retried if its commit conflicts.
     #[inline(never)]
     pub fn execute<'a>(
         &'a mut self,
@@ -307,8 +311,7 @@ impl ClientSession {
         let scope = self.runner.session.has_implicit_transaction().then(|| self.scope.clone());
         Scope::run_if_any(scope, || async move {
             self.runner.check_terminated()?;
-            self.end_batch(client).await;
-            Ok(())
+            self.end_batch(client).await
         })
     }
 
@@ -366,9 +369,16 @@ impl ClientSession {
         }
     }
 
-    /// Passes on the notifications that have arrived. The session must be listening.
-    pub fn deliver_notifications(&mut self, client: &mut dyn Client) {
-        self.runner.notifications.deliver(&self.runner.session, client);
+    /// Passes on the notifications that have arrived, and ends the session if some may be lost. It must be listening.
+    #[inline(never)]
+    pub fn deliver_notifications<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        Box::pin(async move {
+            self.runner.notifications.deliver(&self.runner.session, client).await?;
+            self.runner.notifications.check_gap()
+        })
     }
 
     /// Returns false if the step is to be skipped.
@@ -389,10 +399,11 @@ impl ClientSession {
         Ok(())
     }
 
-    async fn end_batch(&mut self, client: &mut dyn Client) {
+    async fn end_batch(&mut self, client: &mut dyn Client) -> Result<(), End> {
         self.is_skipping = false;
-        self.runner.finish(client).await;
+        self.runner.finish(client).await?;
         self.close_ended_portals();
+        Ok(())
     }
 
     fn close_ended_portals(&mut self) {

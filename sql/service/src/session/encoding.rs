@@ -113,11 +113,6 @@ pub(super) fn check_statement(prepared: &Prepared, encoding: Encoding) -> Result
     Ok(())
 }
 
-/// Whether the answer to a write may fail to convert. The write must not commit before it has been sent.
-pub(super) fn may_fail_after_write(prepared: &Prepared, encoding: Encoding) -> bool {
-    encoding == Encoding::Latin1 && prepared.fields.is_some() && prepared.kind() != "select"
-}
-
 fn unconverted(what: &str) -> SqlError {
     SqlError::unsupported(format!("{what} in client encoding LATIN1")).hint("Set client_encoding to UTF8.")
 }

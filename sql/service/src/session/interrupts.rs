@@ -13,12 +13,13 @@ pub struct Interrupts {
     close: oneshot::Receiver<Error>,
     /// Replaced with the session's once it is open.
     termination: Arc<Termination>,
+    is_in_transaction: bool,
 }
 
 impl Interrupts {
     /// `close` receives the actor's order to end.
     pub fn new(close: oneshot::Receiver<Error>) -> Self {
-        Self { close, termination: Arc::default() }
+        Self { close, termination: Arc::default(), is_in_transaction: false }
     }
 
     pub(super) fn watch(&mut self, termination: Arc<Termination>) {
@@ -30,12 +31,23 @@ impl Interrupts {
         check_terminated(&self.termination)
     }
 
+    /// Node shutdown waits for the end of a transaction. The listener terminates the session when the drain time is up.
+    pub fn set_in_transaction(&mut self, is_in_transaction: bool) {
+        self.is_in_transaction = is_in_transaction;
+    }
+
+    /// Waits for termination alone, which also ends a wait for a client that does not read.
+    pub async fn terminated(&self) -> End {
+        self.termination.requested().await;
+        End::Fatal(terminated())
+    }
+
     /// Waits for an interrupt. Safe to cancel, but must not be called again after it has returned.
     pub async fn wait(&mut self) -> End {
         End::Fatal(tokio::select! {
             biased;
             () = self.termination.requested() => terminated(),
-            order = &mut self.close => {
+            order = &mut self.close, if !self.is_in_transaction => {
                 let why = order.map_or_else(|_| "the session has ended".to_owned(), |error| error.message);
                 SqlError::new(state::ADMIN_SHUTDOWN, format!("terminating connection: {why}"))
             }

@@ -33,4 +33,3 @@ pub use client_session::ClientSession;
 pub use interrupts::Interrupts;
 pub use portals::{Binding, FunctionCall, Parameter};
 pub use task::{SessionTask, SessionWork, check_no_zero_byte};
-pub use timer::Timer;

@@ -1,68 +1,57 @@
-//! `LISTEN`: a client receives notifications while it has no open transaction.
+//! `LISTEN`: a client receives notifications while it has no open transaction, and is disconnected if it may have missed one.
 
-use super::client::Client;
+use super::client::{Client, End};
 use std::sync::Arc;
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::{RecvError, TryRecvError};
-use trandb_backend::{Backend, GAP_DATABASE};
+use trandb_backend::{Backend, Listener};
 use trandb_cluster::wire::Announcement;
-use trandb_sql::SqlError;
 use trandb_sql::session::Session;
+use trandb_sql::{SqlError, state};
 
-/// A subscription to the notifications of all nodes.
-#[derive(Default)]
-pub(super) struct Notifications {
-    /// None while the session does not listen.
-    receiver: Option<Receiver<Arc<Announcement>>>,
-    /// Received by [`Self::wait`], and not yet delivered.
-    pending: Option<Result<Arc<Announcement>, TryRecvError>>,
-}
+/// The queue of a session's notifications. None on a node that is starting.
+pub(super) struct Notifications(Option<Arc<Listener>>);
 
 impl Notifications {
-    pub(super) fn is_subscribed(&self) -> bool {
-        self.receiver.is_some()
+    /// The queue follows the channels of the session from now on.
+    pub(super) fn of(session: &mut Session, backend: &dyn Backend) -> Self {
+        let listener = backend.listeners().map(|listeners| Arc::new(listeners.add()));
+        if let Some(listener) = listener.clone() {
+            session.subscribe =
+                Some(Box::new(move |database, channels| listener.subscribe(database, channels)));
+        }
+        Self(listener)
     }
 
-    /// Subscribes before the transaction of a `LISTEN` commits, so that no notification is missed.
-    pub(super) fn update(&mut self, session: &Session, backend: &dyn Backend) {
-        if !session.wants_notifications() {
-            *self = Self::default();
-        } else if self.receiver.is_none() {
-            self.receiver = backend.announcements();
+    /// Waits until there may be something to deliver. Safe to cancel.
+    pub(super) async fn wait(&self) {
+        match &self.0 {
+            Some(listener) => listener.changed().await,
+            None => std::future::pending().await,
         }
     }
 
-    /// Waits until there is something to deliver. Safe to cancel.
-    pub(super) async fn wait(&mut self) {
-        let Some(receiver) = &mut self.receiver else { return std::future::pending().await };
-        if self.pending.is_none() {
-            self.pending = Some(receiver.recv().await.map_err(|error| match error {
-                RecvError::Lagged(lost) => TryRecvError::Lagged(lost),
-                RecvError::Closed => TryRecvError::Closed,
-            }));
-        }
-    }
-
-    pub(super) fn deliver(&mut self, session: &Session, client: &mut dyn Client) {
-        let Some(receiver) = &mut self.receiver else { return };
-        loop {
-            match self.pending.take().unwrap_or_else(|| receiver.try_recv()) {
-                Ok(announcement) => {
-                    let Announcement { database, channel, payload, connection } = &*announcement;
-                    if database.as_deref() == Some(GAP_DATABASE) {
-                        let message =
-                            format!("notifications may have been lost: the link to {payload} has been down");
-                        client.notice("WARNING", &SqlError::notice("WARNING", &message));
-                    } else if session.listens_to(database.as_deref(), channel) {
-                        client.notification(*connection, channel, payload);
-                    }
-                }
-                Err(TryRecvError::Lagged(lost)) => {
-                    let message = format!("{lost} notifications were lost: the client was too slow");
-                    client.notice("WARNING", &SqlError::notice("WARNING", &message));
-                }
-                Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+    /// Passes on the notifications that have arrived so far.
+    pub(super) async fn deliver(&self, session: &Session, client: &mut dyn Client) -> Result<(), End> {
+        let Some(listener) = &self.0 else { return Ok(()) };
+        for _ in 0..listener.queued() {
+            let Some(queued) = listener.take() else { break };
+            let Announcement { channel, payload, connection, .. } = &queued.announcement;
+            if session.listens_to(channel) {
+                client.notification(*connection, channel, payload);
+            }
+            if client.is_full() {
+                client.flush().await?;
             }
         }
+        Ok(())
+    }
+
+    /// Ends the session once it has received all notifications before a gap.
+    pub(super) fn check_gap(&self) -> Result<(), End> {
+        let Some(reason) = self.0.as_ref().and_then(|listener| listener.take_gap()) else { return Ok(()) };
+        let message = "terminating connection because notifications may have been lost";
+        let error = SqlError::new(state::ADMIN_SHUTDOWN, message)
+            .detail(reason)
+            .hint("Connect and listen again, and then read the current data.");
+        Err(End::Fatal(error))
     }
 }

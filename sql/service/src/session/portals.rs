@@ -36,7 +36,7 @@ pub struct Binding {
     pub statement: String,
     /// One for each parameter of the statement.
     pub parameters: Vec<Parameter>,
-    /// Passed to the client with each row. The session does not interpret them.
+    /// Passed to the client with each row: none, one for all columns, or one for each.
     pub format_codes: Vec<i16>,
 }
 
@@ -318,6 +318,15 @@ impl Portals {
             })?);
         }
 
+        if let Some(fields) = prepared.fields.as_ref().filter(|_| format_codes.len() > 1)
+            && fields.len() != format_codes.len()
+        {
+            let (formats, columns) = (format_codes.len(), fields.len());
+            let message =
+                format!("bind message has {formats} result formats but query has {columns} columns");
+            return Err(SqlError::new(state::PROTOCOL_VIOLATION, message));
+        }
+
         let portal = session.new_portal(prepared, params, format_codes);
         if !name.is_empty() {
             return session.add_portal(name, portal);
@@ -336,6 +345,7 @@ impl Portals {
         rows_max: Option<usize>,
         is_last: bool,
     ) -> Result<(), Abort> {
+        runner.session.set_extended_query(true);
         let mut named = None;
         let portal = match name {
             "" => self.portal.as_mut(),

@@ -4,7 +4,7 @@
 
 use super::admission::Profile;
 use super::client::{Abort, Client, CopyInput, End};
-use super::encoding::{check_statement, decode_copy_data, may_fail_after_write};
+use super::encoding::{check_statement, decode_copy_data};
 use super::interrupts::check_terminated;
 use super::metrics::Meters;
 use super::notifications::Notifications;
@@ -64,7 +64,7 @@ pub(super) struct Runner {
 
 impl Runner {
     pub(super) fn new(
-        session: Session,
+        mut session: Session,
         registered: Registered,
         backend: Arc<dyn Backend>,
         user: User,
@@ -74,11 +74,11 @@ impl Runner {
     ) -> Self {
         Self {
             registered,
+            notifications: Notifications::of(&mut session, &*backend),
             session,
             forwarder: Forwarder::new(backend.clone(), user),
             backend,
             profile,
-            notifications: Notifications::default(),
             timer: Timer::default(),
             trace,
             trace_state,
@@ -95,6 +95,7 @@ impl Runner {
 
     /// Runs the statements of a text, up to the first error.
     pub(super) async fn run_script(&mut self, client: &mut dyn Client, text: &str) -> Result<(), Abort> {
+        self.session.set_extended_query(false);
         let key = StatementKey(text, &[], false);
         if let Some(prepared) = self.session.cached_statement(key).await {
             return self.run_in_script(client, &prepared, true).await;
@@ -169,11 +170,12 @@ impl Runner {
         is_only_statement: bool,
         streaming: Option<Streaming<'_>>,
     ) -> Result<StatementResult, Abort> {
-        let encoding = client.encoding();
-        check_statement(prepared, encoding)?;
+        check_statement(prepared, client.encoding())?;
         self.saved_settings.get_or_insert_with(|| self.session.settings().clone());
 
-        let is_only_statement = is_only_statement && !may_fail_after_write(prepared, encoding);
+        // Rows that are not streamed are not rehearsed either, so the commit must wait until the client has accepted them.
+        let is_only_statement = is_only_statement
+            && (streaming.is_some() || prepared.fields.is_none() || !client.may_refuse_rows());
         let began = Instant::now();
         let result = self.execute_audited(client, prepared, params, is_only_statement, streaming).await?;
         self.record(prepared, began.elapsed(), &result);
@@ -216,8 +218,9 @@ impl Runner {
         let meter = (!span.is_disabled() && trace.is_some_and(|trace| trace.sampled)).then(WaitMeter::begin);
         let record_waits = || meter.iter().for_each(|meter| meter.waits().record(&span));
 
+        let may_refuse = client.may_refuse_rows();
         let shared = Mutex::new(&mut *client as &mut dyn Client);
-        let mut stream = streaming.map(|streaming| RowStream::new(&shared, streaming));
+        let mut stream = streaming.map(|streaming| RowStream::new(&shared, streaming, may_refuse));
         let receiver = stream.as_mut().map(|stream| stream as &mut dyn Receiver);
         let result = {
             let statement =
@@ -237,7 +240,6 @@ impl Runner {
             self.check_terminated()?;
         }
         self.send_notices(client);
-        self.notifications.update(&self.session, &*self.backend);
         match result {
             Ok(StatementResult::CopyIn(copy)) => {
                 let copy = Box::pin(self.copy_in(client, *copy, is_only_statement));
@@ -403,7 +405,7 @@ impl Runner {
     }
 
     /// Ends the batch. Commits its transaction, unless `BEGIN` has made that explicit.
-    pub(super) async fn finish(&mut self, client: &mut dyn Client) {
+    pub(super) async fn finish(&mut self, client: &mut dyn Client) -> Result<(), End> {
         self.session.release_parse_locks();
         let has_transaction = self.session.has_implicit_transaction();
         match if has_transaction { self.session.end_implicit().await } else { Ok(()) } {
@@ -421,12 +423,11 @@ impl Runner {
         if self.session.takes_new_settings() {
             client.report_settings(self.session.settings());
         }
-        if is_idle && self.notifications.is_subscribed() {
-            // A `LISTEN` may have been rolled back.
-            self.notifications.update(&self.session, &*self.backend);
-            self.notifications.deliver(&self.session, client);
-        }
         self.registered.update(&self.session, None);
+        if self.session.takes_notifications() {
+            Box::pin(self.notifications.deliver(&self.session, client)).await?;
+        }
+        Ok(())
     }
 
     /// Whether a transaction has ended since the last call.

@@ -12,7 +12,6 @@ use ractor::{Actor, ActorCell, ActorRef};
 use tokio::sync::oneshot;
 use trandb_cluster::Error;
 use trandb_sql::SqlError;
-use trandb_sql::store::Signal;
 
 /// A protocol's use of a session. It runs in the session's task, which closes the session afterwards.
 pub type SessionWork =
@@ -80,8 +79,7 @@ impl Drop for SessionTask {
         // A session that opens too late for the signal finds the channel closed.
         self.fatal.close();
         // The session may have ended already.
-        let _ =
-            self.actor.cast(SessionMessage::Inspect(Some(Signal::Terminate), oneshot::channel().0.into()));
+        let _ = self.actor.cast(SessionMessage::Terminate);
     }
 }
 

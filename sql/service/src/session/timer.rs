@@ -10,11 +10,11 @@ use tokio::time::{Instant, Sleep, sleep_until};
 /// Replaces [`tokio::time::timeout`], which registers and removes a timer under the runtime's lock each time. This one stays registered,
 /// and moving its deadline to a later time takes no lock.
 #[derive(Debug, Default)]
-pub struct Timer(Option<Pin<Box<Sleep>>>);
+pub(super) struct Timer(Option<Pin<Box<Sleep>>>);
 
 impl Timer {
     /// None if the work is still pending after `limit`, which is called when it first has to wait.
-    pub async fn limit<F: Future + Unpin>(
+    pub(super) async fn limit<F: Future + Unpin>(
         &mut self,
         limit: impl FnOnce() -> Duration,
         mut work: F,

@@ -41,6 +41,10 @@ const COPY_START_MAX: Duration = Duration::from_secs(2);
 /// Messages, and a position up to which all transactions are complete after them.
 type Batch = (Vec<Decoded>, Option<u64>);
 
+fn timed_out() -> End {
+    End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, "terminating connection due to replication timeout"))
+}
+
 struct Batcher {
     messages: Vec<Decoded>,
     bytes: usize,
@@ -178,7 +182,7 @@ impl Connection<'_> {
             }
 
             // Without pending output, the wait for input is safe to cancel.
-            self.client.flush().await?;
+            tokio::time::timeout(SILENCE_MAX, self.client.flush()).await.map_err(|_| timed_out())??;
             tokio::select! {
                 biased;
                 input = self.client.copy_input() => match input? {
@@ -188,8 +192,7 @@ impl Connection<'_> {
                 },
                 () = sleep_until(keepalive_at) => {
                     if self.last_contact.elapsed() >= SILENCE_MAX {
-                        let message = "terminating connection due to replication timeout";
-                        return Err(End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, message)).into());
+                        return Err(timed_out().into());
                     }
                     self.confirm();
                     keepalive_at = Instant::now() + KEEPALIVE_EVERY;

@@ -132,6 +132,8 @@ const SETTINGS: &[Definition] = &[
     ("transaction_deferrable", "off", Switch),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("transaction_read_only", "off", Switch),
+    // The dumps of PostgreSQL 17 and later turn it off.
+    ("transaction_timeout", "0", Fixed),
     ("transform_null_equals", "off", Fixed),
     ("wal_level", "logical", Fixed),
     ("wal_sender_timeout", "1min", Fixed),

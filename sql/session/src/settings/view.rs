@@ -9,8 +9,9 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::system::shown_setting;
 use trandb_sql_types::value::{Array, Row, Value};
 
-/// As in PostgreSQL, only `SHOW` displays these.
-const UNLISTED: [&str; 4] = ["default_with_oids", "is_superuser", "role", "session_authorization"];
+/// Only `SHOW` displays these, because PostgreSQL 15 does not list them.
+const UNLISTED: [&str; 5] =
+    ["default_with_oids", "is_superuser", "role", "session_authorization", "transaction_timeout"];
 
 fn description(&(name, _, values): &Definition) -> &'static str {
     let own =

@@ -4,7 +4,7 @@ use crate::access::roles::run_role_statement;
 use crate::errors::{failed, inside_transaction_block};
 use crate::statement_result::done;
 use crate::temporary::Temporary;
-use crate::{Open, Prepared, Session, StatementResult, Status};
+use crate::{Open, Prepared, Receiver, Session, StatementResult, Status};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Begin, Isolation};
@@ -123,7 +123,9 @@ impl Session {
                 self.close_statement(&name.name);
                 found.and_then(|_| done("DEALLOCATE"))
             }
-            Statement::Execute { name, args } => Box::pin(self.execute_named(&name.name, args)).await,
+            Statement::Execute { name, args } => {
+                Box::pin(self.execute_named(&name.name, args, false, None)).await
+            }
             Statement::Listen(channel) => self.listen(Some(channel.name.clone()), true).await,
             Statement::Unlisten(channel) => {
                 self.listen(channel.as_ref().map(|channel| channel.name.clone()), false).await
@@ -192,7 +194,7 @@ impl Session {
             self.prepared.clear();
             self.close_portals();
             self.cursors.by_name.clear();
-            self.channels.clear();
+            self.change_channels(vec![(None, false)]);
             self.locks.release_all().await;
             self.reset_settings();
             self.settings.reset_identity();
@@ -297,10 +299,16 @@ impl Session {
         done("PREPARE")
     }
 
-    async fn execute_named(&mut self, name: &str, arguments: &[ast::Expr]) -> Result<StatementResult> {
+    pub(super) async fn execute_named(
+        &mut self,
+        name: &str,
+        arguments: &[ast::Expr],
+        is_autocommit: bool,
+        receiver: Option<&mut dyn Receiver>,
+    ) -> Result<StatementResult> {
         let (prepared, values) = self.named(name, arguments).await?;
         let Some(statement) = &prepared.statement else { return Ok(StatementResult::Empty) };
-        self.in_transaction(&prepared, statement, &values, self.open.is_none(), None).await
+        self.in_transaction(&prepared, statement, &values, is_autocommit, receiver).await
     }
 
     /// The prepared statement of this name, with the values of its parameters.

@@ -5,7 +5,7 @@ use crate::errors::failed;
 use crate::planning::Planned;
 use crate::planning::explain_options::analyzed;
 use crate::transaction::predecessors::{admits_predecessors, is_pipelined, is_row_count};
-use crate::{Prepared, Receiver, Session, StatementResult};
+use crate::{Prepared, Receiver, Session, StatementResult, Status};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,6 +30,22 @@ const SNAPSHOT_TOO_OLD: &str = "72000";
 /// Doubled for each attempt, this is the pause of a schema change that has lost a deadlock.
 const DEADLOCK_PAUSE_MICROS: u64 = 50_000;
 
+/// The name of a command that only affects the rest of its transaction.
+fn block_command(statement: &Statement) -> Option<&'static str> {
+    match statement {
+        Statement::Set { is_local: true, .. } => Some("SET LOCAL"),
+        Statement::Transaction(Transaction::SetModes(_)) => Some("SET TRANSACTION"),
+        Statement::Transaction(Transaction::SetConstraints { .. }) => Some("SET CONSTRAINTS"),
+        _ => None,
+    }
+}
+
+/// Whether a session control statement must begin the implicit transaction of the statements that follow it.
+fn belongs_to_transaction(statement: &Statement) -> bool {
+    matches!(statement, Statement::Listen(_) | Statement::Unlisten(_) | Statement::Notify { .. })
+        || block_command(statement).is_some()
+}
+
 impl Session {
     /// Runs a statement. With `is_autocommit`, it is a transaction of its own unless a block is open. A `receiver` gets the first rows of a
     /// large result.
@@ -49,15 +65,12 @@ impl Session {
             self.follow_recovery();
             self.follow_renamed_roles();
             let Some(statement) = &prepared.statement else { return Ok(StatementResult::Empty) };
-            // These apply to the rest of the client's message.
-            if !is_autocommit
-                && self.open.is_none()
-                && matches!(
-                    statement,
-                    Statement::Set { is_local: true, .. } | Statement::Transaction(Transaction::SetModes(_))
-                )
-            {
+            if !is_autocommit && self.open.is_none() && belongs_to_transaction(statement) {
                 Box::pin(self.begin(None, None, true, None)).await?;
+                if let Some(command) = block_command(statement).filter(|_| self.batch.is_extended_query) {
+                    self.notices
+                        .push(("WARNING", format!("{command} can only be used in transaction blocks")));
+                }
             }
             let is_outermost = !self.is_nested();
             if is_outermost {
@@ -82,6 +95,9 @@ impl Session {
                     if self.acting.is_none() && !self.is_failed =>
                 {
                     Some(Box::pin(self.fetch(&cursor.name, *direction, *returns_rows, receiver.take())).await)
+                }
+                Statement::Execute { name, args } if self.acting.is_none() && !self.is_failed => {
+                    Some(Box::pin(self.execute_named(&name.name, args, is_autocommit, receiver.take())).await)
                 }
                 _ => boxed(|| self.control(statement, prepared)).await,
             };
@@ -135,9 +151,14 @@ impl Session {
         is_autocommit: bool,
         mut receiver: Option<&mut dyn Receiver>,
     ) -> Result<StatementResult> {
-        let may_repeat = is_autocommit && self.open.is_none();
+        let is_alone = is_autocommit && self.open.is_none();
+        let is_step = self.batch.is_extended_query && !self.is_nested() && self.status() == Status::Idle;
+        let may_repeat = is_alone || is_step && self.open.is_none();
         if !self.is_nested() {
-            (self.nesting.may_commit, self.routines.has_committed) = (may_repeat, false);
+            let is_call = matches!(statement, Statement::Call(_) | Statement::Do { .. });
+            (self.nesting.may_commit, self.routines.has_committed) =
+                (may_repeat || is_step && is_call, false);
+            (self.batch.is_first, self.batch.commits_at_once) = (may_repeat, false);
         }
         if may_repeat {
             self.locks.begin_statement();
@@ -146,21 +167,20 @@ impl Session {
         for run in 1.. {
             if self.open.is_none() {
                 let scope =
-                    if may_repeat && run == 1 { self.read_scope(prepared, statement).await? } else { None };
+                    if is_alone && run == 1 { self.read_scope(prepared, statement).await? } else { None };
                 self.begin(None, None, true, scope).await?;
-                if may_repeat && run == 1 && scope.is_none() && self.settings.known().staleness.is_some() {
+                if is_alone && run == 1 && scope.is_none() && self.settings.known().staleness.is_some() {
                     Box::pin(self.make_query_stale(prepared, statement)).await?;
                 }
-                if let Some(open) = self.open.as_mut().filter(|_| may_repeat) {
+                if let Some(open) = self.open.as_mut().filter(|_| is_alone) {
                     open.store.has_one_statement();
                 }
             }
             let (mut taken, began) = (0, self.open.as_ref().map_or(0, |open| open.now));
-            let receiver =
-                receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
+            let lent = receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
             let may_pipeline = is_pipelined(statement) && (self.is_pipelined || !self.is_nested());
             let was_pipelined = self.set_pipelined(may_pipeline);
-            let result = self.run(prepared, statement, params, receiver).await;
+            let result = self.run(prepared, statement, params, lent).await;
             self.set_pipelined(was_pipelined);
             let result = result.map_err(|error| self.as_snapshot_too_old(error));
             if result.as_ref().is_err_and(|error| error.state() == state::DEADLOCK_DETECTED)
@@ -168,9 +188,15 @@ impl Session {
             {
                 self.count_event(Event::Deadlock);
             }
+            let commits = is_autocommit || self.batch.commits_at_once && !self.is_nested();
             let mut result = match trandb_sql_types::budget::check_refused().and(result) {
-                Ok(answer) if is_autocommit && !matches!(answer, StatementResult::CopyIn(_)) => {
-                    match self.secure_result(&answer).await {
+                Ok(answer) if commits && !matches!(answer, StatementResult::CopyIn(_)) => {
+                    let may_write = self.open.as_ref().is_some_and(|open| open.begin.read_scope.is_none());
+                    let checked = match &mut receiver {
+                        Some(receiver) if may_write => receiver.check(&answer),
+                        _ => Ok(()),
+                    };
+                    match if checked.is_ok() { self.secure_result(&answer).await } else { checked } {
                         Ok(()) if self.has_implicit_transaction() => {
                             self.end_implicit().await.map(|()| answer)
                         }

@@ -35,21 +35,26 @@ fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Enviro
 }
 
 impl Session {
-    /// Warns if `CONCURRENTLY` has no effect. PostgreSQL refuses it in a transaction block.
-    fn warn_of_blocking(&mut self, prepared: &Prepared, ddl: &Ddl) {
+    /// With `CONCURRENTLY`, a statement does not keep its locks for later ones. In a transaction block, where PostgreSQL refuses it, it warns.
+    fn follow_concurrently(&mut self, prepared: &Prepared, ddl: &Ddl) {
+        let is_keyword = |token: Token<'_>| token.text.eq_ignore_ascii_case("concurrently");
+        if !matches!(ddl, Ddl::Reindex { .. } | Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_))
+            || !significant(&prepared.text().text).any(is_keyword)
+        {
+            return;
+        }
+
+        self.batch.commits_at_once |= !self.is_in_block();
         let warning = match ddl {
             Ddl::Reindex { .. } => {
                 "CONCURRENTLY has no effect on REINDEX: writers wait until the transaction ends"
             }
-            Ddl::CreateIndex(_) | Ddl::Drop(_) | Ddl::AlterTable(_) if !runs_alone(self) => {
+            _ if runs_alone(self) => return,
+            _ => {
                 "CONCURRENTLY has no effect in a transaction block: the table stays locked until the transaction ends"
             }
-            _ => return,
         };
-        let is_keyword = |token: Token<'_>| token.text.eq_ignore_ascii_case("concurrently");
-        if significant(&prepared.text().text).any(is_keyword) {
-            self.notices.push(("WARNING", warning.to_owned()));
-        }
+        self.notices.push(("WARNING", warning.to_owned()));
     }
 
     /// Takes the weak table locks of a `COPY` or an `EXPLAIN`. Returns whether it must start again.
@@ -104,7 +109,7 @@ impl Session {
             if !matches!(**ddl, Ddl::Drop(_) | Ddl::Truncate(_)) {
                 self.temporary.check_memory().map_err(trandb_sql_exec::operators::out_of_memory)?;
             }
-            self.warn_of_blocking(prepared, ddl);
+            self.follow_concurrently(prepared, ddl);
         }
         let (catalog, environment) = loop {
             let (catalog, is_new) = self.start_statement(statement, params).await?;

@@ -153,7 +153,12 @@ impl Session {
         });
     }
 
-    pub(crate) fn require_own_transaction(&self, command: &str) -> Result<()> {
-        if self.nesting.may_commit { Ok(()) } else { Err(inside_transaction_block(command)) }
+    /// Fails in a transaction block. Otherwise the statement commits when it ends, even if others follow in its batch.
+    pub(crate) fn require_own_transaction(&mut self, command: &str) -> Result<()> {
+        if !self.nesting.may_commit {
+            return Err(inside_transaction_block(command));
+        }
+        self.batch.commits_at_once = true;
+        Ok(())
     }
 }

@@ -111,8 +111,12 @@ impl Session {
             if changes_schema {
                 self.shared.database.wait_for_nodes().await;
             }
+            let is_unknown = error.state() == state::STATEMENT_COMPLETION_UNKNOWN;
+            if is_unknown && !channel_actions.notifications.is_empty() {
+                self.report_lost_notifications();
+            }
             // If the outcome is unknown, the new keyspaces may be in use.
-            if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
+            if !is_unknown {
                 self.drop_keyspaces(keyspaces.made).await;
             } else if let Some(mut companion) = tables.companion.take() {
                 // The commit may still take effect. Its locks stay until it is decided, and their next waiter updates the catalog.

@@ -2,7 +2,7 @@
 
 use super::ingest::mark_ingested_tables;
 use crate::schema::table_locks::weak::require_table_locks;
-use crate::{Open, Session, Shared, StatementResult, Status};
+use crate::{Open, Session, Shared, StatementResult};
 use trandb_sql_catalog::definitions::{Catalog, Deferral, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::{Begin, DuplicateError, ReadMode, ReadScope};
 use trandb_sql_exec::kv::Key;
@@ -70,7 +70,7 @@ impl Session {
         waits: bool,
     ) -> Result<StatementResult> {
         let done = Ok(StatementResult::Done("SET CONSTRAINTS".to_owned()));
-        if self.status() == Status::Idle && !self.is_nested() {
+        if self.open.is_none() {
             let warning = "SET CONSTRAINTS can only be used in transaction blocks";
             self.notices.push(("WARNING", warning.to_owned()));
             return done;

@@ -1,6 +1,6 @@
 //! `LISTEN` and `NOTIFY`. Both take effect at commit.
 
-use crate::{Session, StatementResult, Status};
+use crate::{Session, StatementResult};
 use std::collections::BTreeSet;
 use trandb_memory::Kind;
 use trandb_sql_catalog::store::{Notification, check_notification};
@@ -31,20 +31,24 @@ impl ChannelActions {
 }
 
 impl Session {
-    /// Whether it listens to any channel, or will if its transaction commits.
-    pub fn wants_notifications(&self) -> bool {
-        !self.channels.is_empty()
-            || self.open.as_ref().is_some_and(|open| !open.channel_actions.listen_changes.is_empty())
+    /// Whether it listens to this channel.
+    pub fn listens_to(&self, channel: &str) -> bool {
+        self.channels.contains(channel) && self.authority().is_signed_in()
     }
 
-    /// Whether it listens to this channel.
-    pub fn listens_to(&self, database: Option<&str>, channel: &str) -> bool {
-        self.database.as_deref() == database
-            && self.channels.contains(channel)
-            && self.authority().is_signed_in()
+    /// A standby does not receive the notifications of its primary.
+    fn refuse_in_recovery(&self, command: &str) -> Result<()> {
+        if self.shared.database.is_in_recovery() {
+            let message = format!("cannot execute {command} during recovery");
+            return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        Ok(())
     }
 
     pub(crate) async fn listen(&mut self, channel: Option<String>, starts: bool) -> Result<StatementResult> {
+        if starts {
+            self.refuse_in_recovery("LISTEN")?;
+        }
         let changes = self.open.as_ref().map_or(0, |open| open.channel_actions.listen_changes.len());
         if starts && self.channels.len().max(changes) >= CHANNELS_MAX {
             let message = format!("a session listens to at most {CHANNELS_MAX} channels");
@@ -57,6 +61,7 @@ impl Session {
 
     /// Notifies the listeners when the transaction commits.
     pub(crate) async fn notify(&mut self, notifications: Vec<(String, String)>) -> Result<()> {
+        self.refuse_in_recovery("NOTIFY")?;
         let before = self.open.as_ref().map_or(0, |open| open.channel_actions.notifications.len());
         let mut all = Vec::with_capacity(notifications.len());
         for (channel, payload) in notifications {
@@ -98,12 +103,8 @@ impl Session {
         &mut self,
         ChannelActions { listen_changes, notifications }: ChannelActions,
     ) {
-        for (channel, starts) in listen_changes {
-            match channel {
-                Some(channel) if starts => drop(self.channels.insert(channel)),
-                Some(channel) => drop(self.channels.remove(&channel)),
-                None => self.channels = BTreeSet::new(),
-            }
+        if !listen_changes.is_empty() {
+            self.change_channels(listen_changes);
         }
         if notifications.is_empty() {
             return;
@@ -114,12 +115,32 @@ impl Session {
             notifications.into_iter().filter(|one| known.insert(one.clone())).collect();
         // The transaction has committed, even if its notifications cannot be delivered.
         if let Err(error) = self.shared.database.notify(new).await {
+            self.report_lost_notifications();
             self.notices.push(("WARNING", format!("notifications may not have been delivered: {error}")));
         }
     }
 
+    /// Applies changes of the form of [`ChannelActions::listen_changes`].
+    pub(crate) fn change_channels(&mut self, changes: Vec<(Option<String>, bool)>) {
+        for (channel, starts) in changes {
+            match channel {
+                Some(channel) if starts => drop(self.channels.insert(channel)),
+                Some(channel) => drop(self.channels.remove(&channel)),
+                None => self.channels = BTreeSet::new(),
+            }
+        }
+        if let Some(subscribe) = &self.subscribe {
+            subscribe(self.database.as_deref(), &self.channels);
+        }
+    }
+
+    /// Disconnects the listeners of its database, because a transaction may have committed without sending its notifications.
+    pub fn report_lost_notifications(&self) {
+        self.shared.database.report_lost_notifications(self.database.clone());
+    }
+
     /// Whether notifications can be delivered now, which is only between transactions.
     pub fn takes_notifications(&self) -> bool {
-        !self.channels.is_empty() && self.status() == Status::Idle
+        !self.channels.is_empty() && !self.is_in_transaction()
     }
 }

@@ -46,7 +46,7 @@ fn setting_flags(args: &[Value], environment: &Environment) -> Result<Value> {
     let is_identity = is_listed(&name, "is_superuser role session_authorization");
     let is_custom = name.split_once('.').is_some_and(|(prefix, _)| !is_listed(prefix, "pg_trgm trandb"));
     let is_kept = is_identity || name.starts_with("transaction_");
-    let is_hidden = is_identity || is_custom || name == "default_with_oids";
+    let is_hidden = is_identity || is_custom || is_listed(&name, "default_with_oids transaction_timeout");
     let flags = [
         ("EXPLAIN", name.starts_with("enable_") || is_listed(&name, PLANNER_SETTINGS)),
         ("NO_RESET_ALL", is_kept),

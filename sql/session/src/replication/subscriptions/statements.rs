@@ -42,7 +42,7 @@ pub(crate) async fn run_subscription_statement(
 }
 
 /// A rollback cannot undo the work on a publisher.
-fn require_top_level(session: &Session, action: &str) -> Result<()> {
+fn require_top_level(session: &mut Session, action: &str) -> Result<()> {
     if session.is_nested() {
         return Err(SqlError::new(
             state::ACTIVE_SQL_TRANSACTION,

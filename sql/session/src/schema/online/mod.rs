@@ -57,7 +57,7 @@ pub(crate) fn runs_alone(session: &Session) -> bool {
             if session.is_nested() {
                 session.nesting.may_detach
             } else {
-                open.store.is_single_statement() || is_requested()
+                open.store.is_single_statement() || session.batch.is_first || is_requested()
             }
         },
     )
