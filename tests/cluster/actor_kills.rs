@@ -16,8 +16,8 @@ const KINDS: &str =
 
 /// The background tasks that are restarted, and those without which the node stops.
 const RESTARTED_TASKS: &str = "address_announcement address_report attribute_report bootstrap clocks closed_timestamps cpu disk_space engine_health \
-    gossip loads log_failure log_space map_changes member_discovery memory metric_history prepared_roles readiness replica_monitor \
-    rollback_detection version_fence";
+    gossip loads log_failure log_space map_changes member_discovery memory metric_history notification_gaps prepared_roles readiness \
+    replica_monitor rollback_detection version_fence";
 const FATAL_TASKS: &str =
     "catching_up exits fitness log_truncation peer_tasks peers start_time system_checkpoints turns";
 

@@ -65,6 +65,8 @@ fn clusters_exchange_roles_repeatedly_without_losing_a_write() {
             let (primary, standby) = ([&one, &other][new], [&one, &other][old]);
             let mut open = connect(&standby.nodes[0].ports.postgres);
             run(&mut open, "BEGIN; INSERT INTO t (n) VALUES (-1)");
+            let mut listener = connect(&standby.nodes[0].ports.postgres);
+            run(&mut listener, "LISTEN jobs");
 
             assert!(cli(primary, SWITCH).contains("writes paused for"));
             assert!(cli(primary, SWITCH).contains("switched over"), "repeating it changes nothing");
@@ -74,7 +76,14 @@ fn clusters_exchange_roles_repeatedly_without_losing_a_write() {
                 role if role == "true on on" => Ok(()),
                 role => Err(role),
             });
-            assert_eq!(ask(&mut sessions[old], "SELECT nextval('t_id_seq')"), "25006");
+            for refused in
+                ["SELECT nextval('t_id_seq')", "LISTEN jobs", "NOTIFY jobs", "SELECT pg_notify('jobs', '')"]
+            {
+                assert_eq!(ask(&mut sessions[old], refused), "25006");
+            }
+            eventually("its listener to be disconnected", || {
+                listener.batch_execute("").err().ok_or("connected")
+            });
             refused(standby, "standby switchover --abandon", "point of no return");
 
             run(&mut sessions[new], &format!("ALTER TABLE t ADD c{round} int; INSERT INTO t (n) VALUES (1)"));

@@ -17,15 +17,27 @@ fn scripts_over_http_are_atomic_bounded_and_authorized() {
     let run = |sql: &str| post(&cluster, &[], json!({ "sql": sql }));
     let (status, reply) =
         run("CREATE TABLE t (a int); INSERT INTO t SELECT generate_series(1, 1500) RETURNING a, NULL");
-    let inserted = &reply["results"][1];
+    let last_row = |result: &Value| {
+        json!([result["tag"], result["rows"].as_array().and_then(|rows| rows.last()), result["truncated"]])
+    };
     assert_eq!(
-        (status, &inserted["tag"], &inserted["truncated"]),
-        (200, &json!("INSERT 0 1500"), &json!(true))
+        (status, last_row(&reply["results"][1])),
+        (200, json!(["INSERT 0 1500", ["1500", null], false]))
     );
-    assert_eq!(inserted["rows"].as_array().and_then(|rows| rows.last()), Some(&json!(["1000", null])));
-    assert_eq!(run("SELECT repeat('x', 5 << 20)").1["results"][0]["truncated"], true);
+    let truncated =
+        |sql| last_row(&post(&cluster, &[], json!({ "sql": sql, "max_rows": 2 })).1["results"][0]);
+    assert_eq!(truncated("VALUES (1), (2)"), json!(["SELECT 2", ["2"], false]));
+    assert_eq!(truncated("VALUES (1), (2), (3)"), json!(["SELECT 3", ["2"], true]));
+    assert_eq!(truncated("SELECT repeat('x', 5 << 20)"), json!(["SELECT 1", null, true]));
 
+    let delete = "DELETE FROM t RETURNING repeat('x', 3000)";
     for (body, state) in [
+        (json!({ "sql": "SELECT repeat('x', 5 << 20)" }), "54000"),
+        (json!({ "sql": delete }), "54000"),
+        (json!({ "sql": format!("SELECT 1; {delete}") }), "54000"),
+        (json!({ "sql": format!("WITH gone AS ({delete}) TABLE gone") }), "54000"),
+        (json!({ "sql": format!("COPY ({delete}) TO STDOUT") }), "54000"),
+        (json!({ "sql": format!("PREPARE clear AS {delete}; EXECUTE clear") }), "54000"),
         (json!({ "sql": "DELETE FROM t; SELECT 1 / 0" }), "22012"),
         (json!({ "sql": "BEGIN; DELETE FROM t" }), "25000"),
         (json!({ "sql": "DELETE FROM t; COPY t FROM STDIN" }), "57014"),

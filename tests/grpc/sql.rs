@@ -153,3 +153,22 @@ fn sessions_stream_rows_undo_failed_loads_and_report_their_state() {
         );
     });
 }
+
+#[test]
+#[ignore = "ci"]
+fn shutdown_waits_for_the_transaction_of_a_session() {
+    let mut cluster = single_node();
+    run(async {
+        let channel = Channel::to(&cluster.nodes[0]).await;
+        let (mut idle, mut open) = (session(&channel).await, session(&channel).await);
+        assert_eq!(idle.text("CREATE TABLE t (a int)").await, "");
+        assert_eq!(open.text("BEGIN").await, "");
+
+        cluster.nodes[0].sigterm();
+        assert_eq!(refusal(idle.1.message().await), "unavailable");
+        assert_eq!(open.text("INSERT INTO t VALUES (1) RETURNING 'stored'").await, "stored");
+        assert_eq!(open.text("COMMIT").await, "");
+        assert_eq!(refusal(open.1.message().await), "unavailable");
+    });
+    assert_eq!(cluster.nodes[0].wait_exit(), Some(0));
+}

@@ -32,6 +32,7 @@ pub(crate) fn events(
         head[0].contains("200") && head.iter().any(|line| line == "content-type: text/event-stream"),
         "{head:?}"
     );
+    assert!(head.iter().any(|line| line == "x-accel-buffering: no"), "{head:?}");
     std::iter::from_fn(move || {
         let event: Vec<String> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
         let field = |name: &str| event.iter().find_map(|line| line.strip_prefix(name)).map(str::to_owned);

@@ -1,7 +1,7 @@
 //! Signing in over PostgreSQL's protocol, with a driver that has its own SCRAM implementation.
 
 use crate::harness::Cluster;
-use crate::sql::wire::Raw;
+use crate::sql::raw::Raw;
 use postgres::error::SqlState;
 use postgres::{Client, Config, NoTls};
 use trandb_client::{AccessRequest, AccessResponse};

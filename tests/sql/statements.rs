@@ -287,6 +287,14 @@ fn a_connection_sees_the_tables_of_its_database() {
 }
 
 #[test]
+fn transaction_timeout_accepts_only_zero() {
+    let cluster = Cluster::single(&["--partitions", "1"]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    client.batch_execute("SET transaction_timeout = 0").expect("is in the dumps of PostgreSQL 17");
+    client.batch_execute("SET transaction_timeout = '1s'").expect_err("would have no effect");
+}
+
+#[test]
 fn listeners_receive_notifications_committed_on_any_node() {
     let cluster = Cluster::start(2, &["--partitions", "4"]);
     let [mut here, mut there] = [0, 1].map(|at| connect(&cluster.nodes[at].ports.postgres));

@@ -1,147 +1,62 @@
 //! PostgreSQL's protocol, message by message. The expected replies are those of PostgreSQL 15: to check them, set
 //! `WIRE_POSTGRES` to the address of a server that trusts the user `trandb` and has a database of that name.
 
-use crate::harness::{Cluster, TEST_TIMEOUT};
-use std::io::{Read, Write};
-use std::net::TcpStream;
-
-fn message(kind: &[u8], body: &[u8]) -> Vec<u8> {
-    [kind, &(body.len() as u32 + 4).to_be_bytes(), body].concat()
-}
-
-fn query(text: impl AsRef<[u8]>) -> Vec<u8> {
-    message(b"Q", &[text.as_ref(), b"\0"].concat())
-}
-
-fn parse(name: &str, text: impl AsRef<[u8]>) -> Vec<u8> {
-    message(b"P", &[name.as_bytes(), b"\0", text.as_ref(), b"\0\0\0"].concat())
-}
-
-/// Parameters and results have the same format.
-fn bind(portal: &str, statement: &str, format: u8, parameters: &[&[u8]]) -> Vec<u8> {
-    let mut body = format!("{portal}\0{statement}\0").into_bytes();
-    body.extend([0, 1, 0, format, 0, parameters.len() as u8]);
-    for parameter in parameters {
-        body.extend((parameter.len() as u32).to_be_bytes().iter().chain(*parameter));
-    }
-    body.extend([0, 1, 0, format]);
-    message(b"B", &body)
-}
-
-fn execute(portal: &str, rows: u8) -> Vec<u8> {
-    message(b"E", &[portal.as_bytes(), &[0, 0, 0, 0, rows]].concat())
-}
-
-fn run(text: impl AsRef<[u8]>, format: u8, parameters: &[&[u8]]) -> Vec<u8> {
-    [parse("", text), bind("", "", format, parameters), execute("", 0)].concat()
-}
-
-/// A connection without a driver.
-pub(crate) struct Raw {
-    stream: TcpStream,
-    /// The body of BackendKeyData.
-    key: Vec<u8>,
-}
-
-impl Raw {
-    /// Sends the startup message.
-    pub(crate) fn open(addr: &str, minor: u8, parameters: &[(&str, &str)]) -> Self {
-        let mut stream = TcpStream::connect(addr).expect("the server listens");
-        stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("a timeout");
-        let text: String = parameters.iter().map(|(name, value)| format!("{name}\0{value}\0")).collect();
-        stream.write_all(&message(b"", &[&[0, 3, 0, minor], text.as_bytes(), b"\0"].concat())).expect("sent");
-        Self { stream, key: Vec::new() }
-    }
-
-    fn connect(addr: &str, parameters: &[(&str, &str)]) -> Self {
-        let mut raw = Self::open(addr, 0, &[&[("user", "trandb")], parameters].concat());
-        let greeting = raw.replies();
-        assert!(greeting.ends_with("Z I") && greeting.contains("S in_hot_standby=off"), "{greeting}");
-        raw
-    }
-
-    pub(crate) fn receive(&mut self) -> (u8, Vec<u8>) {
-        let mut header = [0; 5];
-        self.stream.read_exact(&mut header).expect("a message");
-        let mut body = vec![0; u32::from_be_bytes(header[1..].try_into().expect("four bytes")) as usize - 4];
-        self.stream.read_exact(&mut body).expect("its body");
-        (header[0], body)
-    }
-
-    /// A summary of the replies up to ReadyForQuery.
-    fn replies(&mut self) -> String {
-        let text = |bytes: &[u8]| bytes.escape_ascii().to_string();
-        let mut replies = Vec::new();
-        loop {
-            let (kind, body) = self.receive();
-            let strings: Vec<&[u8]> = body.split(|byte| *byte == 0).collect();
-            replies.push(match kind {
-                b'E' | b'N' => {
-                    let shown = |field: &&&[u8]| field.first().is_some_and(|key| b"CPs".contains(key));
-                    let fields: Vec<_> =
-                        strings.iter().filter(shown).map(|field| text(&field[1..])).collect();
-                    format!("{} {}", kind as char, fields.join(" "))
-                }
-                b'D' => format!("D {}", text(&body[6..])),
-                b'd' => format!("d {}", text(&body)),
-                b'S' => format!("S {}={}", text(strings[0]), text(strings[1])),
-                b'C' | b'Z' => format!("{} {}", kind as char, text(strings[0])),
-                b's' => "s".to_owned(),
-                b'K' => {
-                    self.key = body;
-                    continue;
-                }
-                _ => continue,
-            });
-            if kind == b'Z' {
-                return replies.join(", ");
-            }
-        }
-    }
-
-    #[track_caller]
-    fn exchange(&mut self, messages: &[u8], expected: &str) {
-        self.stream.write_all(messages).expect("sent");
-        assert_eq!(self.replies(), expected);
-    }
-
-    #[track_caller]
-    fn query(&mut self, text: impl AsRef<[u8]>, expected: &str) {
-        self.exchange(&query(text), expected);
-    }
-
-    #[track_caller]
-    fn sync(&mut self, messages: &[Vec<u8>], expected: &str) {
-        self.exchange(&[messages.concat(), message(b"S", b"")].concat(), expected);
-    }
-}
+use super::raw::{Raw, Server, bind, execute, message, parse, query, run};
 
 #[test]
 fn replies_are_those_of_postgresql() {
-    let cluster = Cluster::single(&["--partitions", "2"]);
-    let addr = std::env::var("WIRE_POSTGRES").unwrap_or_else(|_| cluster.nodes[0].ports.postgres.clone());
-    let mut setup = Raw::connect(&addr, &[]);
+    check_replies(false);
+}
+
+#[test]
+#[ignore = "ci"]
+fn replies_are_the_same_with_tls() {
+    check_replies(true);
+}
+
+/// Runs each case with the messages of a batch sent together, and one by one.
+fn check_replies(has_tls: bool) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (_node, own) = Server::start(folder.path(), has_tls, &[]);
+    let mut server = std::env::var("WIRE_POSTGRES").map_or(own, |addr| Server::plain(&addr));
+    let mut setup = Raw::connect(&server, &[]);
     setup.query("CREATE SCHEMA tenant", "C CREATE SCHEMA, Z I");
-    for case in [startup, defaults, settings, statements, current_time, portals, invalid_text, latin1, errors]
-    {
-        setup.query("CREATE TABLE tenant.t (a int NOT NULL, b text)", "C CREATE TABLE, Z I");
-        case(&addr);
-        setup.query("DROP TABLE tenant.t", "C DROP TABLE, Z I");
+    let cases = [
+        startup,
+        defaults,
+        settings,
+        statements,
+        current_time,
+        portals,
+        invalid_text,
+        latin1,
+        errors,
+        formats,
+        batches,
+        notifications,
+    ];
+    for case in cases {
+        for is_paced in [false, true] {
+            server.is_paced = is_paced;
+            setup.query("CREATE TABLE tenant.t (a int NOT NULL, b text)", "C CREATE TABLE, Z I");
+            case(&server);
+            setup.query("DROP TABLE tenant.t", "C DROP TABLE, Z I");
+        }
     }
     setup.query("DROP SCHEMA tenant", "C DROP SCHEMA, Z I");
 }
 
-fn tenant(addr: &str) -> Raw {
-    Raw::connect(addr, &[("search_path", "tenant")])
+fn tenant(server: &Server) -> Raw {
+    Raw::connect(server, &[("search_path", "tenant")])
 }
 
-fn startup(addr: &str) {
-    let mut newer = Raw::open(addr, 2, &[("user", "trandb"), ("_pq_.x", "1")]);
+fn startup(server: &Server) {
+    let mut newer = Raw::start(server, 2, &[("user", "trandb"), ("_pq_.x", "1")]);
     assert_eq!(newer.receive(), (b'v', b"\0\x03\0\0\0\0\0\x01_pq_.x\0".to_vec()));
 
     let options = r"-c default_transaction_isolation=repeatable\ read --application-name=a";
     let mut raw = Raw::connect(
-        addr,
+        server,
         &[
             ("application_name", "b"),
             ("options", options),
@@ -153,7 +68,7 @@ fn startup(addr: &str) {
     raw.query("SHOW application_name", "D b, C SHOW, Z I");
     raw.query("SELECT length('é')", "D 1, C SELECT 1, Z I");
 
-    let mut raw = Raw::connect(addr, &[("DateStyle", "ISO, DMY")]);
+    let mut raw = Raw::connect(server, &[("DateStyle", "ISO, DMY")]);
     raw.query("SELECT '31/12/2020'::date", "D 2020-12-31, C SELECT 1, Z I");
     raw.query("SET DateStyle = ISO; SHOW DateStyle", "C SET, D ISO, DMY, C SHOW, Z I");
     raw.query(
@@ -162,9 +77,9 @@ fn startup(addr: &str) {
     );
 }
 
-fn defaults(addr: &str) {
+fn defaults(server: &Server) {
     let startup = [("search_path", "tenant"), ("default_transaction_read_only", "on"), ("app.id", "7")];
-    let mut raw = Raw::connect(addr, &startup);
+    let mut raw = Raw::connect(server, &startup);
     let each = "RESET search_path; SET default_transaction_read_only TO DEFAULT; RESET app.id";
     for (reset, tags) in
         [("RESET ALL", "RESET"), ("DISCARD ALL", "DISCARD ALL"), (each, "RESET, C SET, C RESET")]
@@ -179,8 +94,8 @@ fn defaults(addr: &str) {
     }
 }
 
-fn settings(addr: &str) {
-    let mut raw = Raw::connect(addr, &[("application_name", "a")]);
+fn settings(server: &Server) {
+    let mut raw = Raw::connect(server, &[("application_name", "a")]);
     raw.query("SET application_name = b; SELECT 1/0", "C SET, E 22012, Z I");
     raw.sync(&[run("SET application_name = b", 0, &[]), run("SELECT 1/0", 0, &[])], "C SET, E 22012, Z I");
     raw.query("SET application_name = b; BEGIN", "C SET, C BEGIN, S application_name=b, Z T");
@@ -209,8 +124,8 @@ fn settings(addr: &str) {
     }
 }
 
-fn statements(addr: &str) {
-    let mut raw = tenant(addr);
+fn statements(server: &Server) {
+    let mut raw = tenant(server);
     for (drop, tag) in
         [("DEALLOCATE a", "DEALLOCATE"), ("DEALLOCATE ALL", "DEALLOCATE ALL"), ("DISCARD ALL", "DISCARD ALL")]
     {
@@ -225,8 +140,8 @@ fn statements(addr: &str) {
 }
 
 /// Neither the cache of unnamed statements nor a parameter takes `now` from an earlier transaction.
-fn current_time(addr: &str) {
-    let mut raw = tenant(addr);
+fn current_time(server: &Server) {
+    let mut raw = tenant(server);
     raw.sync(&[parse("recent", "SELECT $1::timestamptz >= now()")], "Z I");
     for _ in 0..4 {
         raw.query("SELECT 'now'::timestamptz = now()", "D t, C SELECT 1, Z I");
@@ -237,8 +152,8 @@ fn current_time(addr: &str) {
     }
 }
 
-fn portals(addr: &str) {
-    let (mut raw, insert) = (tenant(addr), "INSERT INTO t VALUES (1)");
+fn portals(server: &Server) {
+    let (mut raw, insert) = (tenant(server), "INSERT INTO t VALUES (1)");
     raw.sync(&[run(insert, 0, &[]), execute("", 0)], "C INSERT 0 1, E 55000, Z I");
     raw.sync(&[run("SELECT 1/0", 0, &[]), query(insert)], "E 22012, Z I");
 
@@ -268,21 +183,21 @@ fn copy(data: &[u8]) -> Vec<u8> {
     [query("COPY t FROM STDIN"), message(b"d", data), message(b"c", b"")].concat()
 }
 
-fn invalid_text(addr: &str) {
-    let mut raw = tenant(addr);
+fn invalid_text(server: &Server) {
+    let mut raw = tenant(server);
     raw.query(b"INSERT INTO t VALUES (1, 'caf\xe9')", "E 22021, Z I");
     raw.sync(&[run(b"INSERT INTO t VALUES (1, 'caf\xe9')", 0, &[])], "E 22021, Z I");
     for format in [0, 1] {
         raw.sync(&[run("INSERT INTO t VALUES (1, $1)", format, &[b"a\0b"])], "E 22021, Z I");
     }
-    raw.stream.write_all(&query(r"INSERT INTO t VALUES (1, U&'a\0000')")).expect("sent");
+    raw.send(&query(r"INSERT INTO t VALUES (1, U&'a\0000')"));
     assert!(raw.replies().starts_with("E 42601"));
     raw.exchange(&copy(b"1\ta\0b\n"), "E 22021, Z I");
     raw.query("SELECT count(*) FROM t", "D 0, C SELECT 1, Z I");
 }
 
-fn latin1(addr: &str) {
-    let mut raw = Raw::connect(addr, &[("search_path", "tenant"), ("client_encoding", "LATIN1")]);
+fn latin1(server: &Server) {
+    let mut raw = Raw::connect(server, &[("search_path", "tenant"), ("client_encoding", "LATIN1")]);
     raw.query(b"INSERT INTO t VALUES (1, '\xe9')", "C INSERT 0 1, Z I");
     for format in [0, 1] {
         let insert = run("INSERT INTO t VALUES (1, $1) RETURNING b", format, &[b"\xe9"]);
@@ -291,41 +206,95 @@ fn latin1(addr: &str) {
     raw.exchange(&copy(b"1\t\xe9\n"), "C COPY 1, Z I");
     raw.query("COPY (SELECT DISTINCT b FROM t) TO STDOUT", r"d \xe9\n, C COPY 1, Z I");
     raw.query("INSERT INTO t VALUES (1, chr(8364)) RETURNING b", "E 22P05, Z I");
+    raw.query("WITH new AS (INSERT INTO t VALUES (1, chr(8364)) RETURNING b) TABLE new", "E 22P05, Z I");
     raw.query("SET client_encoding = 'UTF8'", "C SET, S client_encoding=UTF8, Z I");
     raw.query("SELECT string_agg(b, '') = 'éééé' FROM t", "D t, C SELECT 1, Z I");
 }
 
-fn errors(addr: &str) {
-    let mut raw = tenant(addr);
+fn errors(server: &Server) {
+    let mut raw = tenant(server);
     raw.query("SELECT 'é',\n  nope FROM t", "E 42703 15, Z I");
     raw.sync(&[parse("", "SELECT t.nope FROM t")], "E 42703 8, Z I");
     raw.query("INSERT INTO t VALUES (NULL)", "E 23502 tenant, Z I");
     raw.query("CREATE TABLE IF NOT EXISTS t (a int)", "N 42P07, C CREATE TABLE, Z I");
 }
 
-#[test]
-fn a_cancel_request_works_through_another_node() {
-    let cluster = Cluster::start(3, &["--partitions", "2"]);
-    let cancel = |key: &[u8]| {
-        let mut stream = TcpStream::connect(&cluster.nodes[1].ports.postgres).expect("the node listens");
-        stream.write_all(&message(b"", &[&80_877_102_u32.to_be_bytes(), key].concat())).expect("sent");
-        assert_eq!(stream.read(&mut [0]).expect("closed"), 0);
-    };
-    let (mut holder, mut waiter) = (
-        Raw::connect(&cluster.nodes[0].ports.postgres, &[]),
-        Raw::connect(&cluster.nodes[0].ports.postgres, &[]),
-    );
-    holder.query("SELECT pg_advisory_lock(1)", "D , C SELECT 1, Z I");
-    waiter.stream.write_all(&query("SELECT pg_advisory_lock(1)")).expect("sent");
+fn formats(server: &Server) {
+    let mut raw = tenant(server);
+    // The format codes of two NULL parameters, and of the two columns.
+    for (parameters, results, expected) in [
+        (&[0, 1, 0][..], &[][..], "E 08P01, Z I"),
+        (&[][..], &[0, 1, 0][..], "E 08P01, Z I"),
+        (&[2][..], &[][..], "E 22023, Z I"),
+        (&[][..], &[0, 2][..], "E 22023, Z I"),
+    ] {
+        let codes = |codes: &[u8]| -> Vec<u8> {
+            [codes.len() as u8].iter().chain(codes).flat_map(|code| [0, *code]).collect()
+        };
+        let body = [vec![0; 2], codes(parameters), vec![0, 2], vec![0xff; 8], codes(results)].concat();
+        let insert = parse("", "INSERT INTO t VALUES (coalesce($1, 1), $2) RETURNING *");
+        raw.sync(&[insert, message(b"B", &body), execute("", 0)], expected);
+    }
+    raw.sync(&[message(b"D", b"X\0")], "E 08P01, Z I");
+    raw.sync(&[message(b"C", b"X\0")], "E 08P01, Z I");
+    raw.query("SELECT count(*) FROM t", "D 0, C SELECT 1, Z I");
+}
 
-    let key = waiter.key.clone();
-    std::thread::scope(|scope| {
-        let replies = scope.spawn(|| waiter.replies());
-        // A request that arrives before the statement has started has no effect.
-        while !replies.is_finished() {
-            cancel(&key);
-            std::thread::sleep(std::time::Duration::from_millis(100));
-        }
-        assert_eq!(replies.join().expect("answered"), "E 57014, Z I");
-    });
+/// A statement means the same whatever follows it before Sync, and commits with its batch.
+fn batches(server: &Server) {
+    let (mut raw, step) = (tenant(server), |text: &str| run(text, 0, &[]));
+    let commits = step("DO $$BEGIN INSERT INTO t VALUES (1); COMMIT; INSERT INTO t VALUES (10); END$$");
+    let (fails, flush) = (step("SELECT 1/0"), message(b"H", b""));
+    raw.sync(&[commits.clone(), flush.clone()], "C DO, Z I");
+    raw.sync(&[commits.clone(), commits.clone(), fails.clone()], "C DO, C DO, E 22012, Z I");
+    raw.query("SELECT sum(a) FROM t", "D 23, C SELECT 1, Z I");
+    raw.query("DELETE FROM t; DO $$BEGIN COMMIT; END$$", "C DELETE 5, E 2D000, Z I");
+    raw.sync(&[step("BEGIN"), commits], "C BEGIN, E 2D000, Z E");
+    raw.query("ROLLBACK", "C ROLLBACK, Z I");
+
+    raw.sync(
+        &[step("CREATE INDEX CONCURRENTLY kept ON t (a)"), fails.clone()],
+        "C CREATE INDEX, E 22012, Z I",
+    );
+    raw.sync(&[step("CREATE INDEX undone ON t (a)"), fails.clone()], "C CREATE INDEX, E 22012, Z I");
+    raw.query("SELECT indexname FROM pg_indexes WHERE schemaname = 'tenant'", "D kept, C SELECT 1, Z I");
+    raw.sync(&[step("DROP INDEX CONCURRENTLY kept"), flush], "C DROP INDEX, Z I");
+
+    for text in ["LOCK t", "DECLARE c CURSOR FOR SELECT 1"] {
+        raw.sync(&[step(text)], "E 25P01, Z I");
+    }
+    for (text, tag) in [
+        ("SET LOCAL lock_timeout = 1", "SET"),
+        ("SET TRANSACTION READ ONLY", "SET"),
+        ("SET CONSTRAINTS ALL DEFERRED", "SET CONSTRAINTS"),
+    ] {
+        raw.sync(&[step(text)], &format!("N 25P01, C {tag}, Z I"));
+    }
+
+    raw.query("PREPARE clear AS DELETE FROM t", "C PREPARE, Z I");
+    raw.query("EXECUTE clear; SELECT 1/0", "C DELETE 5, E 22012, Z I");
+    raw.sync(&[step("EXECUTE clear"), fails], "C DELETE 5, E 22012, Z I");
+    raw.sync(&[step("EXECUTE clear")], "C DELETE 5, Z I");
+
+    raw.query("ALTER TABLE t ADD UNIQUE (a) DEFERRABLE", "C ALTER TABLE, Z I");
+    raw.query(
+        "SET CONSTRAINTS ALL DEFERRED; INSERT INTO t VALUES (1), (1); DELETE FROM t",
+        "C SET CONSTRAINTS, C INSERT 0 2, C DELETE 2, Z I",
+    );
+}
+
+fn notifications(server: &Server) {
+    let (mut raw, step) = (tenant(server), |text: &str| run(text, 0, &[]));
+    raw.query("LISTEN a; SELECT 1/0", "C LISTEN, E 22012, Z I");
+    raw.query("NOTIFY a", "C NOTIFY, Z I");
+    raw.query("DO $$BEGIN LISTEN a; NOTIFY a, 'first'; END$$", "C DO, A a first, Z I");
+
+    raw.query("NOTIFY a; SELECT 1/0", "C NOTIFY, E 22012, Z I");
+    raw.sync(&[step("NOTIFY a"), step("SELECT 1/0")], "C NOTIFY, E 22012, Z I");
+    raw.query("UNLISTEN a; SELECT 1/0", "C UNLISTEN, E 22012, Z I");
+    let steps = ["NOTIFY a, 'once'", "NOTIFY b", "NOTIFY a, 'once'"].map(step);
+    raw.sync(&steps, "C NOTIFY, C NOTIFY, C NOTIFY, A a once, Z I");
+
+    raw.query("DISCARD ALL", "C DISCARD ALL, Z I");
+    raw.query("NOTIFY a", "C NOTIFY, Z I");
 }
