@@ -2,7 +2,7 @@
 
 use crate::Error;
 use crate::client::Client;
-use crate::lock::{Lock, POLL_INTERVAL, parse};
+use crate::lock::{Lock, parse, poll};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -43,17 +43,13 @@ impl Client {
 }
 
 impl Election {
-    /// Waits until it is elected, for as long as others lead. Releasing or dropping the result resigns.
+    /// Waits until it is elected, for as long as others lead or the cluster is unavailable. Releasing or dropping the result resigns.
     ///
     /// # Errors
-    /// As [`Client::try_lock`].
+    /// Those of [`Client::try_lock`] that a retry cannot fix.
     pub async fn campaign(&self, value: impl AsRef<[u8]>, ttl: Duration) -> Result<Lock, Error> {
-        loop {
-            if let Some(lock) = self.client.acquire(&self.key, value.as_ref(), ttl).await? {
-                return Ok(lock);
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let value = value.as_ref();
+        poll(None, || self.client.acquire(&self.key, value, ttl)).await
     }
 
     /// Returns the current leader.
@@ -65,17 +61,13 @@ impl Election {
         found.map(|found| parse(&found.value).map(|(token, value)| Leader { value, token })).transpose()
     }
 
-    /// Waits until the leader differs from `known`, and returns it. A term under 100 ms may be missed.
+    /// Waits until the leader differs from `known`, also through an outage, and returns it. A term under 100 ms may be missed.
     ///
     /// # Errors
-    /// As [`Client::get`].
+    /// Those of [`Client::get`] that a retry cannot fix.
     pub async fn changed(&self, known: Option<&Leader>) -> Result<Option<Leader>, Error> {
-        loop {
-            let leader = self.leader().await?;
-            if leader.as_ref() != known {
-                return Ok(leader);
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let differing =
+            || async move { Ok(Some(self.leader().await?).filter(|leader| leader.as_ref() != known)) };
+        poll(None, differing).await
     }
 }

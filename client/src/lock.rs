@@ -16,7 +16,7 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(1);
 const TTL_MIN: Duration = Duration::from_secs(2);
 
 /// How often a waiter reads the key.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A held lock, from [`Client::lock`]. A background task renews it, and releases it when it is dropped.
 ///
@@ -47,6 +47,27 @@ pub(crate) fn parse(value: &Bytes) -> Result<(u64, Bytes), Error> {
     parsed.ok_or_else(|| Error::invalid("the key has a value that is not a lock"))
 }
 
+/// Repeats an attempt until it has a result, through any outage. At the deadline, it returns the last attempt's error, if there is one.
+///
+/// An acquisition with an unknown outcome is repeated too: if it has taken the key, that expires with its TTL.
+pub(crate) async fn poll<T, F>(deadline: Option<Instant>, attempt: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<Option<T>, Error>>,
+{
+    loop {
+        let error = match attempt().await {
+            Ok(Some(result)) => return Ok(result),
+            Ok(None) => Error::unavailable("the lock was not released within the timeout"),
+            Err(error) if error.is_retryable() || error.code == ErrorCode::Unknown => error,
+            Err(error) => return Err(error),
+        };
+        if deadline.is_some_and(|deadline| Instant::now() + POLL_INTERVAL >= deadline) {
+            return Err(error);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
 impl Client {
     /// Waits until it holds the lock on a key. Waiters are not served in order. If the holder fails, the lock expires after `ttl`.
     ///
@@ -64,14 +85,8 @@ impl Client {
     /// # Errors
     /// `unavailable` if it is still held at the client's timeout; otherwise as [`try_lock`](Self::try_lock).
     pub async fn lock(&self, key: impl AsRef<[u8]>, ttl: Duration) -> Result<Lock, Error> {
-        let deadline = Instant::now() + self.timeout;
-        while Instant::now() < deadline {
-            if let Some(lock) = self.try_lock(key.as_ref(), ttl).await? {
-                return Ok(lock);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        Err(Error::unavailable("the lock was not released within the timeout"))
+        let key = key.as_ref();
+        poll(Some(Instant::now() + self.timeout), || self.acquire(key, &[], ttl)).await
     }
 
     /// Takes the lock on a key, or returns `None` if it is held.
@@ -105,6 +120,9 @@ impl Client {
             Ok(Some((token, Instant::now())))
         };
         let Some((token, written)) = self.transact(acquire).await? else { return Ok(None) };
+        if written.elapsed() >= ttl - EXPIRY_MARGIN {
+            return Err(Error::unavailable("the lock was confirmed too late to be used"));
+        }
 
         let claim = Claim { client: self.clone(), key: Bytes::copy_from_slice(key), token, ttl };
         let (lost, release) = (CancellationToken::new(), CancellationToken::new());

@@ -50,16 +50,36 @@ type Leader struct {
 // Lock waits for the lock on a key, or fails with [ErrUnavailable] at the client's timeout. Waiters are not served in order.
 // The context governs only the wait.
 func (c *Client) Lock(ctx context.Context, key string, ttl time.Duration) (*Lock, error) {
-	// The timeout does not interrupt an attempt, which could leave the key taken without a holder.
-	deadline := time.Now().Add(c.timeout)
+	return c.acquire(ctx, key, nil, ttl, time.Now().Add(c.timeout))
+}
+
+func (c *Client) acquire(ctx context.Context, key string, payload []byte, ttl time.Duration, deadline time.Time) (*Lock, error) {
+	return poll(ctx, deadline, func() (*Lock, error) {
+		lock, err := c.tryAcquire(ctx, key, payload, ttl)
+		if lock == nil && err == nil {
+			err = errorf(ErrUnavailable, "the lock was not released within the timeout")
+		}
+		return lock, err
+	})
+}
+
+// poll repeats an attempt until it succeeds, through any outage. A key that was taken with an unknown outcome expires.
+// The deadline, unless it is zero, does not interrupt an attempt, which could leave the key taken without a holder.
+func poll[T any](ctx context.Context, deadline time.Time, attempt func() (*T, error)) (*T, error) {
 	for {
-		if lock, err := c.TryLock(ctx, key, ttl); lock != nil || err != nil {
-			return lock, err
+		result, err := attempt()
+		_, unknown := errors.AsType[*UnknownOutcomeError](err)
+		if !retryable(err) && (!unknown || ctx.Err() != nil) {
+			return result, err
 		}
-		if !time.Now().Before(deadline) {
-			return nil, errorf(ErrUnavailable, "the lock was not released within the timeout")
+		pause := pollInterval
+		if !deadline.IsZero() {
+			pause = min(pause, time.Until(deadline))
 		}
-		if !sleep(ctx, min(pollInterval, time.Until(deadline))) {
+		if pause <= 0 {
+			return nil, err
+		}
+		if !sleep(ctx, pause) {
 			return nil, interrupted(ctx.Err())
 		}
 	}

@@ -106,6 +106,27 @@ async fn locks_exclude_renew_expire_and_fence() {
     assert_eq!(election.leader().await.unwrap().unwrap().value, "second");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
+async fn elections_outlast_an_outage() {
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    let mut cluster = single_node();
+    let client = connect(&cluster).await;
+    client.put("leader", "7 first").await.unwrap();
+    let known = client.election("leader").leader().await.unwrap();
+    let [spare, observer] = [(); 2].map(|()| client.with_timeout(TIMEOUT).election("leader"));
+    let campaign = tokio::spawn(async move { spare.campaign("second", Duration::from_secs(10)).await });
+    let changed = tokio::spawn(async move { observer.changed(known.as_ref()).await });
+
+    cluster.nodes[0].kill9();
+    sleep(3 * TIMEOUT).await;
+    cluster.nodes[0].restart();
+    client.delete("leader").await.unwrap();
+    let lock = timeout(TEST_TIMEOUT, campaign).await.unwrap().unwrap().unwrap();
+    let leader = timeout(TEST_TIMEOUT, changed).await.unwrap().unwrap().unwrap();
+    assert!(lock.token() > 7 && leader.is_none_or(|leader| leader.value == "second"));
+}
+
 #[test]
 #[ignore = "ci"]
 fn a_closure_with_its_own_error_type_is_rerun_or_rolled_back() {

@@ -2,6 +2,7 @@
 
 import socket
 import threading
+import time
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Literal
@@ -34,6 +35,7 @@ def commit_markers(uses_grpc: bool, last_key: str) -> list[bytes]:
 class Proxy:
     def __init__(self, targets: list[str]) -> None:
         self.cut: Cut | None = None
+        self._is_down = False
         self._listeners = [socket.create_server(("127.0.0.1", 0)) for _ in targets]
         self._clients: set[socket.socket] = set()
         self._muted: dict[socket.socket, Cut] = {}
@@ -44,6 +46,13 @@ class Proxy:
 
     def disconnect(self) -> None:
         _shut_down(*self._clients)
+
+    def outage(self, seconds: float) -> None:
+        """Closes all connections, and each new one for this long."""
+        self._is_down = True
+        self.disconnect()
+        time.sleep(seconds)
+        self._is_down = False
 
     def close(self) -> None:
         _shut_down(*self._listeners, *self._clients)
@@ -56,6 +65,8 @@ class Proxy:
 
     def _serve(self, client: socket.socket, target: str) -> None:
         self._clients.add(client)
+        if self._is_down:
+            _shut_down(client)
         with suppress(OSError), client, socket.create_connection(("127.0.0.1", int(target.split(":")[1]))) as node:
             replies = threading.Thread(target=self._forward, args=(node, client, True), daemon=True)
             replies.start()

@@ -6,7 +6,7 @@
 
 import type { Cluster } from "./cluster.js";
 import { Deadline } from "./deadline.js";
-import { invalid, TranDBError } from "./errors.js";
+import { invalid, retryable, TranDBError, UnknownOutcomeError } from "./errors.js";
 import { KvServiceService as kv } from "./generated/trandb/v1/kv.js";
 import { CALL, type CallOptions, checkOptions } from "./options.js";
 import { transact, type Transaction } from "./transaction.js";
@@ -194,7 +194,8 @@ export async function tryAcquire(
 }
 
 /**
- * Repeats an attempt until it has a result. Without a timeout, only the signal ends the wait.
+ * Repeats an attempt until it has a result, through any outage. Without a timeout, only the signal ends the wait.
+ * A key that was taken with an unknown outcome expires.
  *
  * Each attempt has a timeout of its own, because interrupting one could leave the key taken without a holder.
  */
@@ -206,10 +207,16 @@ export async function poll<T>(
 ): Promise<T> {
   const wait = timeoutMs === undefined ? undefined : new Deadline(timeoutMs);
   for (;;) {
-    const result = await attempt(new Deadline(Math.min(target.timeoutMs, timeoutMs ?? Infinity), signal));
-    if (result !== undefined) return result;
+    let failure: unknown;
+    try {
+      const result = await attempt(new Deadline(Math.min(target.timeoutMs, timeoutMs ?? Infinity), signal));
+      if (result !== undefined) return result;
+    } catch (error) {
+      if (signal?.aborted || !(retryable(error) || error instanceof UnknownOutcomeError)) throw error;
+      failure = error;
+    }
     const remainingMs = wait?.remainingMs() ?? Infinity;
-    if (!remainingMs) throw new TranDBError("unavailable", message);
+    if (!remainingMs) throw failure ?? new TranDBError("unavailable", message);
     await pause(Math.min(POLL_INTERVAL_MS, remainingMs), signal);
   }
 }

@@ -132,6 +132,30 @@ def lock_waits_are_bounded(run: Run) -> None:
     concurrently(run, check)
 
 
+def elections_outlast_outages(run: Run) -> None:
+    """The cluster is unreachable for more than twice the client's timeout."""
+
+    def check(sdk: Interpreter) -> None:
+        key = f"outage/{sdk.name}"
+        with closing(Proxy(run.addresses(sdk)[:1])) as proxy:
+
+            def through_outage(wait: Json, *change: str) -> Json:
+                sdk.send(wait)
+                proxy.outage(2.5)
+                run.cluster.cli(*change)
+                return sdk.receive()
+
+            wait_for("a connection", lambda: "ok" in sdk.ask(connection(proxy.addresses, timeout_ms=1000)))
+            wait_for("a read", lambda: "ok" in sdk.ask(request("leader", key=key)))
+            changed = through_outage(request("leader_changed", key=key), "put", key, "7 a")
+            equal(changed, {"ok": [b"a".hex(), "7"]}, sdk.name)
+            elected = through_outage(request("campaign", key=key, value="", ttl_ms=8000), "del", key)
+            assert "ok" in elected, (sdk.name, elected)
+            run.connect(sdk)
+
+    concurrently(run, check)
+
+
 def locks_are_renewed_until_lost(run: Run) -> None:
     def outlives(sdk: Interpreter, key: str, ttl_ms: int) -> bool:
         token = sdk.ask(request("campaign", key=key, value=PAYLOAD.hex(), ttl_ms=ttl_ms)).get("ok")

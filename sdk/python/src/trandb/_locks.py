@@ -5,14 +5,18 @@ The value is the fencing token in decimal digits, a space, and the holder's payl
 
 import math
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from time import monotonic
+from typing import TypeVar
 
 from . import _messages as messages
 from ._core import Core
-from ._errors import Error
+from ._errors import Error, UnknownOutcomeError, retryable
 from ._transactions import OpenTransaction
 from ._types import Data, Delete, Leader, Put
+
+T = TypeVar("T")
 
 # A holder gives up this long before the TTL ends. A key may expire early by half a second plus the nodes' clock skew.
 EXPIRY_MARGIN_S = 1
@@ -137,21 +141,33 @@ async def try_acquire(core: Core, key: Data, payload: Data, ttl: float) -> Claim
 
 
 async def acquire(core: Core, key: Data, payload: Data, ttl: float, timeout: float | None) -> Claim:
-    """The timeout does not interrupt an attempt, which could leave the key taken without a holder."""
-    deadline = deadline_after(timeout)
-    while not (claim := await try_acquire(core, key, payload, ttl)):
-        await _pause(core, deadline, "the lock was not released within the timeout")
-    return claim
+    message = "the lock was not released within the timeout"
+    return await _poll(core, timeout, message, lambda: try_acquire(core, key, payload, ttl))
 
 
 async def changed(core: Core, key: Data, known: Leader | None, timeout: float | None) -> Leader | None:
+    async def differing() -> tuple[Leader | None] | None:
+        current = await leader(core, key)
+        return None if current == known else (current,)
+
+    return (await _poll(core, timeout, "the leader did not change within the timeout", differing))[0]
+
+
+async def _poll(core: Core, timeout: float | None, message: str, attempt: Callable[[], Awaitable[T | None]]) -> T:
+    """Repeats an attempt until it has a result, through any outage. A key taken with an unknown outcome expires.
+
+    The timeout does not interrupt an attempt, which could leave the key taken without a holder.
+    """
     deadline = deadline_after(timeout)
-    while (current := await leader(core, key)) == known:
-        await _pause(core, deadline, "the leader did not change within the timeout")
-    return current
-
-
-async def _pause(core: Core, deadline: float, message: str) -> None:
-    if monotonic() >= deadline:
-        raise Error("unavailable", message)
-    await core.cluster.runtime.sleep(min(POLL_INTERVAL_S, deadline - monotonic()))
+    while True:
+        try:
+            if (result := await attempt()) is not None:
+                return result
+            failure = Error("unavailable", message)
+        except Error as error:
+            if not (retryable(error) or isinstance(error, UnknownOutcomeError)):
+                raise
+            failure = error
+        if monotonic() >= deadline:
+            raise failure
+        await core.cluster.runtime.sleep(min(POLL_INTERVAL_S, deadline - monotonic()))

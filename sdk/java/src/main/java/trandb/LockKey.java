@@ -56,17 +56,30 @@ record LockKey(Cluster cluster, String keyspace, byte[] key, Duration timeout) {
     return deadline.retry(() -> Transaction.runOnce(cluster, keyspace, Isolation.SERIALIZABLE, body, deadline));
   }
 
-  /** The limit does not interrupt an attempt, which could leave the key taken without a holder. */
+  /**
+   * Repeats an attempt until it has a result, through any outage. A key taken with an unknown outcome expires.
+   *
+   * <p>The limit does not interrupt an attempt, which could leave the key taken without a holder.
+   */
   static <T> T poll(Duration limit, String message, Supplier<Optional<T>> attempt) {
     var deadline = new Deadline(limit);
     while (true) {
-      Optional<T> result = attempt.get();
-      if (result.isPresent()) {
-        return result.get();
+      TranDbException failure = null;
+      try {
+        Optional<T> result = attempt.get();
+        if (result.isPresent()) {
+          return result.get();
+        }
+      } catch (TranDbException error) {
+        if (!Errors.retryable(error) && !(error instanceof UnknownOutcomeException)) {
+          throw error;
+        }
+        failure = error;
       }
       long pauseNanos = Math.min(POLL_INTERVAL.toNanos(), deadline.remainingNanos());
       if (pauseNanos == 0 || !Deadline.sleep(Duration.ofNanos(pauseNanos))) {
-        throw Errors.of("unavailable", Thread.currentThread().isInterrupted() ? "interrupted" : message);
+        String reason = Thread.currentThread().isInterrupted() ? "interrupted" : message;
+        throw failure != null ? failure : Errors.of("unavailable", reason);
       }
     }
   }
