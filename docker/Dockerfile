@@ -1,7 +1,7 @@
 # One image with both programs.
 #
 #   docker build -f docker/Dockerfile --build-arg TRANDB_COMMIT=$(git rev-parse --short=12 HEAD) -t trandb .
-#   docker run -p 127.0.0.1:7400:7400 -p 127.0.0.1:7402:7402 -p 127.0.0.1:7405:7405 -v trandb:/data trandb
+#   docker run -e TRANDB_AUTH__ADMIN_PASSWORD=… -p 127.0.0.1:7400:7400 -p 127.0.0.1:7402:7402 -p 127.0.0.1:7405:7405 -v trandb:/data trandb
 #
 # `.ci/cloud image` builds and runs it with buildah, on local stand-ins for the two base images.
 
@@ -27,9 +27,9 @@ USER 65532:65532
 # Native, peer, HTTP, gRPC, PostgreSQL, and probes if probe.addr is set.
 EXPOSE 7400 7401 7402 7404 7405 7406
 ENV TRANDB_NODE__DATA_DIR=/data
-# Published ports arrive at the container's own address, not at its loopback. Nobody is authenticated there yet: whoever
-# reaches a published port can read and write everything, which is why the command above publishes them on 127.0.0.1.
-ENV TRANDB_NODE__INSECURE=true
+# Published ports arrive at the container's own address, not at its loopback. The node listens there only with a password,
+# client certificates, or the argument --insecure.
+ENV TRANDB_AUTH__CLEARTEXT=true
 ENV TRANDB_NATIVE__ADDR=0.0.0.0:7400
 ENV TRANDB_HTTP__ADDR=0.0.0.0:7402
 # What clients are told to find this node by. Clients on other machines need its host's name here.

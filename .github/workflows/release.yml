@@ -45,7 +45,7 @@ jobs:
         run: |
           version=${GITHUB_REF_NAME#v}
           docker build -f docker/Dockerfile --build-arg "TRANDB_COMMIT=${GITHUB_SHA::12}" -t "trandb:$version" .
-          docker run --detach -p 127.0.0.1:7402:7402 "trandb:$version"
+          docker run --detach -e TRANDB_AUTH__ADMIN_PASSWORD="$(openssl rand -hex 16)" -p 127.0.0.1:7402:7402 "trandb:$version"
           curl --fail --retry 30 --retry-delay 1 --retry-all-errors http://127.0.0.1:7402/readyz
           docker save "trandb:$version" | gzip >"trandb-$version-image.tar.gz"
       - uses: actions/upload-artifact@v4

@@ -39,6 +39,8 @@ fetch_secrets() (
     cd "$SECRETS" || exit
     for name in settings admin-password join-token storage-key backup-key ca-seed; do
         "secret_$CLOUD" "$name" >partial
+        # Anybody could derive the certificate authority from an empty seed.
+        grep -q '[^[:space:]]' partial || { echo "trandb-boot: the secret $name is empty" >&2; exit 1; }
         mv partial "$name"
     done
     chown trandb admin-password join-token storage-key

@@ -2,6 +2,7 @@
 
 mod blocked_output;
 mod compressed_log;
+mod container;
 mod descriptors;
 mod encrypted_disk;
 mod engines;

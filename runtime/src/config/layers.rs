@@ -19,6 +19,18 @@ const SEPARATOR: &str = "__";
 /// The offset of each listener's port from the port base.
 const PORTS_PER_NODE: [(&str, u16); 3] = [("native", 0), ("peer", 1), ("http", 2)];
 
+/// The secrets. Each can also be given as a file, and some as a command.
+const SECRETS: [(&str, &str); 5] = [
+    ("node", "join"),
+    ("peer", "secret"),
+    ("auth", "admin_password"),
+    ("storage", "key"),
+    ("storage", "old_key"),
+];
+
+/// The other keys whose empty value turns a protection off.
+const PROTECTIONS: [&str; 2] = ["tls.dir", "audit.file"];
+
 /// The sources of a configuration, in ascending order of precedence.
 #[derive(Debug, Default, Clone)]
 pub struct Sources {
@@ -33,12 +45,11 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// Uses the environment of this process. Variables that are not valid Unicode are skipped.
+    /// Uses the environment of this process.
     #[must_use]
     pub fn with_process_environment(mut self) -> Self {
-        let text =
-            |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
-        self.environment = std::env::vars_os().filter_map(text).collect();
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        self.environment = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
         self
     }
 }
@@ -96,7 +107,7 @@ impl Config {
         for setting in &sources.flags {
             layers.set(setting)?;
         }
-        let mut config = layers.config;
+        let mut config = layers.finish()?;
         read_secret("peer.secret", &mut config.peer.secret, &config.peer.secret_file)?;
         read_secret("node.join", &mut config.node.join, &config.node.join_file)?;
         let auth = &mut config.auth;
@@ -115,7 +126,7 @@ impl Config {
     /// # Errors
     /// As [`Config::load`].
     pub fn from_toml(text: &str, name: &str) -> Result<Self, ConfigError> {
-        let config = Layers::new(parse(text, name)?).config;
+        let config = Layers::new(parse(text, name)?).finish()?;
         config.validate()?;
         Ok(config)
     }
@@ -148,7 +159,7 @@ fn read_secret(key: &'static str, secret: &mut Secret, path: &Path) -> Result<()
         .into());
     }
     let text = text.trim_end_matches(['\r', '\n']);
-    if text.is_empty() {
+    if text.trim().is_empty() {
         return Err(super::Violation::SecretFileEmpty { key, path: path.into() }.into());
     }
     *secret = Secret::new(text);
@@ -222,6 +233,12 @@ impl Layers {
         else {
             return Err(fail("there is no such key".into()));
         };
+        if value.contains(char::REPLACEMENT_CHARACTER) {
+            return Err(fail("the value is not UTF-8".into()));
+        }
+        if value.is_empty() && PROTECTIONS.contains(&key.as_str()) {
+            return Err(fail("the value is empty: give one, or unset it".into()));
+        }
         let value = read_as(default, value).map_err(fail)?;
         let Value::Table(section) = self.set.entry(section).or_insert_with(|| Value::Table(Table::new()))
         else {
@@ -230,7 +247,7 @@ impl Layers {
         section.insert(name.to_string(), value);
         // A secret, its file and its command are one setting: the form that the later layer uses takes precedence.
         let secret = name.strip_suffix("_file").or_else(|| name.strip_suffix("_command")).unwrap_or(name);
-        for other in [secret.to_owned(), format!("{secret}_file"), format!("{secret}_command")] {
+        for other in forms(secret) {
             if other != name {
                 section.remove(&other);
             }
@@ -238,6 +255,24 @@ impl Layers {
         self.config =
             self.set.clone().try_into().map_err(|error: toml::de::Error| fail(error.message().into()))?;
         Ok(())
+    }
+
+    /// Returns the configuration, unless a secret is named and empty: that is usually an unset variable of a script or a template.
+    /// A file that has several forms of a secret empty lists the defaults, as `config/node.toml` and `trandb config show` do.
+    fn finish(self) -> Result<Config, ConfigError> {
+        for (section, secret) in SECRETS {
+            let value = |form: &str| self.set.get(section)?.get(form)?.as_str();
+            let forms = forms(secret);
+            let given = Vec::from_iter(forms.iter().filter_map(|form| Some((form, value(form)?))));
+            let lists_defaults = given.len() > 1 && given.iter().all(|(_, value)| value.is_empty());
+            if let Some((form, _)) = given.first()
+                && given.iter().all(|(_, value)| value.trim().is_empty())
+                && !lists_defaults
+            {
+                return Err(super::Violation::SecretEmpty { key: format!("{section}.{form}") }.into());
+            }
+        }
+        Ok(self.config)
     }
 
     /// Rejects a variable without [`SEPARATOR`] that unambiguously means a key: `TRANDB_HTTP_ADDR`, or `TRANDB_SEEDS` if only one section
@@ -281,6 +316,11 @@ impl Layers {
         }
         Ok(())
     }
+}
+
+/// The keys that can give a secret.
+fn forms(secret: &str) -> [String; 3] {
+    [secret.to_owned(), format!("{secret}_file"), format!("{secret}_command")]
 }
 
 /// Parses `text` as a value of the same type as `default`.

@@ -236,6 +236,12 @@ pub enum Violation {
         "one of jwt.keys_file, jwt.issuer and jwt.audience is set, so jwt.issuer, jwt.audience and jwt.user_claim must be"
     )]
     JwtIncomplete,
+    /// A secret, or the name of its file or command, is given but empty.
+    #[error("{key} is set but empty: give it a value, or remove its variable, flag or line")]
+    SecretEmpty {
+        /// The dotted key.
+        key: String,
+    },
     /// A secret's file is empty.
     #[error("{key}_file: {path} is empty", path = path.display())]
     SecretFileEmpty {
@@ -388,7 +394,10 @@ impl Config {
     fn is_authenticated(&self, key: &str) -> bool {
         match key {
             "peer.addr" => self.tls.is_on() || !self.peer.secret.is_empty(),
-            _ => self.tls.authenticates_clients() || self.tls.is_on() && self.auth.declares_admin(),
+            _ => {
+                self.tls.authenticates_clients()
+                    || self.auth.declares_admin() && (self.tls.is_on() || self.auth.cleartext)
+            }
         }
     }
 
@@ -477,6 +486,9 @@ impl Config {
                 let remedy = match key {
                     "peer.addr" => {
                         "encrypt with certificates (--tls-dir), set peer.secret (--peer-secret-file), or allow it with --insecure"
+                    }
+                    _ if self.auth.cleartext => {
+                        "set a password (TRANDB_AUTH__ADMIN_PASSWORD or --admin-password-file), or allow it with --insecure"
                     }
                     _ => {
                         "bind it to loopback, encrypt with certificates (--tls-dir), or allow it with --insecure"

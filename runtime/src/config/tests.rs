@@ -307,6 +307,30 @@ fn secrets_are_read_from_files_and_redacted() {
 }
 
 #[test]
+fn a_secret_that_is_set_but_empty_is_refused() {
+    let secrets = ["node.join", "peer.secret", "auth.admin_password", "storage.key", "storage.old_key"];
+    let keys = secrets.into_iter().flat_map(|key| [key.to_owned(), format!("{key}_file")]);
+    for key in keys.chain(["storage.key_command".to_owned(), "storage.old_key_command".to_owned()]) {
+        let variable = format!("TRANDB_{}", key.replace('.', "__").to_uppercase());
+        for value in ["", " "] {
+            for result in [
+                load(Some(&format!("{key} = \"{value}\"")), &[], &[]),
+                load(Some(&text_of("node.toml")), &[(variable.as_str(), value)], &[]),
+                load(None, &[], &[("--flag", key.as_str(), value)]),
+            ] {
+                let error = result.expect_err(&key);
+                assert!(error.starts_with(&format!("{key} is set but empty")), "{error}");
+            }
+        }
+    }
+    for variable in ["TRANDB_TLS__DIR", "TRANDB_AUDIT__FILE"] {
+        assert!(load(None, &[(variable, "")], &[]).expect_err(variable).contains("is empty"));
+    }
+    let overridden = load(Some("peer.secret = \"\""), &[("TRANDB_PEER__SECRET", "s")], &[]);
+    assert_eq!(overridden.expect("has a value").peer.secret.expose(), "s");
+}
+
+#[test]
 fn storage_key_can_come_from_a_command() {
     let key = "0123456789abcdef0123456789abcdef";
     let by = |command: &str| load(None, &[("TRANDB_STORAGE__KEY_COMMAND", command)], &[]);

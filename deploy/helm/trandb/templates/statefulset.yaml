@@ -52,7 +52,7 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            # The image sets these four variables, which take precedence over the file.
+            # These four take precedence over the variables of the image, and over the file.
             - name: TRANDB_NODE__INSECURE
               value: "false"
             - name: TRANDB_NODE__DATA_DIR

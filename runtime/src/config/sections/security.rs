@@ -47,10 +47,12 @@ impl TlsConfig {
 pub struct AuthConfig {
     /// The user's name.
     pub admin_user: String,
-    /// The user's password. Empty: no user is created.
+    /// The user's password. Without one, no user is created.
     pub admin_password: Secret,
     /// File containing the password, instead of `admin_password`.
     pub admin_password_file: PathBuf,
+    /// Whether that password permits non-loopback listeners without TLS.
+    pub cleartext: bool,
 }
 
 impl AuthConfig {
@@ -66,6 +68,7 @@ impl Default for AuthConfig {
             admin_user: "admin".to_owned(),
             admin_password: Secret::default(),
             admin_password_file: PathBuf::new(),
+            cleartext: false,
         }
     }
 }
