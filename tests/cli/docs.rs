@@ -103,11 +103,11 @@ fn every_command_of_the_docs_works_in_order() {
 #[test]
 #[ignore = "ci/drivers: needs psql"]
 fn the_cluster_tutorial_works() {
-    let (first, mut page) = (Ports::free_range(30), read("docs/tutorial/cluster.md"));
-    for offset in [0, 1, 5, 10, 11, 20, 21] {
+    let (first, mut page) = (Ports::free_range(40), read("docs/tutorial/cluster.md"));
+    for offset in [0, 1, 2, 5, 10, 11, 15, 20, 21, 25, 30] {
         page = page.replace(&(7500 + offset).to_string(), &format!("<port {offset}>"));
     }
-    for offset in 0..30 {
+    for offset in 0..40 {
         page = page.replace(&format!("<port {offset}>"), &(first + offset).to_string());
     }
 
@@ -120,7 +120,7 @@ fn the_cluster_tutorial_works() {
 
     let words = shell.seen.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
     let words = words.collect::<Vec<_>>().join(" ");
-    for expected in ["balance 1000 120", "max 100000 121", "max 100000 122"] {
+    for expected in ["balance 1000 120", "max 100000 121", "max 100000 122", "trandb ready"] {
         assert!(words.contains(expected), "no command printed {expected:?}: {}", shell.seen);
     }
 }

@@ -13,6 +13,8 @@ fn the_readme_tour_works() {
         "{ready}"
     );
 
+    assert!(ready.contains(&format!("grpc {}, ", node.ports.grpc)), "{ready}");
+
     let put = node.http("PUT", "/keys/hello", &[], b"world");
     assert_eq!(put.status, 200, "{}", put.text());
     let got = node.http("GET", "/keys/hello", &[], b"");

@@ -11,9 +11,6 @@ use trandb_cluster::{Error, InstanceId, NodeId};
 use trandb_runtime::config::Config;
 use trandb_runtime::peer::Token;
 
-/// The first port of the first node on a machine.
-const FIRST_PORT: u16 = 7400;
-
 /// The distance between the first ports of two nodes on one machine.
 const PORTS_APART: u16 = 10;
 
@@ -101,28 +98,22 @@ fn view(id: u64, invitation: &Invitation, now_ms: u64) -> InvitationView {
 /// node needs ports that the other nodes on that machine do not use.
 fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token) -> String {
     let peer = &config.peer;
-    let seed = system.nodes.get(&at).map_or("", |info| &info.addresses.peer);
-    let mut command = format!("trandb-node --seeds {seed} --join {}", token.expose());
+    let own = system.nodes.get(&at).map(|info| info.addresses.clone()).unwrap_or_default();
+    let mut command = format!("trandb-node --seeds {} --join {}", own.peer, token.expose());
     let mut is_unprotected = false;
-    if is_loopback(seed) {
-        let taken: Vec<u16> = system
-            .members()
-            .flat_map(|(_, info)| [&info.addresses.native, &info.addresses.peer, &info.addresses.http])
-            .filter_map(|addr| addr.rsplit_once(':')?.1.parse().ok())
-            .collect();
-        let is_free = |first: &u16| !taken.iter().any(|port| (*first..first + PORTS_APART).contains(port));
-        let mut first_ports = (1..).map(|nth| FIRST_PORT + nth * PORTS_APART);
-        let first = first_ports.find(is_free).expect("a cluster has fewer nodes than there are ports");
-        let nth = (first - FIRST_PORT) / PORTS_APART + 1;
+    if is_loopback(&own.peer) {
+        let (nth, first) = free_ports(system);
         command += &format!(" --port-base {first} --data-dir trandb-data-{nth}");
     } else {
-        command += " --peer 0.0.0.0:7401";
+        command += &format!(" --peer 0.0.0.0:{}", port(&own.peer));
         is_unprotected = peer.secret.is_empty() && peer.secret_file.as_os_str().is_empty();
-        let listeners =
-            [(&config.native.addr, " --native 0.0.0.0:7400"), (&config.http.addr, " --http 0.0.0.0:7402")];
-        for (_, flag) in listeners.into_iter().filter(|(addr, _)| !is_loopback(addr)) {
-            command += flag;
-            is_unprotected = true;
+        for (flag, bound, advertised) in
+            [("--native", &config.native.addr, &own.native), ("--http", &config.http.addr, &own.http)]
+        {
+            if !is_loopback(bound) {
+                command += &format!(" {flag} 0.0.0.0:{}", port(advertised));
+                is_unprotected = true;
+            }
         }
         command += " --advertise \"$(hostname)\"";
     }
@@ -137,7 +128,32 @@ fn join_command(system: &SystemState, at: NodeId, config: &Config, token: &Token
     if is_unprotected && !config.tls.is_on() {
         command += " --insecure";
     }
-    command
+
+    // Without a key, the new node would store its replicas of an encrypted cluster in the clear.
+    match config.storage.key_file.to_str() {
+        _ if config.storage.key.is_empty() => command,
+        None | Some("") => format!("TRANDB_STORAGE__KEY_FILE=FILE {command}"),
+        Some(file) => format!("TRANDB_STORAGE__KEY_FILE={file} {command}"),
+    }
+}
+
+/// The number and the first port of the lowest range that no member uses. Ranges are counted from the lowest port that a node has ever had.
+fn free_ports(system: &SystemState) -> (u16, u16) {
+    let addresses =
+        system.members().map(|(_, info)| &info.addresses).flat_map(|it| [&it.native, &it.peer, &it.http]);
+    let addresses = addresses.chain(system.layout.grpc.values()).chain(system.layout.postgres.values());
+    let taken: Vec<u16> = addresses.map(|addr| port(addr)).collect();
+    let lowest =
+        system.nodes.values().map(|info| port(&info.addresses.native)).filter(|&port| port > 0).min();
+
+    let firsts = (lowest.unwrap_or(u16::MAX)..=u16::MAX - PORTS_APART).step_by(PORTS_APART.into());
+    let is_free = |first: u16| !taken.iter().any(|port| (first..first + PORTS_APART).contains(port));
+    // With the port base 0, the node picks its ports itself.
+    (1..).zip(firsts).skip(1).find(|&(_, first)| is_free(first)).unwrap_or((0, 0))
+}
+
+fn port(addr: &str) -> u16 {
+    addr.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(0)
 }
 
 fn is_loopback(addr: &str) -> bool {

@@ -24,6 +24,19 @@ fn join_command_for_the_same_machine_uses_free_ports() {
     );
     let three = command(&[("127.0.0.1", 7400), ("127.0.0.1", 7410), ("127.0.0.1", 7423)]);
     assert!(three.ends_with("--port-base 7430 --data-dir trandb-data-4"), "{three}");
+    let elsewhere = command(&[("127.0.0.1", 14610), ("127.0.0.1", 14600)]);
+    assert!(elsewhere.ends_with("--port-base 14620 --data-dir trandb-data-3"), "{elsewhere}");
+    assert!(command(&[("127.0.0.1", 65520)]).contains("--port-base 0 "));
+}
+
+#[test]
+fn the_new_node_has_the_ports_and_the_encryption_of_the_inviting_node() {
+    let mut config = Config::default();
+    (config.storage.key, config.storage.key_file) = (Secret::new("k"), "/etc/key".into());
+    config.http.addr = "0.0.0.0:9002".to_owned();
+    let command = join_command(&system(&[("a", 9000)]), NodeId(1), &config, &Token::new("t0ken"));
+    assert!(command.starts_with("TRANDB_STORAGE__KEY_FILE=/etc/key trandb-node "), "{command}");
+    assert!(command.contains(" --peer 0.0.0.0:9001 --http 0.0.0.0:9002 "), "{command}");
 }
 
 #[test]

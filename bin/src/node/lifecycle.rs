@@ -38,12 +38,15 @@ pub struct Addresses {
     pub http: String,
     /// The PostgreSQL protocol, if it is on.
     pub postgres: Option<String>,
+    /// gRPC, if it is on.
+    pub grpc: Option<String>,
 }
 
 impl fmt::Display for Addresses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "native {}, peer {}, ", self.native, self.peer)?;
         self.postgres.iter().try_for_each(|addr| write!(f, "postgres {addr}, "))?;
+        self.grpc.iter().try_for_each(|addr| write!(f, "grpc {addr}, "))?;
         // Scripts take the rest of the line for the URL, so it stays last.
         write!(f, "http {}", self.http)
     }
@@ -193,6 +196,7 @@ mod tests {
                 peer: "a:2".into(),
                 http: "http://a:3".into(),
                 postgres: Some("a:5".into()),
+                grpc: Some("a:4".into()),
             }
         }
 
@@ -241,7 +245,10 @@ mod tests {
     async fn a_signal_drains_and_exits_with_zero() {
         let (code, announced) = run(Fake { ends_ms: NEVER_MS, drain_ms: 5, ..Fake::default() }, &[5]).await;
         assert_eq!(code, 0);
-        assert_eq!(announced.as_deref(), Some("native a:1, peer a:2, postgres a:5, http http://a:3"));
+        assert_eq!(
+            announced.as_deref(),
+            Some("native a:1, peer a:2, postgres a:5, grpc a:4, http http://a:3")
+        );
     }
 
     #[tokio::test]

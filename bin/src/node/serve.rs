@@ -60,7 +60,13 @@ impl Service for Node {
         let addresses = self.node.addresses().clone();
         let scheme = if self.is_encrypted { "https" } else { "http" };
         let http = format!("{scheme}://{}", addresses.http);
-        Addresses { native: addresses.native, peer: addresses.peer, http, postgres: addresses.postgres }
+        Addresses {
+            native: addresses.native,
+            peer: addresses.peer,
+            http,
+            postgres: addresses.postgres,
+            grpc: addresses.grpc,
+        }
     }
 
     async fn ended(&mut self) -> Failure {

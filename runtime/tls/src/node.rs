@@ -21,6 +21,10 @@ use webpki::EndEntityCert;
 /// The minimum interval between checks for new certificates, which are triggered by connections.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The ALPN names that every client listener accepts after its own, in order of preference. A client at the wrong port thus completes the
+/// handshake, and can be told the right one.
+const CLIENT_PROTOCOLS: [&str; 4] = ["http/1.1", "http/1.0", "postgresql", "h2"];
+
 /// The certificate that a node requires of an incoming connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequiredCertificate {
@@ -183,7 +187,7 @@ impl NodeTls {
         self.accept_with_alpn(stream, required, None).await.map(|(stream, user, _)| (stream, user))
     }
 
-    /// The same, offering an application protocol. Also returns when the client's certificate expires, in seconds since 1970.
+    /// The same, preferring an application protocol. Also returns when the client's certificate expires, in seconds since 1970.
     ///
     /// # Errors
     /// As [`accept`](Self::accept).
@@ -199,8 +203,9 @@ impl NodeTls {
         } else {
             configs.required_auth
         };
-        if let Some(protocol) = alpn {
-            Arc::make_mut(&mut config).alpn_protocols = vec![protocol.into()];
+        if required != RequiredCertificate::Nodes {
+            let protocols = alpn.into_iter().chain(CLIENT_PROTOCOLS);
+            Arc::make_mut(&mut config).alpn_protocols = protocols.map(Vec::from).collect();
         }
         let stream = TlsAcceptor::from(config).accept(stream.compat()).await.map_err(explained)?;
         let presented = stream.get_ref().1.peer_certificates().unwrap_or_default();

@@ -77,12 +77,14 @@ TOGETHER = {
         locks.languages_contend_for_one_lock,
         locks.elections_span_languages,
         locks.lock_waits_are_bounded,
+        locks.elections_outlast_outages,
         locks.locks_are_renewed_until_lost,
         locks.lost_lock_replies_are_resolved,
         locks.paused_lock_holders_are_fenced,
         failover.clients_stay_with_their_cluster,
         documents.grpcurl_calls_every_service,
         documents.documented_programs_run,
+        documents.tutorial_program_runs,
         documents.documented_lock_programs_run,
         misuse.mistakes_are_refused,
         languages.usual_values_are_parameters,
@@ -93,7 +95,7 @@ TOGETHER = {
         locks.locks_of_killed_holders_expire,
     ],
     "faulty": [failover.calls_resume_on_discovered_nodes, history.histories_are_strictly_serializable],
-    "secure": [security.largest_value_over_mutual_tls],
+    "secure": [security.the_wrong_port_names_the_right_one, security.largest_value_over_mutual_tls],
 }
 
 Case = tuple[Callable[..., None], list[Interpreter]]

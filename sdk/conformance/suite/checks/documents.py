@@ -4,7 +4,7 @@ import json
 import re
 
 from .. import processes
-from ..cluster import GRPC, program
+from ..cluster import GRPC, program, running
 from ..install import ROOT, TOOLS, build
 from ..processes import equal
 from ..run import Run
@@ -69,3 +69,15 @@ def documented_lock_programs_run(run: Run) -> None:
     for language, (sdk, name) in READMES.items():
         (folder / name).write_text(blocks(f"sdk/{sdk}/README.md", language)[1])
         equal(processes.run(*build(run.scratch, folder / name), run.cluster.addresses(GRPC)[0]), "host-1\n", name)
+
+
+def tutorial_program_runs(run: Run) -> None:
+    with running(run.scratch / "tutorial", size=1, tls=True) as cluster:
+        folder = cluster.folder
+        (folder / "visit.py").write_text(block("docs/tutorial/cluster.md", "python"))
+        (folder / "password").write_text("correct horse")
+        cluster.cli("sql", "-c", "create table accounts as select generate_series(1, 1000)")
+        cluster.cli("user", "create", "admin", "--roles", "admin", "--new-password-file", folder / "password")
+        variables = [f"TRANDB_CERTS={folder}/certs", "TRANDB_USER=admin", "TRANDB_PASSWORD=correct horse"]
+        output = processes.run("env", *variables, *build(run.scratch, folder / "visit.py"), *cluster.addresses(GRPC))
+        equal(output, "visit 1\naccounts 1000\n")

@@ -3,8 +3,9 @@
 import shutil
 from random import Random
 
-from ..interpreter import Interpreter, connection, integer, request, statement
-from ..processes import equal
+from ..cluster import GRPC, HTTP, POSTGRES
+from ..interpreter import Interpreter, Json, connection, integer, request, statement
+from ..processes import equal, wait_for
 from ..run import Run
 
 PASSWORD = "pass:wörd for tests"
@@ -13,6 +14,18 @@ PASSWORD = "pass:wörd for tests"
 def refusal(sdk: Interpreter, addresses: list[str], **options: object) -> object:
     """A client may report it when it connects, or at its first call."""
     return sdk.ask(connection(addresses, **options)).get("error") or sdk.ask(request("get", key="own/a")).get("error")
+
+
+def the_wrong_port_names_the_right_one(run: Run) -> None:
+    """The observer is Python's client, whose gRPC library reports the reason of a closed connection."""
+    for offset in 0, HTTP, POSTGRES:
+        wrong = connection(run.cluster.addresses(offset)[:1], tls_dir=str(run.cluster.folder / "certs"), timeout_ms=500)
+        right = f"gRPC is at {run.cluster.addresses(GRPC)[0]}"
+
+        def is_named(wrong: Json = wrong, right: str = right) -> bool:
+            return right in run.observer.ask(wrong)["message"]
+
+        wait_for(right, is_named)
 
 
 def largest_value_over_mutual_tls(run: Run) -> None:
