@@ -82,6 +82,7 @@ impl StatusReader<'_> {
         for leader in routes.leads.values().filter_map(|lead| lead.leader) {
             *leads.entry(leader).or_default() += 1;
         }
+        let (grpc, postgres) = (&state.layout.grpc, &state.layout.postgres);
         let nodes = state
             .nodes
             .iter()
@@ -100,6 +101,8 @@ impl StatusReader<'_> {
                     native: info.addresses.native.clone(),
                     group: info.addresses.group.clone(),
                     leads: leads.get(&id).copied().unwrap_or(0),
+                    grpc: grpc.get(&id).cloned(),
+                    postgres: postgres.get(&id).cloned(),
                 }
             })
             .collect();

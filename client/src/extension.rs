@@ -9,10 +9,12 @@ use crate::scan::{Pages, Source};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_protocol::alterations::KeyspaceAlteration;
 use trandb_protocol::codec;
 use trandb_protocol::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_protocol::extension::{Extension, Part, PartRequest};
 use trandb_protocol::jobs::{JobRequest, JobResponse};
+use trandb_protocol::keyspace::KeyspaceView;
 use trandb_protocol::layout::{FollowerRead, LayoutReport, LayoutRequest};
 use trandb_protocol::regions::{PolicyReport, PolicyRequest};
 use trandb_protocol::replication::{ReplicationRequest, ReplicationResponse};
@@ -112,6 +114,16 @@ impl Client {
     #[doc(hidden)]
     pub async fn policies(&self, request: PolicyRequest) -> Result<Vec<PolicyReport>, Error> {
         Ok(codec::decode(&self.extension(Extension::Policies(request), None).await?)?)
+    }
+
+    /// For the command line; not a stable interface.
+    #[doc(hidden)]
+    pub async fn alter_keyspace(
+        &self,
+        name: String,
+        alteration: KeyspaceAlteration,
+    ) -> Result<KeyspaceView, Error> {
+        Ok(codec::decode(&self.extension(Extension::AlterKeyspace(name, alteration), None).await?)?)
     }
 
     /// For the command line; not a stable interface.

@@ -68,7 +68,7 @@ pub use key::{EncodedKey, Key, Token};
 pub use timestamp::Timestamp;
 pub use trandb_api::{Reason, error, timestamp};
 pub use trandb_protocol::{
-    change, change_records, colocation, compression, cursor, extension, fault, health, history, ids,
-    invitations, key, keyspace, limits, partition_map, replication, settings, span, times,
+    alterations, change, change_records, colocation, compression, cursor, extension, fault, health, history,
+    ids, invitations, key, keyspace, limits, partition_map, replication, settings, span, times,
 };
 pub use txn::TxnId;

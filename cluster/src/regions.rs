@@ -2,6 +2,7 @@
 
 pub use trandb_protocol::regions::*;
 
+use crate::alterations::PolicyAlteration;
 use crate::ids::{Epoch, KeyspaceId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +58,11 @@ impl Regions {
         self.keyspaces.get(&keyspace).unwrap_or(&INHERITED)
     }
 
+    /// The policy of a key-value keyspace, or that of the cluster, without inherited options.
+    pub fn own_policy(&self, keyspace: Option<KeyspaceId>) -> Policy {
+        keyspace.map_or(&self.cluster, |keyspace| self.of_keyspace(keyspace)).clone()
+    }
+
     /// A policy, completed from the cluster's. A leader region counts only if it may have replicas.
     pub fn effective(&self, own: &Policy) -> Policy {
         let regions = if own.regions.is_empty() { &self.cluster.regions } else { &own.regions };
@@ -78,6 +84,8 @@ pub enum RegionCommand {
     SetRegion(NodeId, String),
     /// Sets the policy of a key-value keyspace, or that of the cluster.
     SetPolicy(Option<KeyspaceId>, Policy),
+    /// Changes some options of that policy. From cluster version 13 on.
+    MergePolicy(Option<KeyspaceId>, PolicyAlteration),
     /// Applies a policy to a ring. It is refused after this epoch, because a keyspace may have joined the ring.
     SetRingPolicy(Epoch, KeyspaceId, Policy),
     /// Starts to move keyspaces of one ring into another group.

@@ -53,6 +53,10 @@ pub enum Feature {
     WideKeyspaceIds,
     /// Slots record what their consumers have confirmed, and are lost with the cluster's history.
     SlotLineage,
+    /// The system group merges partial changes of keyspaces and policies.
+    Alterations,
+    /// The system group records the nodes' PostgreSQL addresses.
+    PostgresAddresses,
 }
 
 impl Feature {
@@ -60,6 +64,7 @@ impl Feature {
     pub const fn since(self) -> ClusterVersion {
         match self {
             Self::WideKeyspaceIds | Self::SlotLineage => ClusterVersion::V12,
+            Self::Alterations | Self::PostgresAddresses => ClusterVersion::V13,
         }
     }
 }

@@ -27,7 +27,7 @@ fn a_restore_applies_the_policies_of_its_moment() {
     cli(&source, &format!("backup create {url}"));
     cli(&source, "cluster policy set default --leader-region eu");
     let version = source.client().put("k", "v").expect("is written").version;
-    cli(&source, "cluster policy set early");
+    cli(&source, "cluster policy set early --reset leader-region");
     cli(&source, "cluster policy set --leader-region eu");
     cli(&source, &format!("backup create {url}"));
 

@@ -162,6 +162,35 @@ fn a_bad_row_is_named_and_nothing_is_dropped_silently() {
 
 #[test]
 #[ignore = "ci"]
+fn a_guessed_key_column_must_be_unique() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("customers.csv");
+    // The repeated value is in a later chunk than the first.
+    let rows: String = (0..=2000).map(|id| format!("c{},{id},x\n", id % 2000)).collect();
+    std::fs::write(&file, format!("country,id,name\n{rows}")).expect("is written");
+    let file = file.to_str().expect("is text");
+    let cluster = Cluster::single(&["--partitions", "2"]);
+    let (addr, client) = (&cluster.nodes[0].ports.native, cluster.nodes[0].client());
+
+    for options in [&[][..], &["--skip-bad"], &["--on-conflict", "skip"], &["--no-header"]] {
+        let (code, _, log) = trandb(addr, &[&["import", file], options].concat());
+        assert!(
+            code == 2 && log.contains(".csv:2002: ") && log.contains("repeats the value \"c0\""),
+            "{log}"
+        );
+    }
+    assert_eq!(all(&client, "").len(), 0);
+    assert_eq!(trandb(addr, &["import", file, "--key-column", "id"]).0, 0);
+
+    for format in ["csv", "json", "table"] {
+        let (code, out, log) = trandb(addr, &["scan", "-o", format]);
+        let rows = String::from_utf8(out).expect("is text").matches("country").count();
+        assert_eq!((code, rows, log.as_str()), (0, 2001, ""), "{format}");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn an_export_keeps_expiry_times_and_binary_keys_and_reports_omissions() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::single(&["--partitions", "2"]);

@@ -1,5 +1,6 @@
 //! The `trandb` command, in scripts and at a terminal, and the commands in the documentation.
 
+mod alterations;
 mod demo;
 mod docs;
 mod import;
@@ -9,5 +10,6 @@ mod offline;
 mod piped;
 mod prompt;
 mod reference;
+mod refusals;
 mod sql_files;
 mod terminal;

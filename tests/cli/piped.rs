@@ -71,6 +71,46 @@ fn failures_name_their_line_and_the_first_decides_the_exit_code() {
 
 #[test]
 #[ignore = "ci"]
+fn a_transaction_with_a_failed_line_has_no_effect() {
+    let cluster = Cluster::single(&["--partitions", "2"]);
+    let (addr, client) = (&cluster.nodes[0].ports.native, cluster.nodes[0].client());
+    client.put("text", "words").expect("is written");
+    for block in [
+        "begin\nput a 1\nptu b 1\nput a 2\ncommit",
+        "begin\nput a 1\nput text 1 --if-absent\ncommit",
+        "begin\nput a 1\nincrement text\ncommit",
+        "begin\nput a 1\nbegin\ncommit",
+        "begin\nput a 1\ncomit\ncommit",
+        "begin\nput a 1\nkeyspace create made\ncommit",
+        "begin serializble\nput a 1\nabort",
+        "begn\nput a 1\ncommit",
+        "BEGIN;\nput a 1\nrollback",
+        "start transaction\nput a 1\ncommit",
+        "multi\nput a 1\ncommit",
+    ] {
+        let (code, _, error) = run(addr, &format!("{block}\nincrement after\n"));
+        assert!(code != 0 && client.get("a").expect("is read").is_none(), "{block}: {error}");
+    }
+    assert_eq!(client.get("after").expect("is read").expect("later lines run").value, "11");
+    assert_ne!(trandb(addr, &["get", "a", "--keyspace", "made"]).2, "trandb: no value for key \"a\"\n");
+
+    let (_, _, error) = run(addr, "\u{feff}begin\nget a\nexists a\ndel a\nput a 1\ncommit\n");
+    assert!(client.get("a").expect("is read").is_some(), "a missing key is no failure: {error}");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_closed_output_does_not_stop_the_file() {
+    let cluster = Cluster::single(&["--partitions", "2"]);
+    let mut child = spawn(&cluster.nodes[0].ports.native);
+    drop(child.stdout.take());
+    child.stdin.take().expect("is piped").write_all(b"health\nput a 1\n").expect("is read");
+    child.wait().expect("ends");
+    assert!(cluster.client().get("a").expect("is read").is_some());
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_program_can_wait_for_each_answer() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut child = spawn(&cluster.nodes[0].ports.native);

@@ -151,11 +151,10 @@ fn copy_reads_line_ends_quotes_and_escapes_as_postgresql_does() {
 
 #[test]
 #[ignore = "ci"]
-fn global_options_without_effect_are_named_in_a_warning() {
-    let cluster = Cluster::single(&[]);
-    let (addr, pg) = (&cluster.nodes[0].ports.native, &cluster.nodes[0].ports.postgres);
-    let (code, _, said) = trandb(addr, &["sql", "--pg", pg, "-c", "SELECT 1", "--keyspace", "default"]);
-    assert!(code == 0 && said.contains("--keyspace does not apply"), "{said}");
-    let (code, _, said) = trandb(addr, &["export", "-o", "csv"]);
-    assert!(code == 0 && said.contains("--format csv"), "{said}");
+fn commands_and_files_run_in_the_given_order() {
+    let (database, file) = (Database::start(), tempfile::NamedTempFile::new().expect("a file"));
+    std::fs::write(file.path(), "INSERT INTO t VALUES (1);").expect("is written");
+    let file = file.path().to_str().expect("is text");
+    let arguments = ["-c", "CREATE TABLE t (n int)", "-f", file, "-c", "SELECT n FROM t"];
+    assert_eq!(database.run(&arguments, b""), (0, "n\n1\n".to_owned(), String::new()));
 }

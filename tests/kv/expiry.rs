@@ -66,7 +66,7 @@ fn a_keyspace_sets_the_default_ttl() {
     let keys: Vec<&str> = left.lines().skip(1).filter_map(|line| line.split(',').next()).collect();
     assert_eq!(keys, ["kept", "long"]);
     // Values that are written from now on do not expire.
-    out(&["keyspace", "alter", "cache"]);
+    out(&["keyspace", "alter", "cache", "--reset", "ttl"]);
     out(&["put", "short", "5", "--keyspace", "cache"]);
     std::thread::sleep(Duration::from_millis(1_100));
     assert_eq!(out(&["get", "short", "--keyspace", "cache"]), "5");

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
+use trandb_cluster::alterations::KeyspaceAlteration;
 use trandb_cluster::colocation::TableHome;
 use trandb_cluster::keyspace::{
     KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, is_hidden,
@@ -16,6 +17,7 @@ use trandb_cluster::keyspace::{
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
 
@@ -74,6 +76,29 @@ impl KeyspaceAdmin<'_> {
                 Ok(KeyspaceResponse::Dropped)
             }
         }
+    }
+
+    /// Changes some settings of a keyspace. The errors are those of [`Self::keyspaces`].
+    pub(crate) async fn alter_keyspace(
+        self,
+        name: String,
+        alteration: KeyspaceAlteration,
+        context: &RequestContext,
+    ) -> Result<KeyspaceView, Error> {
+        self.can_audit(&alteration.set)?;
+        self.kv.keyspace(Some(&name))?;
+
+        let command = match self.context.system().version().has(Feature::Alterations) {
+            true => SystemCommand::MergeKeyspaceSettings(name.clone(), alteration.clone()),
+            false => {
+                let settings = alteration.apply(self.context.system().settings_by_name(&name));
+                SystemCommand::AlterKeyspace { name: name.clone(), settings }
+            }
+        };
+        let is_applied =
+            |system: &SystemState, id| alteration.apply(system.settings_of(id)) == system.settings_of(id);
+        let id = self.change_keyspace(command, is_applied, context).await?;
+        Ok(view(&self.context.system(), &name, id))
     }
 
     /// Creates a keyspace. The keyspace of an SQL table or index has a `home`.

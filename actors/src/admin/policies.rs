@@ -6,10 +6,12 @@ use crate::survey::Survey;
 use crate::system::SystemClient;
 use std::collections::BTreeSet;
 use trandb_backend::{RequestContext, SqlPolicy};
+use trandb_cluster::alterations::{PolicyAlteration, PolicyOption};
 use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::partition_map::PartitionMap;
 use trandb_cluster::regions::{Compliance, Policy, PolicyReport, PolicyRequest, RegionCommand};
+use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 use trandb_controller::{Scope, Status, keyspace_scopes};
 
@@ -19,32 +21,49 @@ impl PlacementAdmin<'_> {
         request: PolicyRequest,
         context: &RequestContext,
     ) -> Result<Vec<PolicyReport>, Error> {
-        if let PolicyRequest::Set(name, policy) = request {
-            if name.as_ref().is_some_and(|name| name.starts_with(SQL_PREFIX)) {
-                return Err(Error::invalid(
-                    "this keyspace belongs to SQL: use ALTER TABLE or ALTER DATABASE",
-                ));
+        match request {
+            PolicyRequest::List => {}
+            PolicyRequest::Set(name, set) => {
+                let reset = vec![PolicyOption::Regions, PolicyOption::Replicas, PolicyOption::LeaderRegion];
+                self.alter_policy(name, PolicyAlteration { set, reset }, context).await?;
             }
-            policy.check().map_err(Error::invalid)?;
-            let keyspace = name.map(|name| self.kv.keyspace(Some(&name))).transpose()?;
-            if !policy.is_empty() {
-                let (survey, mut wanted) = (Survey::now(self.context), policy.clone());
-                wanted.replicas =
-                    wanted.replicas.or(keyspace.and_then(|id| survey.state.settings_of(id).replicas));
-                // The system group has a better reason for a policy that no nodes can meet.
-                if survey.state.check_policy(&wanted).is_ok() {
-                    survey.check_policy_is_up(&wanted).map_err(Error::condition_failed)?;
-                }
-            }
-            let state = SystemClient::of(self.kv)
-                .change_layout(LayoutCommand::Regions(RegionCommand::SetPolicy(keyspace, policy)), context)
-                .await?;
-            SystemClient::of(self.kv).wait_for_propagation(state.epoch, context).await;
+            PolicyRequest::Alter(name, alteration) => self.alter_policy(name, alteration, context).await?,
         }
 
         let scopes = tokio::time::timeout_at(context.deadline, self.policy_scopes()).await;
         let scopes = scopes.map_err(|_| Error::unavailable("the SQL catalog has not answered in time"))??;
         Ok(report(&Survey::now(self.context), scopes))
+    }
+
+    async fn alter_policy(
+        self,
+        name: Option<String>,
+        alteration: PolicyAlteration,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if name.as_ref().is_some_and(|name| name.starts_with(SQL_PREFIX)) {
+            return Err(Error::invalid("this keyspace belongs to SQL: use ALTER TABLE or ALTER DATABASE"));
+        }
+        alteration.set.check().map_err(Error::invalid)?;
+        let keyspace = name.map(|name| self.kv.keyspace(Some(&name))).transpose()?;
+
+        let command = {
+            let survey = Survey::now(self.context);
+            let policy = alteration.apply(survey.state.layout.regions.own_policy(keyspace));
+            let replicas = policy.replicas.or(keyspace.and_then(|id| survey.state.settings_of(id).replicas));
+            let wanted = Policy { replicas, ..policy.clone() };
+            // The system group has a better reason for a policy that no nodes can meet.
+            if !policy.is_empty() && survey.state.check_policy(&wanted).is_ok() {
+                survey.check_policy_is_up(&wanted).map_err(Error::condition_failed)?;
+            }
+            match survey.state.version().has(Feature::Alterations) {
+                true => RegionCommand::MergePolicy(keyspace, alteration),
+                false => RegionCommand::SetPolicy(keyspace, policy),
+            }
+        };
+        let state = SystemClient::of(self.kv).change_layout(LayoutCommand::Regions(command), context).await?;
+        SystemClient::of(self.kv).wait_for_propagation(state.epoch, context).await;
+        Ok(())
     }
 
     /// The requested policies of all key-value keyspaces, databases and tables.

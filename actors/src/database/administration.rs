@@ -127,6 +127,9 @@ impl Administration for Database {
                 Extension::Databases(request) => {
                     encode(&Box::pin(database.databases_allowed(request, &context)).await?)
                 }
+                Extension::AlterKeyspace(name, alteration) => {
+                    encode(&Box::pin(database.alter_keyspace_allowed(name, alteration, &context)).await?)
+                }
                 Extension::Policies(request) => {
                     encode(&Box::pin(database.policies_allowed(request, &context)).await?)
                 }

@@ -1,15 +1,17 @@
 //! Authorizes and audits the administrative requests that arrive as an [`Extension`].
 
 use super::Database;
-use crate::access::{AuditInfo, Authorizer};
-use crate::admin::{JobAdmin, PlacementAdmin};
+use crate::access::{AuditInfo, Auditor, Authorizer, describe_keyspaces};
+use crate::admin::{JobAdmin, KeyspaceAdmin, PlacementAdmin};
 use crate::replication::{Replication, hold_name};
 use trandb_backend::{Administration, RequestContext};
 use trandb_cluster::Error;
 use trandb_cluster::access::Permission;
+use trandb_cluster::alterations::KeyspaceAlteration;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::jobs::{JobRequest, JobResponse};
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceView};
 use trandb_cluster::layout::{Departure, LayoutReport, LayoutRequest};
 use trandb_cluster::regions::{PolicyReport, PolicyRequest};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
@@ -62,12 +64,29 @@ impl Database {
     ) -> Result<Vec<PolicyReport>, Error> {
         let on = match &request {
             PolicyRequest::List => "policies".to_owned(),
-            PolicyRequest::Set(None, _) => "policy of the cluster".to_owned(),
-            PolicyRequest::Set(Some(keyspace), _) => format!("policy of {keyspace:.64}"),
+            PolicyRequest::Set(None, _) | PolicyRequest::Alter(None, _) => "policy of the cluster".to_owned(),
+            PolicyRequest::Set(Some(keyspace), _) | PolicyRequest::Alter(Some(keyspace), _) => {
+                format!("policy of {keyspace:.64}")
+            }
         };
         let entry = AuditInfo::new("placement", on, request != PolicyRequest::List);
         let run = PlacementAdmin::of(&self.kv).policies(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Permission::Cluster, entry, run).await
+    }
+
+    /// The change is authorized and audited by the settings that result from it.
+    pub(super) async fn alter_keyspace_allowed(
+        &self,
+        name: String,
+        alteration: KeyspaceAlteration,
+        context: &RequestContext,
+    ) -> Result<KeyspaceView, Error> {
+        let settings = alteration.apply(self.kv.context.system().settings_by_name(&name));
+        let request = KeyspaceRequest::Alter { name: name.clone(), settings };
+        let allowed = Authorizer::of(&self.kv).allow_keyspaces(context, &request);
+        let entry = AuditInfo::new("keyspaces", describe_keyspaces(&request), true);
+        let run = KeyspaceAdmin::of(&self.kv).alter_keyspace(name, alteration, context);
+        Auditor::of(&self.kv).audited(context, allowed, entry, run).await
     }
 
     pub(super) async fn job_allowed(

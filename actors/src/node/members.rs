@@ -13,7 +13,7 @@ use trandb_cluster::regions::RegionCommand;
 use trandb_cluster::system::{
     Admission, JoinCredentials, NodeAddresses, NodeInfo, SystemApplied, SystemCommand, SystemState,
 };
-use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::version::{ClusterVersion, Feature};
 use trandb_cluster::{ClusterId, InstanceId, NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{BootstrapRequest, BootstrapResponse, Token};
@@ -212,8 +212,12 @@ pub(super) async fn report(context: Arc<NodeContext>, addresses: NodeAddresses) 
     }
 }
 
-/// Keeps the system group informed of this node's region, zone and gRPC address. Runs until the node stops.
-pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<String>) {
+/// Keeps the system group informed of this node's region, zone, and gRPC and PostgreSQL addresses. Runs until the node stops.
+pub(super) async fn report_attributes(
+    context: Arc<NodeContext>,
+    grpc: Option<String>,
+    postgres: Option<String>,
+) {
     let (mut states, zone) = (context.system.subscribe(), &context.config.node.zone);
     let region = &context.config.node.region;
     let correction = |state: &SystemState| {
@@ -223,6 +227,10 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
             Some(LayoutCommand::Regions(RegionCommand::SetRegion(context.node, region.clone())))
         } else if state.layout.zone(context.node) != zone {
             Some(LayoutCommand::SetZone(context.node, zone.clone()))
+        } else if state.version().has(Feature::PostgresAddresses) {
+            let recorded = [&state.layout.grpc, &state.layout.postgres].map(|all| all.get(&context.node));
+            (recorded != [grpc.as_ref(), postgres.as_ref()])
+                .then(|| LayoutCommand::SetListeners(context.node, grpc.clone(), postgres.clone()))
         } else {
             (state.layout.grpc.get(&context.node) != grpc.as_ref())
                 .then(|| LayoutCommand::SetGrpc(context.node, grpc.clone()))
@@ -238,7 +246,7 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
             tracing::warn!(previous, region, "this node's region has changed, so replicas may move");
         }
         if let Err(why) = propose_anywhere(&context, SystemCommand::Layout(command), DEADLINE).await {
-            tracing::debug!(why, "this node's region, zone or gRPC address is not recorded yet");
+            tracing::debug!(why, "this node's region, zone or listeners are not recorded yet");
         }
         tokio::time::sleep(RETRY).await;
     }

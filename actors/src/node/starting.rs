@@ -266,8 +266,8 @@ impl Starting {
             Task::new(
                 "attribute_report",
                 Restart,
-                &(context.clone(), addresses.grpc.clone()),
-                |(context, grpc)| members::report_attributes(context, grpc),
+                &(context.clone(), addresses.grpc.clone(), addresses.postgres.clone()),
+                |(context, grpc, postgres)| members::report_attributes(context, grpc, postgres),
             ),
         ];
         if let Some(directory) = directory {

@@ -134,6 +134,9 @@ pub(super) fn read_secret(path: &std::path::Path) -> Result<String, Failure> {
     let text = std::fs::read_to_string(path)
         .map_err(|error| Failure::new(USAGE, format!("{}: {error}", path.display())))?;
     let text = text.strip_suffix('\n').unwrap_or(&text);
+    if text.trim_start_matches('\u{feff}').trim().is_empty() {
+        return Err(Failure::new(USAGE, format!("{} is empty", path.display())));
+    }
     Ok(text.strip_suffix('\r').unwrap_or(text).to_owned())
 }
 

@@ -149,6 +149,26 @@ pub(crate) enum Command {
     },
 }
 
+impl Command {
+    /// Whether `--keyspace` would seem to restrict the command, but does not. Backups, standbys and migrations refuse it themselves.
+    pub(crate) fn is_not_scoped_by_keyspace(&self) -> bool {
+        matches!(
+            self,
+            Self::Sql(_)
+                | Self::Postgres(_)
+                | Self::Job(_)
+                | Self::Online(
+                    Online::Cluster(_)
+                        | Online::Setting(_)
+                        | Online::User(_)
+                        | Online::Role(_)
+                        | Online::Token(_)
+                        | Online::Checkpoint
+                )
+        )
+    }
+}
+
 /// Commands that talk to a cluster.
 #[derive(Subcommand)]
 pub(crate) enum Online {
@@ -192,4 +212,18 @@ pub(crate) enum Online {
     Token(access::TokenCommand),
     /// Check that every partition accepts reads and writes; exit 69 if not.
     Health,
+}
+
+impl Online {
+    /// Whether the command changes keyspaces, settings or access, which is not part of a transaction.
+    pub(crate) fn changes_metadata(&self) -> bool {
+        match self {
+            Self::Keyspace(command) => !matches!(**command, keyspace::Command::List),
+            Self::Setting(command) => !matches!(command, super::setting::Command::List),
+            Self::User(command) => !matches!(command, access::UserCommand::List),
+            Self::Role(command) => !matches!(command, access::RoleCommand::List),
+            Self::Token(command) => !matches!(command, access::TokenCommand::List),
+            _ => false,
+        }
+    }
 }

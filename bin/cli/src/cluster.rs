@@ -99,7 +99,8 @@ fn status(view: &ClusterView, format: Format, out: &mut dyn Write) -> std::io::R
 }
 
 fn nodes(view: &ClusterView) -> Rows {
-    let mut rows = Rows::new(&["id", "state", "leads", "native", "http", "peer", "group"]);
+    let mut rows =
+        Rows::new(&["id", "state", "leads", "native", "http", "peer", "group", "grpc", "postgres"]);
     for node in &view.nodes {
         rows.push(vec![
             json!(node.id.0),
@@ -109,6 +110,8 @@ fn nodes(view: &ClusterView) -> Rows {
             json!(node.http),
             json!(node.peer),
             if node.group.is_empty() { Value::Null } else { json!(node.group) },
+            json!(node.grpc),
+            json!(node.postgres),
         ]);
     }
     rows

@@ -213,17 +213,16 @@ pub(crate) struct Scan {
     /// End of the key range (exclusive).
     #[arg(long)]
     pub(crate) end: Option<String>,
-    /// Maximum number of keys.
-    #[arg(long, default_value_t = SCAN_PAGE_ENTRIES_DEFAULT as u32, conflicts_with = "all",
-          value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) limit: u32,
+    /// Maximum number of keys; by default 100 in a table on a terminal, and otherwise unlimited.
+    #[arg(long, conflicts_with = "all", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) limit: Option<u32>,
     /// Omit the values.
     #[arg(long)]
     pub(crate) keys_only: bool,
     /// Return keys in descending order.
     #[arg(long)]
     pub(crate) reverse: bool,
-    /// Return all keys, without a limit.
+    /// Return all keys, also on a terminal.
     #[arg(long)]
     pub(crate) all: bool,
     /// Continue from the cursor of an earlier scan.
@@ -243,7 +242,9 @@ pub(crate) async fn scan(
     place: Place<'_>,
     out: &mut dyn Write,
 ) -> Result<ExitCode, Failure> {
-    let mut left = if args.all { usize::MAX } else { args.limit as usize };
+    let is_preview = !args.all && global.output == Format::Table && std::io::stdout().is_terminal();
+    let default_limit = if is_preview { SCAN_PAGE_ENTRIES_DEFAULT } else { usize::MAX };
+    let mut left = args.limit.map_or(default_limit, |limit| limit as usize);
     let mut request = ScanRequest {
         prefix: args.prefix.into_bytes().into(),
         start: args.start.map(|start| start.into_bytes().into()),

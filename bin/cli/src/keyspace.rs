@@ -2,7 +2,7 @@
 
 use super::args::Global;
 use super::confirm::Confirm;
-use super::failure::{FAILED, Failure, USAGE};
+use super::failure::{Failure, USAGE};
 use super::output::Rows;
 use serde_json::{Value, json};
 use std::io::Write;
@@ -11,6 +11,7 @@ use trandb_client::{
     Client, Compression, KeyKind, KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView,
     NewKeyspace, Placement,
 };
+use trandb_cluster::alterations::{KeyspaceAlteration, KeyspaceSetting};
 use trandb_cluster::times::parse_ms;
 use trandb_runtime::config::MemorySize;
 
@@ -18,7 +19,7 @@ use trandb_runtime::config::MemorySize;
 pub(crate) enum Command {
     /// Create a keyspace. Its placement is permanent.
     Create(Create),
-    /// Change the named settings of a keyspace, and keep the others. Without any option, all settings except --audit and --place are reset.
+    /// Change the named settings of a keyspace, and keep the others.
     Alter {
         /// The keyspace name.
         name: String,
@@ -76,7 +77,7 @@ pub(crate) struct Settings {
     /// Assign a key prefix to a node group, for directory placement. May be repeated.
     #[arg(long = "place", value_name = "PREFIX=GROUP", value_parser = place)]
     places: Vec<(String, String)>,
-    /// Default time to live of values: 500ms, 2s, 5m, 1h, 7d; no expiry if omitted.
+    /// Default time to live of values: 500ms, 2s, 5m, 1h, 7d; 0 means no expiry.
     #[arg(long = "ttl", value_name = "TIME", value_parser = parse_ms)]
     ttl_ms: Option<u64>,
     /// Maximum number of keys.
@@ -109,34 +110,18 @@ pub(crate) enum Setting {
     Audit,
 }
 
-/// A keyspace's settings after `alter`.
-fn altered(mut old: KeyspaceSettings, named: KeyspaceSettings, reset: &[Setting]) -> KeyspaceSettings {
-    if named == KeyspaceSettings::default() && reset.is_empty() {
-        return KeyspaceSettings { audit: old.audit, directory: old.directory, ..named };
-    }
-
-    for setting in reset {
+impl From<Setting> for KeyspaceSetting {
+    fn from(setting: Setting) -> Self {
         match setting {
-            Setting::Replicas => old.replicas = None,
-            Setting::History => old.history_ms = None,
-            Setting::Ttl => old.ttl_ms = None,
-            Setting::KeysLimit => old.keys_max = None,
-            Setting::MemoryLimit => old.bytes_max = None,
-            Setting::RequestsPerSecond => old.requests_per_second = None,
-            Setting::BytesPerSecond => old.bytes_per_second = None,
-            Setting::Audit => old.audit = false,
+            Setting::Replicas => Self::Replicas,
+            Setting::History => Self::HistoryMs,
+            Setting::Ttl => Self::TtlMs,
+            Setting::KeysLimit => Self::KeysMax,
+            Setting::MemoryLimit => Self::BytesMax,
+            Setting::RequestsPerSecond => Self::RequestsPerSecond,
+            Setting::BytesPerSecond => Self::BytesPerSecond,
+            Setting::Audit => Self::Audit,
         }
-    }
-    KeyspaceSettings {
-        replicas: named.replicas.or(old.replicas),
-        history_ms: named.history_ms.or(old.history_ms),
-        directory: old.directory.into_iter().chain(named.directory).collect(),
-        ttl_ms: named.ttl_ms.or(old.ttl_ms),
-        keys_max: named.keys_max.or(old.keys_max),
-        bytes_max: named.bytes_max.or(old.bytes_max),
-        requests_per_second: named.requests_per_second.or(old.requests_per_second),
-        bytes_per_second: named.bytes_per_second.or(old.bytes_per_second),
-        audit: named.audit || old.audit,
     }
 }
 
@@ -188,12 +173,12 @@ pub(crate) async fn run(
             })
         }
         Command::Alter { name, settings, reset } => {
-            let old = match client.keyspaces(KeyspaceRequest::List).await? {
-                KeyspaceResponse::List(all) => all.into_iter().find(|keyspace| keyspace.name == name),
-                _ => return Err(Failure::new(FAILED, "the node did not list its keyspaces")),
-            };
-            let old = old.map(|keyspace| keyspace.settings).unwrap_or_default();
-            KeyspaceRequest::Alter { name, settings: altered(old, settings.settings(), &reset) }
+            let reset = reset.into_iter().map(Into::into).collect();
+            let alteration = KeyspaceAlteration { set: settings.settings(), reset };
+            if alteration == KeyspaceAlteration::default() {
+                return Err(Failure::new(USAGE, "name a setting to change, such as --ttl 1h or --reset ttl"));
+            }
+            return print(vec![client.alter_keyspace(name, alteration).await?], global, out);
         }
         Command::List => KeyspaceRequest::List,
         Command::Drop { name, confirm } => {
@@ -201,11 +186,14 @@ pub(crate) async fn run(
             KeyspaceRequest::Drop { name }
         }
     };
-    let keyspaces = match client.keyspaces(request).await? {
-        KeyspaceResponse::Is(keyspace) => vec![keyspace],
-        KeyspaceResponse::List(keyspaces) => keyspaces,
-        KeyspaceResponse::Dropped => return Ok(ExitCode::SUCCESS),
-    };
+    match client.keyspaces(request).await? {
+        KeyspaceResponse::Is(keyspace) => print(vec![keyspace], global, out),
+        KeyspaceResponse::List(keyspaces) => print(keyspaces, global, out),
+        KeyspaceResponse::Dropped => Ok(ExitCode::SUCCESS),
+    }
+}
+
+fn print(keyspaces: Vec<KeyspaceView>, global: &Global, out: &mut dyn Write) -> Result<ExitCode, Failure> {
     let mut rows = Rows::new(&[
         "name",
         "placement",

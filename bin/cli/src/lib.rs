@@ -63,6 +63,7 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use failure::Failure;
 use place::Place;
+use std::env::VarError;
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -74,10 +75,18 @@ use trandb_client::{Client, Credentials, Dialer, Hidden, TcpDialer, TlsDialer};
 pub fn main(version: &'static str) -> ExitCode {
     let parsed = definition(version).try_get_matches().and_then(|mut matches| {
         let has_tls_variable = matches.value_source("tls_dir") == Some(ValueSource::EnvVariable);
+        let has_user_variable = matches.value_source("login") == Some(ValueSource::EnvVariable);
+        let script_order = matches.subcommand_matches("sql").map(sql::script_order);
         let mut cli = Cli::from_arg_matches_mut(&mut matches)
             .map_err(|error| error.format(&mut definition(version)))?;
         if has_tls_variable && let Some(Command::Config(command)) = &mut cli.command {
             command.ignore_client_certificates();
+        }
+        if has_user_variable && cli.global.token_file.is_some() {
+            cli.global.login = None;
+        }
+        if let (Some(Command::Sql(args)), Some(order)) = (&mut cli.command, script_order) {
+            args.order = order;
         }
         Ok(cli)
     });
@@ -105,6 +114,9 @@ fn run(cli: Cli, version: &'static str) -> Result<ExitCode, Failure> {
         definition(version).print_help()?;
         return Ok(ExitCode::from(failure::USAGE));
     };
+    if cli.global.keyspace.is_some() && command.is_not_scoped_by_keyspace() {
+        return Err(Failure::new(failure::USAGE, "--keyspace does not apply to this command"));
+    }
     match command {
         Command::Repl(args) => repl::run(&cli.global, args),
         Command::Sql(args) => sql::run(&cli.global, args),
@@ -197,6 +209,10 @@ async fn online(
     out: &mut dyn Write,
 ) -> Result<ExitCode, Failure> {
     use args::Online;
+    if matches!(place, Place::Txn(..)) && command.changes_metadata() {
+        let why = "a transaction cannot undo this command: commit or abort it first";
+        return Err(Failure::new(failure::USAGE, why));
+    }
     match command {
         Online::Get(args) => data::get(args, global, place, out).await,
         Online::Put(args) => data::put(args, global, place, out).await,
@@ -255,10 +271,21 @@ fn builder(global: &args::Global) -> Result<trandb_client::Builder, Failure> {
 
 /// The user and password, or the token, that the command line or environment names.
 fn credentials(global: &args::Global) -> Result<Option<Credentials>, Failure> {
-    let text = |file: &Option<PathBuf>, variable| match file {
+    let text = |file: &Option<PathBuf>, variable: &str| match file {
         Some(path) => access::read_secret(path).map(Some),
-        None => Ok(std::env::var(variable).ok().filter(|text| !text.is_empty())),
+        None => match std::env::var(variable) {
+            Ok(text) if !text.trim().is_empty() => Ok(Some(text)),
+            Err(VarError::NotPresent) => Ok(None),
+            _ => Err(Failure::new(failure::USAGE, format!("{variable} is set, but empty or not UTF-8"))),
+        },
     };
+    match (&global.login, &global.password_file, &global.token_file) {
+        (Some(_), _, Some(_)) => {
+            return Err(Failure::new(failure::USAGE, "give either --user or --token-file"));
+        }
+        (None, Some(_), _) => return Err(Failure::new(failure::USAGE, "--password-file needs --user")),
+        _ => {}
+    }
     if let Some(user) = global.login.clone() {
         let password = text(&global.password_file, "TRANDB_PASSWORD")?.ok_or_else(|| {
             let why = format!(

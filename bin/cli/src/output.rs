@@ -87,6 +87,26 @@ impl Rows {
     }
 }
 
+/// Discards output after the pipe is closed, so that `| head` does not stop a script halfway.
+pub(crate) struct ScriptOutput<W>(pub(crate) W);
+
+impl<W: Write> Write for ScriptOutput<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        unless_closed(self.0.write(bytes), bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        unless_closed(self.0.flush(), ())
+    }
+}
+
+fn unless_closed<T>(result: io::Result<T>, discarded: T) -> io::Result<T> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(discarded),
+        result => result,
+    }
+}
+
 /// Names for the members of an object: a repeated heading gets a number, as in `id`, `id_2`.
 fn distinct(headings: &[Cow<'_, str>]) -> Vec<String> {
     let mut names: Vec<String> = Vec::with_capacity(headings.len());

@@ -111,7 +111,14 @@ pub(crate) async fn run(
         }
         Command::Move { partition, from, to } => {
             let is_done = |report: &LayoutReport| report.moves.iter().all(|step| step.partition != partition);
-            wait(client, LayoutRequest::Move(partition, from, to), is_done).await?
+            let report = wait(client, LayoutRequest::Move(partition, from, to), is_done).await?;
+            if report.partitions.iter().any(|it| it.id == partition && !it.replicas.contains(&to)) {
+                return Err(Failure::new(
+                    FAILED,
+                    format!("the move was given up: {to} has no replica of {partition}"),
+                ));
+            }
+            report
         }
         Command::Drain { node, undo: true } => client.layout(LayoutRequest::Depart(node, None)).await?,
         Command::Drain { node, undo: false } => depart(client, node, Departure::Drain).await?,

@@ -9,6 +9,7 @@ use std::io::{IsTerminal, Write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::Client;
+use trandb_cluster::alterations::{PolicyAlteration, PolicyOption};
 use trandb_cluster::regions::{Compliance, Policy, PolicyReport, PolicyRequest};
 
 /// The interval between polls of the policy reports.
@@ -28,7 +29,7 @@ pub(crate) enum Command {
         #[arg(long)]
         wait: bool,
     },
-    /// Replace the policy of the cluster or a keyspace, and wait until it is met. Without options, the policy is removed.
+    /// Change the named options of the policy of the cluster or a keyspace, keep the others, and wait until it is met.
     Set {
         /// The keyspace. Without it, the cluster's policy is set: the default for all data, and the region of the timestamp oracle.
         #[arg(value_name = "KEYSPACE")]
@@ -42,10 +43,31 @@ pub(crate) enum Command {
         /// The region that leads while it is up.
         #[arg(long, value_name = "NAME")]
         leader_region: Option<String>,
+        /// Comma-separated options to remove from the policy.
+        #[arg(long, value_name = "OPTIONS", value_delimiter = ',')]
+        reset: Vec<Reset>,
         /// Return at once. The moves also continue after ctrl-c.
         #[arg(long)]
         detach: bool,
     },
+}
+
+/// An option that `--reset` can name.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Reset {
+    Regions,
+    Replicas,
+    LeaderRegion,
+}
+
+impl From<Reset> for PolicyOption {
+    fn from(option: Reset) -> Self {
+        match option {
+            Reset::Regions => Self::Regions,
+            Reset::Replicas => Self::Replicas,
+            Reset::LeaderRegion => Self::LeaderRegion,
+        }
+    }
 }
 
 pub(crate) async fn run(
@@ -59,15 +81,21 @@ pub(crate) async fn run(
         Command::List { wait: true } => {
             wait(client, client.policies(PolicyRequest::List).await?, None).await?
         }
-        Command::Set { name, regions, replicas, leader_region, detach } => {
-            let policy = Policy::parse(regions.as_deref(), replicas.as_deref(), leader_region.as_deref());
-            let policy = policy.map_err(|why| Failure::new(USAGE, why))?;
+        Command::Set { name, regions, replicas, leader_region, reset, detach } => {
+            let set = Policy::parse(regions.as_deref(), replicas.as_deref(), leader_region.as_deref());
+            let set = set.map_err(|why| Failure::new(USAGE, why))?;
+            if set.is_empty() && reset.is_empty() {
+                let why =
+                    "name an option to change; --reset regions,replicas,leader-region removes the policy";
+                return Err(Failure::new(USAGE, why));
+            }
+
+            let target = name.as_ref().map(|name| format!("keyspace {name}"));
+            let alteration = PolicyAlteration { set, reset: reset.into_iter().map(Into::into).collect() };
+            let reports = client.policies(PolicyRequest::Alter(name, alteration)).await?;
             // The cluster's row covers a keyspace without a policy.
-            let target = name
-                .as_ref()
-                .filter(|_| !policy.is_empty())
-                .map_or("cluster".to_owned(), |name| format!("keyspace {name}"));
-            let reports = client.policies(PolicyRequest::Set(name, policy)).await?;
+            let target = target.filter(|target| reports.iter().any(|report| report.target == *target));
+            let target = target.unwrap_or_else(|| "cluster".to_owned());
             if detach { reports } else { wait(client, reports, Some(&target)).await? }
         }
     };

@@ -36,6 +36,16 @@ fn ours(word: &str, commands: &clap::Command) -> Option<&'static str> {
     commands.find_subcommand(ours.split(' ').next()?).map(|_| *ours)
 }
 
+/// Whether a line that starts with `word`, and could not be parsed, may have been meant to begin a transaction.
+pub(super) fn may_mean_begin(word: &str, error: &clap::Error) -> bool {
+    let is_similar = match error.get(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(commands)) => commands.iter().any(|command| command == "begin"),
+        _ => false,
+    };
+    let word = word.trim_end_matches(';');
+    is_similar || ["begin", "start", "multi"].iter().any(|known| known.eq_ignore_ascii_case(word))
+}
+
 /// Whether an error concerns a nested subcommand, as in `txn list`. Only its usage line shows this.
 fn is_nested(error: &clap::Error, commands: &clap::Command) -> bool {
     let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();

@@ -2,6 +2,7 @@
 //!
 //! The response is a [`Response::Value`](crate::wire::Response::Value) that holds the encoded result. Earlier releases answer `invalid`.
 
+use crate::alterations::KeyspaceAlteration;
 use crate::colocation::DatabaseRequest;
 use crate::feed::WatchRequest;
 use crate::ids::NodeId;
@@ -43,6 +44,8 @@ pub enum Extension {
     StaleScan(ScanRequest, u64),
     /// Returns a closed [`Timestamp`] that is at most so many milliseconds old, if there is one.
     StaleSnapshot(u64),
+    /// Changes the keyspace with this name. Returns a [`KeyspaceView`](crate::keyspace::KeyspaceView).
+    AlterKeyspace(String, KeyspaceAlteration),
 }
 
 /// Puts that their partitions apply as sorted batches. The error is `invalid` if the keyspace cannot take those.
@@ -100,6 +103,7 @@ impl Extension {
             | Self::Policies(_)
             | Self::StaleScan(..)
             | Self::StaleSnapshot(_)
+            | Self::AlterKeyspace(..)
             | Self::Import(_) => None,
         }
     }

@@ -10,6 +10,7 @@
 //! - Encoding: [`codec`].
 
 pub mod access;
+pub mod alterations;
 pub mod change;
 pub mod change_records;
 pub mod codec;

@@ -3,6 +3,7 @@
 //! A policy applies to a ring: a [colocation group](crate::colocation), or the partitions of one keyspace. A keyspace that wants another policy
 //! than the rest of its ring is relocated to a new group. The shared ring has the cluster's policy.
 
+use crate::alterations::PolicyAlteration;
 use crate::ids::{NodeId, PartitionId};
 use crate::keyspace::check_name;
 use crate::limits::REPLICATION_MAX;
@@ -106,6 +107,8 @@ pub enum PolicyRequest {
     List,
     /// Replaces the policy of the keyspace with this name, or that of the cluster.
     Set(Option<String>, Policy),
+    /// Changes some options of that policy.
+    Alter(Option<String>, PolicyAlteration),
 }
 
 /// How far the placement follows a policy.

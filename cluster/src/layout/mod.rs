@@ -40,6 +40,9 @@ pub struct Layout {
     /// The advertised address of each node that serves gRPC.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub grpc: BTreeMap<NodeId, String>,
+    /// The same for the PostgreSQL protocol, from cluster version 13 on.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub postgres: BTreeMap<NodeId, String>,
     /// An operator has asked for balancing, regardless of the settings.
     pub is_rebalancing: bool,
     /// The cluster settings.
@@ -108,6 +111,8 @@ pub enum LayoutCommand {
     Set(String, Option<u64>),
     /// Sets or removes a node's gRPC address.
     SetGrpc(NodeId, Option<String>),
+    /// Sets or removes a node's gRPC and PostgreSQL addresses. It replaces [`Self::SetGrpc`] from cluster version 13 on.
+    SetListeners(NodeId, Option<String>, Option<String>),
     /// Sets [`Colocation::by_default`], unless it is set.
     DefaultColocation(bool),
     /// Starts to move the keyspaces of the database with this OID into one partition.

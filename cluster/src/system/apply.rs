@@ -82,6 +82,10 @@ impl SystemState {
             SystemCommand::AlterKeyspace { name, settings } => {
                 self.alter_keyspace(epoch, &name, settings).map(SystemApplied::KeyspaceIs)
             }
+            SystemCommand::MergeKeyspaceSettings(name, alteration) => {
+                let settings = alteration.apply(self.settings_by_name(&name));
+                self.alter_keyspace(epoch, &name, settings).map(SystemApplied::KeyspaceIs)
+            }
             SystemCommand::DropKeyspace { name } => {
                 self.drop_keyspace(epoch, &name).map(SystemApplied::KeyspaceDropped)
             }

@@ -128,6 +128,7 @@ impl SystemState {
             SystemCommand::MakeKeyspace(_)
             | SystemCommand::MakeTableKeyspace { .. }
             | SystemCommand::AlterKeyspace { .. }
+            | SystemCommand::MergeKeyspaceSettings(..)
             | SystemCommand::Access(_)
             | SystemCommand::PrepareAccess(_) => None,
             _ => return false,

@@ -341,6 +341,11 @@ impl SystemState {
         self.keyspace_settings.get(&keyspace).cloned().unwrap_or_default()
     }
 
+    /// The settings of the keyspace with this name, or the defaults if there is none.
+    pub fn settings_by_name(&self, name: &str) -> KeyspaceSettings {
+        self.keyspaces.get(name).map(|id| self.settings_of(*id)).unwrap_or_default()
+    }
+
     /// The default TTL of each keyspace that has one.
     pub(crate) fn lifetimes(&self) -> impl Iterator<Item = (KeyspaceId, Lifetime)> {
         let lifetimes = self.keyspace_settings.iter().map(|(&id, settings)| (id, settings.lifetime()));

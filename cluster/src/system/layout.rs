@@ -97,6 +97,14 @@ impl SystemState {
             LayoutCommand::SetZone(node, zone) => drop(self.layout.zones.insert(node, zone)),
             LayoutCommand::SetGrpc(node, Some(addr)) => drop(self.layout.grpc.insert(node, addr)),
             LayoutCommand::SetGrpc(node, None) => drop(self.layout.grpc.remove(&node)),
+            LayoutCommand::SetListeners(node, grpc, postgres) => {
+                for (addresses, addr) in
+                    [(&mut self.layout.grpc, grpc), (&mut self.layout.postgres, postgres)]
+                {
+                    addresses.remove(&node);
+                    addresses.extend(addr.map(|addr| (node, addr)));
+                }
+            }
             LayoutCommand::Set(name, value) => self.set_setting(name, value),
             LayoutCommand::DefaultColocation(colocates) => {
                 self.layout.colocation.by_default.get_or_insert(colocates);
@@ -186,6 +194,7 @@ impl SystemState {
         layout.resized.retain(|id| self.keyspaces.contains_value(*id));
         layout.leaving.retain(|node, _| is_member(node));
         layout.grpc.retain(|node, _| is_member(node));
+        layout.postgres.retain(|node, _| is_member(node));
         layout.zones.retain(|node, _| is_member(node));
     }
 

@@ -28,6 +28,7 @@ pub use prepared_access::PreparedAccess;
 
 use crate::TxnId;
 use crate::access::{Access, AccessCommand};
+use crate::alterations::KeyspaceAlteration;
 use crate::colocation::TableHome;
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 use crate::jobs::{JobCommand, Jobs};
@@ -269,6 +270,8 @@ pub enum SystemCommand {
         /// All of its settings.
         settings: KeyspaceSettings,
     },
+    /// Changes some settings of the keyspace with this name. From cluster version 13 on.
+    MergeKeyspaceSettings(String, KeyspaceAlteration),
     /// Frees a keyspace's name and schedules its keys for deletion.
     DropKeyspace {
         /// Its name.
@@ -327,9 +330,15 @@ impl SystemCommand {
             Self::MakeKeyspace(_)
                 | Self::MakeTableKeyspace { .. }
                 | Self::AlterKeyspace { .. }
+                | Self::MergeKeyspaceSettings(..)
                 | Self::DropKeyspace { .. }
                 | Self::Access(_)
-                | Self::Layout(LayoutCommand::Set(..) | LayoutCommand::Regions(RegionCommand::SetPolicy(..)))
+                | Self::Layout(
+                    LayoutCommand::Set(..)
+                        | LayoutCommand::Regions(
+                            RegionCommand::SetPolicy(..) | RegionCommand::MergePolicy(..)
+                        )
+                )
                 | Self::Job(_)
         )
     }

@@ -70,6 +70,10 @@ impl SystemState {
             }
             RegionCommand::SetRegion(node, region) => drop(self.layout.regions.nodes.insert(node, region)),
             RegionCommand::SetPolicy(keyspace, policy) => self.set_policy(keyspace, policy)?,
+            RegionCommand::MergePolicy(keyspace, alteration) => {
+                let policy = alteration.apply(self.layout.regions.own_policy(keyspace));
+                self.set_policy(keyspace, policy)?;
+            }
             RegionCommand::SetRingPolicy(planned, ..) if planned != self.epoch => {
                 return Err("the partition map has changed".to_owned());
             }

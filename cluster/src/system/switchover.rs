@@ -47,6 +47,7 @@ impl SystemState {
             SystemCommand::MakeKeyspace(new) => new.name != SQL_CATALOG,
             SystemCommand::MakeTableKeyspace { .. }
             | SystemCommand::AlterKeyspace { .. }
+            | SystemCommand::MergeKeyspaceSettings(..)
             | SystemCommand::DropKeyspace { .. }
             | SystemCommand::Access(_) => true,
             _ => false,

@@ -8,6 +8,7 @@ use crate::messages;
 use crate::timestamp::Timestamp;
 use trandb_protocol::feed::WatchPage;
 use trandb_protocol::jobs::{JobResponse, JobSpec};
+use trandb_protocol::keyspace::KeyspaceView;
 use trandb_protocol::layout::LayoutReport;
 use trandb_protocol::regions::PolicyReport;
 use trandb_protocol::replication::ReplicationResponse;
@@ -31,7 +32,14 @@ macro_rules! reused {
 
 reused!(RequestFrame, ServerFrame, Response, Hello, ExtensionFrame, SqlFrame);
 reused!((), u32, u64, Option<Timestamp>, Option<Versioned>, Page, Part, WatchPage);
-reused!(JobResponse, LayoutReport, ReplicationResponse, Vec<DatabasePlacement>, Vec<PolicyReport>);
+reused!(
+    JobResponse,
+    KeyspaceView,
+    LayoutReport,
+    ReplicationResponse,
+    Vec<DatabasePlacement>,
+    Vec<PolicyReport>
+);
 
 messages!(bool, u8, u16, String, Command);
 

@@ -9,14 +9,17 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::Error;
+use trandb_cluster::alterations::KeyspaceAlteration;
 use trandb_cluster::compression::Compression;
+use trandb_cluster::extension::Extension;
 use trandb_cluster::keyspace::{
     KeyKind, KeyspaceRequest, KeyspaceResponse, KeyspaceSettings, KeyspaceView, NewKeyspace, Placement,
 };
+use trandb_cluster::wire::decode;
 
 /// The path.
 pub(super) const PATH: &str = "/admin/keyspaces";
@@ -103,13 +106,27 @@ pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Res
             audit,
         },
     };
-    respond(&http, info, KeyspaceRequest::Make(new)).await
+    match send_request(&http, info, KeyspaceRequest::Make(new)).await? {
+        KeyspaceResponse::Is(keyspace) => Ok(json(StatusCode::OK, &view(keyspace))),
+        _ => Err(mismatch()),
+    }
 }
 
 pub(super) async fn alter(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let (name, info) = (name(&request)?, RequestInfo::of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
-    respond(&http, info, KeyspaceRequest::Alter { name, settings: parse(&body.bytes)? }).await
+    let asked = Extension::AlterKeyspace(name, alteration(parse(&body.bytes)?)?);
+    let keyspace = info.run(&http, true, |context| http.backend.extension(asked, context)).await??;
+    Ok(json(StatusCode::OK, &view(decode(&keyspace)?)))
+}
+
+/// As in a JSON merge patch (RFC 7396), an omitted setting is kept, and null resets one.
+fn alteration(patch: Map<String, Value>) -> Result<KeyspaceAlteration, Error> {
+    let (reset, set): (Map<_, _>, Map<_, _>) =
+        patch.into_iter().partition(|(name, value)| value.is_null() || name == "audit" && *value == false);
+    let reset = Vec::from_iter(reset.into_iter().map(|(name, _)| name));
+    serde_json::from_value(json!({ "set": set, "reset": reset }))
+        .map_err(|error| Error::invalid(format!("the body is not valid: {error}")))
 }
 
 pub(super) async fn remove(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
@@ -164,14 +181,6 @@ fn view(keyspace: KeyspaceView) -> Value {
         view["partitions"] = json!(partitions);
     }
     view
-}
-
-/// Runs a request, and responds with the resulting keyspace.
-async fn respond(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result<Response, Failure> {
-    match send_request(http, info, request).await? {
-        KeyspaceResponse::Is(keyspace) => Ok(json(StatusCode::OK, &view(keyspace))),
-        _ => Err(mismatch()),
-    }
 }
 
 async fn send_request(

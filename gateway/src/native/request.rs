@@ -93,6 +93,7 @@ impl Call {
                 | Extension::Databases(_)
                 | Extension::Node(..)
                 | Extension::Policies(_) => Kind::Cluster,
+                Extension::AlterKeyspace(..) => Kind::Keyspaces,
                 Extension::StaleScan(..) => Kind::Scan,
                 Extension::Read(_) => Kind::Get,
                 Extension::ImportClock | Extension::StaleSnapshot(_) => Kind::TxnNames,
@@ -119,7 +120,9 @@ impl Call {
             Self::Keyspaces(request) => request.is_write(),
             Self::Access(request) => request.is_write(),
             Self::Upgrade(request) => *request == UpgradeRequest::Finalize,
-            Self::Extension(extension) => matches!(**extension, Extension::Import(_)),
+            Self::Extension(extension) => {
+                matches!(**extension, Extension::Import(_) | Extension::AlterKeyspace(..))
+            }
             _ => false,
         }
     }

@@ -8,7 +8,7 @@ mod target;
 
 use super::args::{Format, Global};
 use super::confirm::Confirm;
-use super::failure::{Failure, INTERRUPTED};
+use super::failure::{Failure, INTERRUPTED, USAGE};
 use super::rows::{Meter, RowFormat};
 use source::Source;
 use std::path::PathBuf;
@@ -53,7 +53,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
         (_, asked) => RowFormat::of(&args.file, asked)?,
     };
     if global.output == Format::Csv && format != RowFormat::Csv {
-        eprintln!("warning: --output does not apply to exported rows; use --format csv");
+        return Err(Failure::new(USAGE, "--output does not apply to exported rows: use --format csv"));
     }
     if !to_stdout && args.file.exists() {
         args.confirm.ask(&format!("{} exists. Replace it?", args.file.display()))?;
@@ -172,8 +172,10 @@ impl Export {
         }
         let page = self.source.page(scan).await?;
         if !self.no_ttl && !self.source.may_read(&page).await {
-            self.meter.say("expiry times are omitted: the user has the privilege `scan`, but not `read`");
-            self.no_ttl = true;
+            self.target.discard();
+            let why =
+                "expiry times need the privilege `read` besides `scan`: grant it, or omit them with --no-ttl";
+            return Err(Failure::new(ErrorCode::Denied.row().exit, why));
         }
         // CSV has an expiry column only if a key needs one, which must be known before the header is written.
         let with_expiry =

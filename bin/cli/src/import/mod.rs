@@ -48,7 +48,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 /// UTF-16. The output of `trandb export` is restored exactly, including expiry times.
 ///
 /// Repeating the command resumes an interrupted import: progress is saved in FILE.trandb-import until it
-/// completes. If a key occurs in several rows, the last row wins.
+/// completes. If a key occurs in several rows, the last row wins; in CSV, only if the key column is `key` or
+/// is named with --key-column.
 #[derive(clap::Args, Clone)]
 pub(crate) struct Args {
     /// The file; `-` for standard input, as in: zcat users.csv.gz | trandb import - --format csv
@@ -116,6 +117,24 @@ impl Args {
         Ok((rows, bytes))
     }
 
+    /// Reads a regular file once, so that a wrong guess of its key column is refused before any row is stored.
+    fn check_guessed_key(&self) -> Result<(), Failure> {
+        if self.is_stdin() || !self.file.is_file() {
+            return Ok(());
+        }
+        let (mut rows, _) = self.open()?;
+        while let Some(row) = rows.next().filter(|_| rows.guesses_key()) {
+            match row {
+                Err(fault) if fault.fatal == Some(USAGE) => {
+                    return Err(Failure::new(USAGE, self.name(&fault)));
+                }
+                Err(fault) if fault.fatal.is_some() => break,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     fn file_name(&self) -> String {
         if self.is_stdin() { "standard input".into() } else { self.file.display().to_string() }
     }
@@ -130,6 +149,7 @@ impl Args {
 
 /// Imports a file and prints a summary.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
+    args.check_guessed_key()?;
     let (rows, bytes) = args.open()?;
     super::runtime()?.block_on(async {
         let client = super::connect(global).await?;

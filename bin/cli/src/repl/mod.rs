@@ -4,6 +4,7 @@
 //! gets line editing, completion and history ([`terminal`]). Lines from a file or pipe run concurrently ([`piped`]). Both modes use the
 //! same [`Session`], with one connection pool.
 
+mod block;
 mod complete;
 mod grammar;
 mod history;

@@ -10,12 +10,15 @@
 //!   scan             waits for all earlier lines and blocks all later ones, as does every line of a transaction
 //! ```
 //!
-//! A line that fails does not stop the others. Each failure names its line, and the first one decides the exit code.
+//! A line that fails stops only its [transaction](super::block). Each failure names its line, and the first one decides the exit code.
 
 use super::super::args::{Global, Online};
-use super::super::failure::{FAILED, Failure, USAGE};
+use super::super::failure::{FAILED, Failure};
 use super::super::online;
+use super::super::output::ScriptOutput;
 use super::super::place::Place;
+use super::super::suggestions::may_mean_begin;
+use super::block::{Block, Invalid};
 use super::grammar::{self, LineCommand};
 use super::session::{self, Session};
 use futures_util::StreamExt;
@@ -43,6 +46,8 @@ const LINES_WAITING_MAX: usize = 64;
 
 /// Maximum length of a line: the largest value with every character escaped, plus a margin for the rest of the command.
 const LINE_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX + (1 << 20);
+
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A channel of input lines.
 pub(super) type Lines = mpsc::Receiver<io::Result<Vec<u8>>>;
@@ -157,7 +162,7 @@ fn one_key(command: &Online) -> Option<(&str, bool)> {
 
 /// Prints results, and counts failures.
 struct Report {
-    out: BufWriter<io::Stdout>,
+    out: BufWriter<ScriptOutput<io::Stdout>>,
     lines: u64,
     failed: u64,
     /// The first failure's line and exit code.
@@ -168,8 +173,6 @@ impl Report {
     fn add(&mut self, line: u64, result: Result<ExitCode, Failure>) -> Result<(), Failure> {
         let code = match result {
             Ok(code) => code,
-            // The reader of standard output has closed the pipe.
-            Err(failure) if failure.exit == 0 && failure.message.is_empty() => return Err(failure),
             Err(failure) => {
                 // Flushes first, to keep the input order when stdout and stderr go to the same file.
                 self.out.flush()?;
@@ -199,7 +202,9 @@ impl Report {
 /// Runs all lines.
 pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitCode, Failure> {
     let mut in_flight = InFlight::default();
-    let mut report = Report { out: BufWriter::new(io::stdout()), lines: 0, failed: 0, first: None };
+    let mut report =
+        Report { out: BufWriter::new(ScriptOutput(io::stdout())), lines: 0, failed: 0, first: None };
+    let mut block = Block::default();
     let mut end = end()?;
     loop {
         let line = tokio::select! {
@@ -221,15 +226,23 @@ pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitC
         let Some(line) = line else { break };
         report.lines += 1;
         let number = report.lines;
-        let line = String::from_utf8(line?);
-        let command = match line.as_ref().map(|line| session.grammar.parse(line)) {
-            Ok(Ok(None)) => continue,
-            Ok(Ok(Some(command))) => Ok(command),
-            Ok(Err(error)) => Err(brief(&error)),
-            Err(_) => Err("it is not UTF-8".to_owned()),
+        let mut line = line?;
+        // Editors on Windows begin a file with a byte order mark.
+        if number == 1 && line.starts_with(BYTE_ORDER_MARK) {
+            line.drain(..BYTE_ORDER_MARK.len());
+        }
+        let line = String::from_utf8(line);
+        let command = match line.as_ref().map(|line| (line, session.grammar.parse(line))) {
+            Ok((_, Ok(None))) => continue,
+            Ok((_, Ok(Some(command)))) => Ok(command),
+            Ok((line, Err(error))) => {
+                let word = line.split_whitespace().next().unwrap_or_default();
+                Err(Invalid { reason: brief(&error), may_mean_begin: may_mean_begin(word, &error) })
+            }
+            Err(_) => Err(Invalid { reason: "it is not UTF-8".to_owned(), may_mean_begin: false }),
         };
         let command = match command {
-            Ok(LineCommand::Online(command)) if session.txn.is_none() && one_key(&command).is_some() => {
+            Ok(LineCommand::Online(command)) if block.is_closed(session) && one_key(&command).is_some() => {
                 while in_flight.is_full() {
                     report.done(in_flight.next().await)?;
                 }
@@ -243,11 +256,7 @@ pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitC
         while !in_flight.requests.is_empty() {
             report.done(in_flight.next().await)?;
         }
-        let result = match command {
-            Ok(command) => session.run(command, &mut report.out).await,
-            Err(reason) => Err(Failure::new(USAGE, reason)),
-        };
-        match result {
+        match block.run(session, number, command, &mut report.out).await {
             Ok(session::Turn::End) => break,
             Ok(session::Turn::Next(code)) => report.add(number, Ok(code))?,
             Err(failure) => report.add(number, Err(failure))?,

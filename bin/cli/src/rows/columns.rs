@@ -6,15 +6,20 @@
 use super::{Row, lifetime_of};
 use bytes::Bytes;
 use csv::ByteRecord;
+use std::collections::BTreeSet;
+use xxhash_rust::xxh3::xxh3_128;
 
 /// The column in which `export` writes expiry times. No ordinary file has a column of this name.
 pub(super) const EXPIRY: &str = "trandb_expires_ms";
+
+/// The most rows of a file whose key column is guessed. Checking that their keys differ takes about 25 bytes of memory for each.
+const GUESSED_KEYS_MAX: usize = 10_000_000;
 
 /// The options for CSV.
 #[derive(clap::Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnArgs {
     /// CSV: the key column, by name, or by number (from 1) with --no-header. Defaults to the column `key`, or
-    /// else the first column.
+    /// else the first column if its values are unique.
     #[arg(long, value_name = "COLUMN")]
     pub(crate) key_column: Option<String>,
     /// CSV: the value column; other columns except the key are ignored. Defaults to the remaining column or,
@@ -60,6 +65,8 @@ pub(super) struct Columns {
     is_padded: bool,
     accepts_binary: bool,
     has_header: bool,
+    /// The digests of the keys so far, if neither the header nor an option names the key column.
+    guessed_keys: Option<BTreeSet<u128>>,
 }
 
 #[derive(Debug)]
@@ -113,7 +120,42 @@ impl Columns {
             }
         };
         let accepts_binary = is_exact || args.binary;
-        Ok(Self { names, key, value, expiry, unnamed, is_exact, is_padded, accepts_binary, has_header })
+        let is_guess = args.key_column.is_none() && !names[key].eq_ignore_ascii_case("key");
+        let guessed_keys = is_guess.then(BTreeSet::new);
+        Ok(Self {
+            names,
+            key,
+            value,
+            expiry,
+            unnamed,
+            is_exact,
+            is_padded,
+            accepts_binary,
+            has_header,
+            guessed_keys,
+        })
+    }
+
+    pub(super) fn guesses_key(&self) -> bool {
+        self.guessed_keys.is_some()
+    }
+
+    /// Fails if a row's key shows that the guessed column is not a key, so that rows would replace each other.
+    pub(super) fn check_guess(&mut self, key: &[u8]) -> Result<(), String> {
+        let Some(keys) = self.guessed_keys.as_mut().filter(|_| !key.is_empty()) else { return Ok(()) };
+        let name = self.names[self.key].escape_debug();
+        if !keys.insert(xxh3_128(key)) {
+            let key = String::from_utf8_lossy(key);
+            return Err(format!(
+                "column `{name}` repeats the value {key:?}, so it is not a key: name the key with --key-column; of its rows with equal keys, the last wins"
+            ));
+        }
+        if keys.len() > GUESSED_KEYS_MAX {
+            return Err(format!(
+                "more than {GUESSED_KEYS_MAX} rows: confirm the key `{name}` with --key-column"
+            ));
+        }
+        Ok(())
     }
 
     /// How the header was understood, unless that is obvious.

@@ -114,8 +114,10 @@ impl CsvRows {
                     continue;
                 }
             }
-            if let Some(columns) = self.columns.as_ref().filter(|columns| !columns.is_blank(&self.record)) {
-                let row = columns.row(&self.record).map_err(|why| self.fault(None, why))?;
+            let line = self.line();
+            if let Some(columns) = self.columns.as_mut().filter(|columns| !columns.is_blank(&self.record)) {
+                let row = columns.row(&self.record).map_err(|why| Fault { line, why, fatal: None })?;
+                columns.check_guess(&row.key).map_err(|why| Fault { line, why, fatal: Some(USAGE) })?;
                 self.note_binary();
                 return Ok(Some(row));
             }
@@ -147,6 +149,10 @@ impl ReadRows for CsvRows {
 
     fn bytes(&self) -> u64 {
         self.reader.position().byte()
+    }
+
+    fn guesses_key(&self) -> bool {
+        self.columns.as_ref().is_some_and(Columns::guesses_key)
     }
 
     fn take_note(&mut self) -> Option<String> {

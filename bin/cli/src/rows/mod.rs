@@ -121,6 +121,11 @@ pub(crate) trait ReadRows: Send {
     /// The number of bytes read so far.
     fn bytes(&self) -> u64;
 
+    /// Whether the key column was guessed, so that any further row can refute the guess. Known from the first row on.
+    fn guesses_key(&self) -> bool {
+        false
+    }
+
     /// A remark for the user on how the file is being read.
     fn take_note(&mut self) -> Option<String> {
         None

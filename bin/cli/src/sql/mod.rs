@@ -12,6 +12,7 @@ use super::failure::Failure;
 use super::rows::{Decoded, decode};
 use connect::{Tls, connect};
 use session::{Origin, Session, io_failure};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::PathBuf;
@@ -50,19 +51,36 @@ pub(crate) struct Args {
     /// Statement history file; defaults to trandb/sql-history in the user's state directory.
     #[arg(long, env = "TRANDB_SQL_HISTORY", value_name = "FILE")]
     history: Option<PathBuf>,
+    /// The order of the scripts on the command line.
+    #[arg(skip)]
+    pub(crate) order: Vec<ScriptOption>,
+}
+
+/// The option that gives a script.
+#[derive(Clone, Copy)]
+pub(crate) enum ScriptOption {
+    Command,
+    File,
+}
+
+/// The occurrences of `-c` and `-f`, in order.
+pub(crate) fn script_order(matches: &clap::ArgMatches) -> Vec<ScriptOption> {
+    let mut options = BTreeMap::new();
+    for (id, option) in [("command", ScriptOption::Command), ("file", ScriptOption::File)] {
+        options.extend(matches.indices_of(id).into_iter().flatten().map(|index| (index, option)));
+    }
+    options.into_values().collect()
 }
 
 /// Runs the given statements, or starts the interactive prompt.
-pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
-    if global.keyspace.is_some() {
-        eprintln!("warning: --keyspace does not apply to SQL, whose tables have keyspaces of their own");
-    }
+pub(crate) fn run(global: &Global, mut args: Args) -> Result<ExitCode, Failure> {
     let mut files = Vec::new();
     for path in &args.file {
         files.push(open(path.display().to_string(), File::open(path))?);
     }
     if files.is_empty() && args.command.is_empty() && !io::stdin().is_terminal() {
         files.push(open("standard input".to_owned(), Ok(io::stdin()))?);
+        args.order.push(ScriptOption::File);
     }
 
     let (client, tls) = args.target.connect(global)?;
@@ -74,13 +92,18 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     }
 
     let mut out = io::stdout().lock();
-    let mut run_all = || {
-        for text in &args.command {
-            session.run(text.as_bytes(), Origin::Argument, &mut out)?;
+    let (mut commands, mut files) = (args.command.iter(), files.into_iter());
+    let ran = args.order.iter().try_for_each(|option| match option {
+        ScriptOption::Command => {
+            let text = commands.next().expect("each -c has a value");
+            session.run(text.as_bytes(), Origin::Argument, &mut out)
         }
-        files.iter_mut().try_for_each(|(name, file)| session.run(file, Origin::File(name), &mut out))
-    };
-    if let Err(mut failure) = run_all() {
+        ScriptOption::File => {
+            let (name, file) = files.next().expect("each -f has a value");
+            session.run(file, Origin::File(&name), &mut out)
+        }
+    });
+    if let Err(mut failure) = ran {
         session.roll_back(&mut failure);
         return Err(failure);
     }

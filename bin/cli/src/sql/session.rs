@@ -6,7 +6,7 @@
 
 use super::super::args::Format;
 use super::super::failure::{CORRUPT, FAILED, Failure, IO, USAGE};
-use super::super::output::Rows;
+use super::super::output::{Rows, ScriptOutput};
 use super::connect::failure;
 use super::script::{Script, Statement};
 use postgres::{Client, SimpleQueryMessage};
@@ -161,7 +161,7 @@ impl Session {
             _ if line > 1 => Failure::new(failure.exit, format!("line {line}: {}", failure.message)),
             _ => failure,
         };
-        let mut out = Output(out);
+        let mut out = ScriptOutput(out);
         while let Some(statement) =
             script.next().map_err(|error| located(io_failure(error), script.line()))?
         {
@@ -356,22 +356,6 @@ pub(crate) fn print(answers: Vec<SimpleQueryMessage>, format: Format, out: &mut 
         }
     }
     Ok(())
-}
-
-/// Discards output after the pipe is closed, so that `| head` does not stop a script halfway.
-struct Output<'a>(&'a mut dyn Write);
-
-impl Write for Output<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self.0.write(bytes) {
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(bytes.len()),
-            written => written,
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
 }
 
 /// `pg_dump` brackets its output with two commands that disable all others of `psql`, as they are here anyway.

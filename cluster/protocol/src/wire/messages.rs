@@ -6,6 +6,7 @@ use crate::colocation::DatabasePlacement;
 use crate::extension::{ExtensionFrame, Part, SqlFrame};
 use crate::feed::WatchPage;
 use crate::jobs::JobResponse;
+use crate::keyspace::KeyspaceView;
 use crate::layout::LayoutReport;
 use crate::regions::PolicyReport;
 use crate::replication::ReplicationResponse;
@@ -17,4 +18,4 @@ implement_codec!(Message; rare: Hello, ExtensionFrame, SqlFrame);
 
 // Responses to extension frames.
 implement_codec!(Message; (), u32, u64, Option<Timestamp>, Option<Versioned>, Page, Part, WatchPage);
-implement_codec!(Message; rare: JobResponse, LayoutReport, ReplicationResponse, Vec<DatabasePlacement>, Vec<PolicyReport>);
+implement_codec!(Message; rare: JobResponse, KeyspaceView, LayoutReport, ReplicationResponse, Vec<DatabasePlacement>, Vec<PolicyReport>);

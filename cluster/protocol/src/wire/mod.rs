@@ -323,6 +323,12 @@ pub struct NodeView {
     pub group: String,
     /// Groups that it leads.
     pub leads: u32,
+    /// gRPC address, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grpc: Option<String>,
+    /// PostgreSQL address, if it has one. From cluster version 13 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres: Option<String>,
 }
 
 /// One group of a [`ClusterView`].
