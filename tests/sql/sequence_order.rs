@@ -2,12 +2,12 @@
 
 use crate::harness::{Cluster, StopOnDrop, eventually};
 use crate::sql::row_locks::{ask, ask_blocked, run};
+use crate::sql::sequences::wait_spread;
 use crate::sql::statements::connect;
 use postgres::Client;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 
 const INSERT: &str = "INSERT INTO events DEFAULT VALUES RETURNING id";
-const MODE: &str = "SELECT mode FROM trandb_sequence_order";
 
 /// Three nodes with a session on each.
 fn start(flags: &[&str]) -> (Cluster, Vec<Client>) {
@@ -42,7 +42,6 @@ fn leader(cluster: &Cluster) -> usize {
 fn ids_rise_while_their_leader_fails_freezes_and_stops() {
     let (mut cluster, mut sessions) = start(&[]);
     assert!(insert_in_turn(&mut sessions).is_sorted());
-    assert_eq!(ask(&mut sessions[1], MODE), "strict");
 
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.ports.postgres.clone()).collect();
     let (is_over, highest, done) = (AtomicBool::new(false), AtomicI64::new(0), AtomicUsize::new(0));
@@ -113,20 +112,18 @@ fn ids_rise_while_their_leader_fails_freezes_and_stops() {
 
 #[test]
 #[ignore = "ci"]
-fn a_spread_database_keeps_blocks_unless_it_asks_for_strict_order() {
+fn a_spread_database_keeps_the_order_unless_a_sequence_has_a_cache() {
     let (cluster, mut sessions) = start(&["--partitions", "6"]);
-    eventually("the database is spread", || {
-        sessions.iter_mut().all(|session| ask(session, MODE) == "per_node").then_some(()).ok_or("it is not")
-    });
-    assert!(!insert_in_turn(&mut sessions).is_sorted());
-
-    run(&mut sessions[0], "ALTER DATABASE trandb WITH sequence_order = strict");
+    wait_spread(&cluster);
     assert!(insert_in_turn(&mut sessions).is_sorted());
-    for (node, session) in cluster.nodes.iter().zip(&mut sessions) {
-        assert_eq!(ask(session, MODE), "strict");
-        node.wait_logged("the database's leaders are on several nodes");
-        node.wait_logged("the database has sequence_order = strict");
+
+    run(&mut sessions[0], "ALTER SEQUENCE events_id_seq CACHE 2");
+    let ids = insert_in_turn(&mut sessions);
+    assert!(!ids.is_sorted());
+    for session in 0..3 {
+        assert!(ids.iter().skip(session).step_by(3).is_sorted(), "{ids:?}");
     }
+    assert_eq!(ask(&mut sessions[0], "ALTER DATABASE trandb WITH sequence_order = strict"), "42601");
 }
 
 #[test]

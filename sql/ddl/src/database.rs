@@ -41,19 +41,6 @@ fn set_option(
         database.placement.extend(value.map(|value| (name.clone(), value)));
         return Ok(());
     }
-    if name == "sequence_order" {
-        database.has_strict_sequences = match value.as_deref().map(str::to_lowercase).as_deref() {
-            Some("strict") => true,
-            Some("auto" | "default") | None => false,
-            Some(other) => {
-                let message = format!("invalid value for option \"sequence_order\": {other}");
-                return Err(
-                    SqlError::new(state::INVALID_PARAMETER_VALUE, message).hint("Use auto or strict.")
-                );
-            }
-        };
-        return Ok(());
-    }
     let Some(value) = value else { return Ok(()) };
     let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
     match (name.as_str(), value.to_lowercase().as_str()) {
@@ -146,9 +133,8 @@ impl Schema<'_> {
             return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message)
                 .hint("Use the same locale as in the template database, or use template0 as template."));
         }
-        let DatabaseAccess { locale, collation, placement, has_strict_sequences, corrections, .. } = template;
-        *new =
-            DatabaseAccess { locale, collation, placement, has_strict_sequences, corrections, ..new.clone() };
+        let DatabaseAccess { locale, collation, placement, corrections, .. } = template;
+        *new = DatabaseAccess { locale, collation, placement, corrections, ..new.clone() };
         Ok(())
     }
 
@@ -181,11 +167,7 @@ impl Schema<'_> {
             if !is_policy_option(option)
                 && !matches!(
                     &*option.name,
-                    "allow_connections"
-                        | "connection_limit"
-                        | "is_template"
-                        | "tablespace"
-                        | "sequence_order"
+                    "allow_connections" | "connection_limit" | "is_template" | "tablespace"
                 )
             {
                 return Err(SqlError::new(

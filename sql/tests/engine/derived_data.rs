@@ -46,17 +46,6 @@ fn a_wider_type_recomputes_generated_columns_and_checks_their_foreign_keys() {
 }
 
 #[test]
-fn strict_sequence_order_is_an_option_of_the_database() {
-    let strict = "ALTER DATABASE trandb WITH sequence_order = strict";
-    let (mut session, view) = (session_with(&[strict]), "SELECT setting, mode FROM trandb_sequence_order");
-    assert_eq!(shown(&mut session, view), "strict|strict\n");
-    let invalid = run(&mut session, "ALTER DATABASE trandb WITH sequence_order = 'loose'");
-    assert_eq!(invalid.expect_err("is no order").state(), "22023");
-    run(&mut session, "ALTER DATABASE trandb WITH sequence_order = DEFAULT").expect("is reset");
-    assert_eq!(shown(&mut session, view), "auto|strict\n");
-}
-
-#[test]
 fn a_concurrent_refresh_of_more_rows_than_fit_in_memory_succeeds() {
     let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
     for text in [

@@ -129,7 +129,7 @@ pub struct DatabaseAccess {
     /// The options of its placement policy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub placement: Vec<(String, String)>,
-    /// `sequence_order = strict`.
+    /// An option that nodes of release 0.1.4 read. It must survive a rolling upgrade unchanged.
     #[serde(skip_serializing_if = "super::is_default")]
     pub has_strict_sequences: bool,
     /// The corrections that the database's stored values depend on.
@@ -373,12 +373,6 @@ impl Catalog {
             Some(AccessData::Database(database)) => database.clone(),
             _ => DatabaseAccess::default(),
         }
-    }
-
-    /// Whether the sequences of the current database rise in real time even if it is spread.
-    pub fn has_strict_sequences(&self) -> bool {
-        let record = self.access_data(AccessRecord::id_for_database(self.own_database_key()));
-        matches!(record, Some(AccessData::Database(database)) if database.has_strict_sequences)
     }
 
     /// The objects and access records of all databases.

@@ -213,12 +213,6 @@ pub trait Counters: Send + Sync {
     ) -> Option<BoxFuture<'static, Option<Bytes>>> {
         None
     }
-    /// The same on the node that has forwarded the running statement.
-    fn call_origin(&self, _request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
-        Box::pin(std::future::ready(None))
-    }
-    /// Logs that the sequences of a database have changed their mode.
-    fn log_sequence_order(&self, _database: &str, _mode: &str, _reason: &str) {}
 }
 
 /// An addition to a counter that cannot take effect once its guard has been changed and the counter then set.

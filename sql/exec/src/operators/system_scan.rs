@@ -4,7 +4,7 @@
 //! run a subquery for every type or column.
 
 use super::{Exec, Outer};
-use crate::system::{Key, Wanted, estimated_rows, listed_rows, lookup_of, sequence_order};
+use crate::system::{Key, Wanted, estimated_rows, listed_rows, lookup_of};
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::definitions::SystemTable;
 use trandb_sql_expr::plan::Expr;
@@ -150,10 +150,6 @@ impl<'p> SystemScan<'p> {
                 let rows = match Box::pin(super::chunks::view_rows(table, exec)).await? {
                     Some(rows) => rows,
                     None if let Some(rows) = exec.store.0.session_rows(table.name, exec.environment) => rows,
-                    None if table.id == sequence_order::ID => {
-                        let catalog = &exec.environment.catalog;
-                        vec![sequence_order::row(catalog, exec.sequences.orders.of(catalog, &*exec.database))]
-                    }
                     None => crate::system::rows_of(table, exec.environment, &*exec.database).await?,
                 };
                 known.all = Some(self.complete(rows, exec).await?);

@@ -4,21 +4,19 @@
 //! values from it, and blocks of values while the sequence is busy ([`cache`]). So some are skipped when a node crashes. After a pause and before
 //! it stops, a node returns its unused values unless another node has allocated later ones.
 //!
-//! In strict [`order`], values rise in real time: all nodes draw from the cache of the counter's leader ([`remote`]), and a statement with many
-//! rows takes its values together ([`reserve`]). Otherwise each node draws from its own cache.
+//! Values rise in real time, which is called strict order: all nodes draw from the cache of the counter's leader ([`remote`]), and a statement
+//! with many rows takes its values together ([`reserve`]). With `CACHE` above 1, each node draws from its own cache instead.
 //!
 //! `setval` raises the sequence's generation and expires the catalog copies of all nodes. A node uses a block only while its copy of the
 //! generation is valid, like that of the catalog, and renews both together ([`renewal`]).
 
 mod cache;
 mod numbers;
-mod order;
 mod remote;
 mod renewal;
 mod reserve;
 mod session_values;
 
-pub(crate) use order::Order;
 pub use renewal::{CHANGES, Renewal};
 pub use session_values::SessionSequences;
 
@@ -29,7 +27,6 @@ use cache::{BLOCKS_FROM, Block, Cache, Draw, Grant, Step};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, select};
 use numbers::{length, number_at, value_before, within};
-use order::Orders;
 use remote::{Request, Response, request_from_leader};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -43,6 +40,9 @@ use trandb_sql_types::value::Value;
 
 /// How long a session waits for the allocations of others, before it makes its own beside them.
 const QUEUE_MICROS_MAX: u64 = 1_000_000;
+
+/// The tables by which a database is judged to be spread.
+const SAMPLED_TABLES_MAX: usize = 64;
 
 /// The prefix of all keys of a sequence, and the key of its first counter.
 pub fn key_of(id: ObjectId) -> Bytes {
@@ -67,8 +67,14 @@ pub fn generation_key(sequence: &Sequence) -> Bytes {
 }
 
 /// As in PostgreSQL, `CACHE` above 1 gives up the order between sessions. A temporary sequence has only one session.
-fn may_be_strict(sequence: &Sequence) -> bool {
+fn is_strict(sequence: &Sequence) -> bool {
     sequence.cache == 1 && sequence.schema != TEMPORARY
+}
+
+/// Whether the statements of one session may be forwarded to several nodes.
+fn is_spread(catalog: &Catalog, database: &dyn Database) -> bool {
+    let tables = catalog.permanent_tables().take(SAMPLED_TABLES_MAX);
+    database.are_leaders_spread(&mut tables.map(|table| &*table.rows.keyspace))
 }
 
 /// The current position of a sequence.
@@ -103,7 +109,6 @@ pub struct Sequences {
     counters_id: AtomicU32,
     /// The value of [`CHANGES`] in the last renewal.
     changes: Mutex<Option<i64>>,
-    pub(crate) orders: Orders,
     pub row_ids: RowIds,
 }
 
@@ -143,17 +148,19 @@ impl Sequences {
         }
         let position = if let Some(position) = session_values.take_reserved(sequence) {
             position
-        } else if may_be_strict(sequence) && self.orders.of(catalog, database).involves_other_nodes() {
+        } else if database.is_forwarded() || is_strict(sequence) && database.is_distributed() {
             session_values.has_used_other_nodes = true;
-            let reserve = session_values.reserve(sequence);
-            let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
-            reserve.refill(Box::pin(self.grant(sequence, unused, count, database)).await?)
-        } else if database.is_forwarded() && self.orders.of(catalog, database).may_be_spread() {
             let last = session_values.last_of(sequence.id);
             let reserve = session_values.reserve(sequence);
-            let wanted = (reserve.unused.take(), reserve.wanted(expected));
-            reserve.is_from_origin = true;
-            reserve.refill(Box::pin(remote::grant_from_origin(sequence, wanted, last, database)).await?)
+            let (unused, count) = (reserve.unused.take(), reserve.wanted(expected));
+            let request = match is_strict(sequence) {
+                true => Request::Draw { unused, count },
+                false => Request::DrawForSession { unused, count, last },
+            };
+            // Values from the blocks of several nodes would rise within the session only if those blocks were discarded.
+            reserve.is_from_leader = is_strict(sequence) || is_spread(catalog, database);
+            let grant = Box::pin(self.grant(sequence, request, reserve.is_from_leader, database)).await?;
+            reserve.refill(grant)
         } else {
             if let Some(last) =
                 session_values.last_of(sequence.id).filter(|_| session_values.has_used_other_nodes)
@@ -177,12 +184,10 @@ impl Sequences {
         }
         Some(Box::pin(async move {
             for reserve in unused {
-                match (reserve.unused, reserve.is_from_origin) {
-                    (Some(grant), true) => {
-                        remote::give_back_to_origin(&reserve.sequence, grant, database).await
-                    }
-                    (Some(grant), false) => self.give_back(&reserve.sequence, grant, database).await,
-                    (None, _) => {}
+                if let Some(grant) = reserve.unused {
+                    // A failure leaves a gap.
+                    let request = Request::GiveBack(grant);
+                    self.request(&reserve.sequence, request, reserve.is_from_leader, database).await.ok();
                 }
             }
         }))
@@ -287,7 +292,6 @@ impl Sequences {
     /// # Errors
     /// Database errors.
     pub async fn release_idle(&self, catalog: &Catalog, database: &dyn Database) -> Result<()> {
-        self.orders.forget_dropped(catalog);
         let (now_ms, mut idle) = (database.catalog_epoch().at_ms, Vec::new());
         self.caches().retain(|id, cache| {
             let is_idle = cache.is_idle(now_ms);
@@ -321,7 +325,9 @@ impl Sequences {
     /// # Errors
     /// Database errors.
     pub async fn release(&self, sequence: &Sequence, database: &dyn Database) -> Result<()> {
-        request_from_leader(sequence, Request::Release, database).await;
+        if is_strict(sequence) {
+            request_from_leader(sequence, Request::Release, database).await;
+        }
         self.release_locally(sequence, database).await
     }
 
@@ -398,7 +404,8 @@ impl Sequences {
     /// # Errors
     /// Database errors.
     pub async fn position(&self, sequence: &Sequence, database: &dyn Database) -> Result<Position> {
-        if self.with_cache(sequence, |cache| cache.has_values().then_some(())).is_none()
+        if is_strict(sequence)
+            && self.with_cache(sequence, |cache| cache.has_values().then_some(())).is_none()
             && let Some(Response::Position(position)) =
                 request_from_leader(sequence, Request::Position, database).await
         {

@@ -13,8 +13,8 @@ pub(super) struct Reserve {
     pub(super) sequence: Arc<Sequence>,
     /// It has at least one value.
     pub(super) unused: Option<Grant>,
-    /// The grant is from the node that has forwarded the statement.
-    pub(super) is_from_origin: bool,
+    /// The grant was requested from the counter's leader.
+    pub(super) is_from_leader: bool,
     is_expired: bool,
     /// The values that were used since the last expiry.
     run: usize,
@@ -24,7 +24,7 @@ pub(super) struct Reserve {
 
 impl Reserve {
     pub(super) fn new(sequence: Arc<Sequence>) -> Self {
-        Self { sequence, unused: None, is_from_origin: false, is_expired: false, run: 0, last_run: None }
+        Self { sequence, unused: None, is_from_leader: false, is_expired: false, run: 0, last_run: None }
     }
 
     /// The position of the next value.

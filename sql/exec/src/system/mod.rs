@@ -34,7 +34,6 @@ mod replication_slots;
 mod roles;
 mod routines;
 mod rows;
-pub(crate) mod sequence_order;
 mod shared_dependencies;
 mod spatial;
 mod standard;
@@ -104,7 +103,6 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         jobs::TABLES,
         subscriptions::TABLES,
         continuous::TABLES,
-        sequence_order::TABLES,
         corrections::TABLES,
     ]
     .into_iter()

@@ -113,7 +113,7 @@ impl Workers {
         let listed = self.sessions.list_forwarded(worker.session.worker_activity(request.pid));
 
         let commit = origin.txn().map(|txn| Arc::new(ForwardedCommit::new(txn)));
-        worker.source.begin_forwarded(origin.node(), commit.clone(), request.now);
+        worker.source.begin_forwarded(commit.clone(), request.now);
         let is_cancelled = origin.cancellation();
         worker.session.is_cancelled = is_cancelled.clone();
         let keeper = commit.map(|commit| Arc::new(Keeper { origin, commit }) as Arc<dyn ResultKeeper>);

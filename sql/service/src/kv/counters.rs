@@ -1,7 +1,7 @@
 //! The counters of sequences and OIDs.
 
 use super::reader::{Reader, read_key};
-use super::store::{REQUEST_MAX, Source};
+use super::store::Source;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
@@ -101,17 +101,5 @@ impl Counters for Source {
         let request = [SEQUENCE_REQUEST, &request()[..]].concat().into();
         let answer = self.backend.fragment(leader, request, self.user.context(LEADER_WAIT_MAX));
         Some(Box::pin(async move { answer.await.ok() }))
-    }
-
-    fn call_origin(&self, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
-        let request = [SEQUENCE_REQUEST, &request[..]].concat().into();
-        let call = self
-            .origin()
-            .map(|origin| self.backend.fragment(origin, request, self.user.context(REQUEST_MAX)));
-        Box::pin(async move { call?.await.ok() })
-    }
-
-    fn log_sequence_order(&self, database: &str, mode: &str, reason: &str) {
-        tracing::info!(database, mode, reason, "the order of sequence values has changed");
     }
 }

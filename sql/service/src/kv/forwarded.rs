@@ -1,6 +1,6 @@
 //! The transaction and the clock of a statement that another node has forwarded.
 
-use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_sql::kv::ForwardedCommit;
 
@@ -9,8 +9,6 @@ use trandb_sql::kv::ForwardedCommit;
 pub(super) struct Worker {
     /// Taken by the statement's first transaction. Later ones only hold locks.
     commit: Mutex<Option<Arc<ForwardedCommit>>>,
-    /// The number of the origin's node.
-    pub(super) origin: AtomicU64,
     /// How far the origin's clock is ahead, in microseconds. A session's time must not depend on where its statements run.
     pub(super) clock_offset: AtomicI64,
 }

@@ -15,7 +15,6 @@ use trandb_api::boxed;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_backend::{Backend, RequestContext};
 pub(crate) use trandb_backend::{REQUEST_MAX, RETRY_PAUSE};
-use trandb_cluster::NodeId;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::change::Change;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
@@ -80,17 +79,11 @@ impl Source {
     }
 
     /// Starts a forwarded statement, which its origin has sent at this time.
-    pub(crate) fn begin_forwarded(&self, origin: NodeId, commit: Option<Arc<ForwardedCommit>>, now: i64) {
+    pub(crate) fn begin_forwarded(&self, commit: Option<Arc<ForwardedCommit>>, now: i64) {
         let Some(worker) = &self.worker else { return };
         worker.replace_commit(commit);
-        worker.origin.store(origin.0, Ordering::Relaxed);
         worker.clock_offset.store(now - self.clock(), Ordering::Relaxed);
         self.last.store(now, Ordering::Relaxed);
-    }
-
-    /// The node that has forwarded the running statement.
-    pub(super) fn origin(&self) -> Option<NodeId> {
-        self.worker.as_ref().map(|worker| NodeId(worker.origin.load(Ordering::Relaxed)))
     }
 
     /// This node's clock, in microseconds since 2000.

@@ -16,8 +16,6 @@ PLACEMENT = [
     native("Ddl.CreateIndex.local", f"{INDEX} WITH (placement = 'local')"),
     native("AlterTableAction.SetOptions.local_index", "ALTER INDEX by_amount SET (placement = 'local')", setup=INDEX),
     native("AlterTableAction.SetOptions.regions", "ALTER TABLE items SET (regions = 'home', replicas = 1, leader_region = 'home')"),
-    native("AlterDatabase.Options.sequence_order", "ALTER DATABASE {db} WITH sequence_order = strict",
-           cleanup=("ALTER DATABASE {db} WITH sequence_order = auto",)),
 ]
 
 LINKS = "CREATE TABLE links (id int PRIMARY KEY, origin int, arrival int); INSERT INTO links VALUES (1, 1, 2), (2, 2, 3)"
