@@ -11,7 +11,6 @@ def postgres_exporter(app):
     app.sql("INSERT INTO items SELECT generate_series(1, 50)")
     app.sql("ANALYZE items")
 
-    inserted = 0
     for server_port in set(app.server.ports):
         address = f"127.0.0.1:{free_port()}"
         app.variables = {"DATA_SOURCE_NAME": f"postgresql://monitor:{PASSWORD}@127.0.0.1:{server_port}/{app.name}?sslmode=disable"}
@@ -28,9 +27,8 @@ def postgres_exporter(app):
         assert values("pg_settings_work_mem_bytes") == {4 << 20}
         for name in "pg_database_size_bytes", "pg_stat_database_xact_commit", "pg_stat_database_numbackends", "pg_stat_activity_count":
             assert max(values(name, own)) > 0, name
-        inserted += sum(values("pg_stat_database_tup_inserted", own))
+        assert max(values("pg_stat_database_tup_inserted", own)) >= 50
 
-    assert inserted >= 50
     assert "err=" not in app.log.read_text()
 
 

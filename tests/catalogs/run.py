@@ -79,17 +79,18 @@ def settings_are_current(lab):
     assert not outdated, "\n".join(sorted(outdated))
 
 
-def nodes_count_their_statements(lab):
+def statistics_cover_all_nodes(lab):
     database = owned_database(lab.cluster, "counted")
     nodes = [database.through(node) for node in lab.cluster.running()]
 
     def total(columns, view):
-        return [sum(column) for column in zip(*(node.sql(f"SELECT {columns} FROM {view}")[0] for node in nodes), strict=True)]
+        return list(nodes[0].sql(f"SELECT {columns} FROM {view}")[0])
 
     database.sql("CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE, w int)")
     nodes[-1].sql("INSERT INTO t SELECT n, n, n FROM generate_series(1, 3000) n", "UPDATE t SET w = 0 WHERE id = 1", "SELECT w FROM t WHERE v = 2")
     nodes[0].sql("DELETE FROM t WHERE w > 2990", "SELECT sum(w) FROM t", "SELECT w FROM t WHERE id = 3")
     assert total("n_tup_ins, n_tup_upd, n_tup_del, seq_scan, idx_scan", "pg_stat_user_tables") == [3000, 1, 10, 2, 3]
+    assert [node.sql("SELECT n_tup_ins, idx_scan FROM pg_stat_user_tables") for node in nodes] == [[(3000, 3)]] * len(nodes)
     assert total("idx_scan, pg_stat_get_numscans(indexrelid)", "pg_stat_user_indexes WHERE indexrelname = 't_v_key'") == [1, 1]
 
     own = "pg_stat_database WHERE datname = current_database()"
@@ -99,10 +100,10 @@ def nodes_count_their_statements(lab):
     assert all(new > old for old, new in zip(before, total("xact_commit, xact_rollback, sessions", own), strict=True))
 
     database.fails("42501", "SELECT pg_stat_reset()")
-    for node in nodes:
-        assert node.as_user("admin").sql("SELECT pg_stat_reset()", f"SELECT stats_reset IS NOT NULL, numbackends > 0 FROM {own}") == [(True, True)]
+    nodes[1].as_user("admin").sql("SELECT pg_stat_reset()")
+    assert total("stats_reset IS NOT NULL, numbackends > 0", own) == [True, True]
     assert total("n_tup_ins", "pg_stat_user_tables") == total("tup_inserted", own) == [0]
 
 
 if __name__ == "__main__":
-    main([relations_match_postgres, signatures_are_current, settings_are_current, nodes_count_their_statements])
+    main([relations_match_postgres, signatures_are_current, settings_are_current, statistics_cover_all_nodes])

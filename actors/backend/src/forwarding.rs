@@ -28,9 +28,6 @@ pub struct ForwardedStatement {
 
 /// The node that has forwarded a statement, as its leader sees it.
 pub trait Origin: Send + Sync {
-    /// The node of the client's session.
-    fn node(&self) -> NodeId;
-
     /// The only transaction that the statement may commit. None if it must not write.
     fn txn(&self) -> Option<TxnId>;
 

@@ -1,18 +1,22 @@
 //! The cumulative statistics of `pg_stat_database` and `pg_stat_all_tables`.
 //!
 //! A session collects [`Counts`] without a lock, and adds them to its node's [`Counters`] when its transaction ends.
+//! A query of the views first fetches the totals of the other nodes, and shows the sums.
 //!
-//! **Caveat:** a node counts only the statements that it executes, and starts from zero.
+//! **Caveat:** the counts are in memory, so a restart drops those of one node.
 
 use crate::definitions::{Catalog, Object, ObjectId, PUBLIC, TEMPORARY, Table};
-use std::collections::BTreeMap;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use trandb_api::NodeId;
 
 /// The counters of dropped objects are removed whenever the number of counters has grown by this many.
 const PRUNE_STEP: usize = 4096;
 
 /// An event in a database or a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Event {
     Session,
     Commit,
@@ -32,7 +36,7 @@ pub enum Event {
 }
 
 /// Numbers of events, by the OID of a table or the key of a database.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Counts(BTreeMap<(ObjectId, Event), i64>);
 
 impl Counts {
@@ -58,16 +62,63 @@ impl Counts {
     }
 }
 
-#[derive(Debug, Default)]
-struct Totals {
+/// The statistics of the statements that one node has executed.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Report {
     counts: Counts,
     /// The time of each database's last reset.
     resets: BTreeMap<ObjectId, i64>,
-    /// The number of counters after the last pruning.
+}
+
+/// A request about the counters of a node. See [`Counters::serve`].
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    Report,
+    /// Zeroes the counters of a database and of its tables.
+    Reset {
+        database: ObjectId,
+        tables: BTreeSet<ObjectId>,
+        at: i64,
+    },
+}
+
+impl Request {
+    /// The reset of the current database.
+    pub fn reset(catalog: &Catalog, at: i64) -> Self {
+        let tables = catalog.permanent_tables().map(|table| table.id).collect();
+        Self::Reset { database: catalog.placement_id(), tables, at }
+    }
+
+    pub fn encoded(&self) -> Bytes {
+        encode(self)
+    }
+}
+
+fn encode(value: &impl Serialize) -> Bytes {
+    rmp_serde::to_vec_named(value).expect("plain data always encodes").into()
+}
+
+/// The process ID of a session, and the time at which its statement began.
+pub type StatementId = (i32, i64);
+
+#[derive(Debug, Default)]
+struct Totals {
+    own: Report,
+    /// The last report of each other member.
+    peers: BTreeMap<NodeId, Report>,
+    /// The statement for which the reports were last fetched.
+    fetched_for: Option<StatementId>,
+    /// The number of own counters after the last pruning.
     retained: usize,
 }
 
-/// The totals of a node.
+impl Totals {
+    fn reports(&self) -> impl Iterator<Item = &Report> {
+        std::iter::once(&self.own).chain(self.peers.values())
+    }
+}
+
+/// The totals of a node, and what it knows of the other nodes' totals.
 #[derive(Debug, Default)]
 pub struct Counters(Mutex<Totals>);
 
@@ -78,7 +129,7 @@ impl Counters {
 
     /// Counts an event of a database, and drains a session's counts.
     pub fn publish(&self, database: ObjectId, event: Event, pending: &mut Counts) {
-        let counts = &mut self.totals().counts;
+        let counts = &mut self.totals().own.counts;
         counts.add_to(database, event, 1);
         // Unlike `take`, this keeps the map's node for the next transaction.
         while let Some(((table, event), count)) = pending.0.pop_first() {
@@ -90,51 +141,71 @@ impl Counters {
     }
 
     pub fn record_vacuum(&self, table: ObjectId, now: i64) {
-        let counts = &mut self.totals().counts;
+        let counts = &mut self.totals().own.counts;
         counts.add_to(table, Event::Vacuum, 1);
         counts.0.insert((table, Event::VacuumTime), now);
     }
 
+    /// The sum over all nodes, or the latest time.
     pub fn get(&self, id: ObjectId, event: Event) -> i64 {
-        self.totals().counts.get(id, event)
+        let totals = self.totals();
+        let values = totals.reports().map(|report| report.counts.get(id, event));
+        if event == Event::VacuumTime { values.max().unwrap_or(0) } else { values.sum() }
     }
 
-    /// See [`Counts::index_scans`].
+    /// The sum of [`Counts::index_scans`] over all nodes.
     pub fn index_scans(&self, table: &Table) -> Option<i64> {
-        self.totals().counts.index_scans(table)
-    }
-
-    /// The sequential scans of a table, or the scans of an index.
-    pub fn scans(&self, id: ObjectId, catalog: &Catalog) -> i64 {
-        let Some(table) = catalog.definer_of(id).map(Object::id) else { return 0 };
-        self.get(table, if table == id { Event::SequentialScan } else { Event::IndexScan(id) })
-    }
-
-    /// Zeroes the counters of the current database.
-    pub fn reset(&self, catalog: &Catalog, now: i64) {
-        let (mut totals, database) = (self.totals(), catalog.placement_id());
-        totals.counts.0.retain(|(id, _), _| *id != database && catalog.own_object(*id).is_none());
-        totals.resets.retain(|id, _| *id == PUBLIC || catalog.object(*id).is_some());
-        totals.resets.insert(database, now);
+        self.totals().reports().map(|report| report.counts.index_scans(table)).sum()
     }
 
     pub fn reset_time(&self, database: ObjectId) -> Option<i64> {
-        self.totals().resets.get(&database).copied()
+        self.totals().reports().filter_map(|report| report.resets.get(&database).copied()).max()
+    }
+
+    /// Answers an encoded [`Request`]. None if it cannot be decoded.
+    pub fn serve(&self, request: &[u8]) -> Option<Bytes> {
+        let (request, mut totals) = (rmp_serde::from_slice(request).ok()?, self.totals());
+        let Request::Reset { database, tables, at } = request else { return Some(encode(&totals.own)) };
+        let Totals { own, peers, .. } = &mut *totals;
+        own.resets.insert(database, at);
+        for report in std::iter::once(own).chain(peers.values_mut()) {
+            report.counts.0.retain(|(id, _), _| *id != database && !tables.contains(id));
+        }
+        Some(Bytes::new())
+    }
+
+    /// Whether a statement has yet to fetch the reports. It may read the views once for each table.
+    pub fn needs_reports(&self, statement: StatementId) -> bool {
+        self.totals().fetched_for != Some(statement)
+    }
+
+    /// Takes the answers of all other members to [`Request::Report`]. One that has not answered keeps its last report.
+    pub fn receive(&self, statement: StatementId, answers: Vec<(NodeId, Option<Bytes>)>) {
+        let decode = |answer: Option<Bytes>| rmp_serde::from_slice::<Report>(&answer?).ok();
+        let reports = Vec::from_iter(answers.into_iter().map(|(node, answer)| (node, decode(answer))));
+        let mut totals = self.totals();
+        totals.fetched_for = Some(statement);
+        let peers = &mut totals.peers;
+        let mut earlier = std::mem::take(peers);
+        for (node, report) in reports {
+            peers.extend(report.or_else(|| earlier.remove(&node)).map(|report| (node, report)));
+        }
     }
 
     /// Removes the counters of dropped objects. `current` is called under the lock, so it is newer than every counter.
     pub fn prune<C: AsRef<Catalog>>(&self, current: impl FnOnce() -> C) {
         let mut totals = self.totals();
-        if totals.counts.0.len() < totals.retained + PRUNE_STEP {
+        if totals.own.counts.0.len() < totals.retained + PRUNE_STEP {
             return;
         }
         let catalog = current();
-        totals.counts.0.retain(|&(id, event), _| match (catalog.as_ref().object(id), event) {
+        totals.own.counts.0.retain(|&(id, event), _| match (catalog.as_ref().object(id), event) {
             (Some(Object::Table(table)), Event::IndexScan(index)) => {
                 table.rows.id == index || table.indexes.iter().any(|own| own.id == index)
             }
             (object, _) => object.is_some() || id == PUBLIC,
         });
-        totals.retained = totals.counts.0.len();
+        totals.own.resets.retain(|id, _| *id == PUBLIC || catalog.as_ref().object(*id).is_some());
+        totals.retained = totals.own.counts.0.len();
     }
 }

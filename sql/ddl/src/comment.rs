@@ -120,7 +120,7 @@ impl Schema<'_> {
         };
         // `TABLE` may also name a materialized view.
         if kind != ObjectKind::Table || !matches!(target, Target::Relation(Object::Table(_))) {
-            target.require(kind, &self.catalog.object_name(name)?)?;
+            self.require_kind(&target, kind, &self.catalog.object_name(name)?)?;
         }
         Ok(match target {
             Target::Relation(object) => (object.id(), 0),

@@ -10,7 +10,7 @@ use trandb_sql_expr::functions::time::bucket_grid::Buckets;
 use trandb_sql_planner::bind::continuous::{Bucketed, bucketed};
 use trandb_sql_planner::bind::kept_query;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{AlterTableAction, CreateTableAs, NamedOption};
+use trandb_sql_types::parse::ast::{AlterTableAction, CreateTableAs, NamedOption, Query};
 use trandb_sql_types::value::DAY;
 
 /// The name of one of TimescaleDB's options, without its prefix.
@@ -60,14 +60,21 @@ fn check_stacked(lower: BucketWidth, upper: BucketWidth) -> Result<()> {
 }
 
 impl Schema<'_> {
+    /// Validates the query of a new aggregate.
+    pub(super) fn aggregate_query(&self, query: &Query) -> Result<Bucketed> {
+        let found = bucketed(query, self.environment)?;
+        // Every write to the source pays for the aggregate.
+        self.environment.authority.require_owner(found.source.id, &self.catalog)?;
+        Buckets::new(&found.grid)?;
+        let lower = found.source.continuous.as_ref();
+        lower.map_or(Ok(()), |lower| check_stacked(lower.grid.width, found.grid.width))?;
+        Ok(found)
+    }
+
     /// Creates an empty aggregate. Its rows are stored in the order of their buckets.
     pub(super) async fn create_continuous(&mut self, create: &CreateTableAs) -> Result<()> {
         let materialized_only = materialized_only(&create.table.options, true)?;
-        let Bucketed { source, fields, bucket, grid } = bucketed(&create.query, self.environment)?;
-        // Every write to the source pays for the aggregate.
-        self.environment.authority.require_owner(source.id, &self.catalog)?;
-        Buckets::new(&grid)?;
-        source.continuous.as_ref().map_or(Ok(()), |lower| check_stacked(lower.grid.width, grid.width))?;
+        let Bucketed { source, fields, bucket, grid } = self.aggregate_query(&create.query)?;
         let names: Vec<String> = create.column_names.iter().map(|column| column.name.clone()).collect();
         if names.len() > fields.len() {
             return fail(state::SYNTAX_ERROR, "too many column names were specified");

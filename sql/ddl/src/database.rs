@@ -144,6 +144,8 @@ impl Schema<'_> {
     }
 
     pub(crate) async fn alter_database(&mut self, name: &Ident, action: &AlterDatabase) -> Result<()> {
+        let restored = self.restored_policy(action);
+        let action = restored.as_ref().unwrap_or(action);
         let sets_policy =
             matches!(action, AlterDatabase::Options(options) if options.iter().any(is_policy_option));
         let before = sets_policy

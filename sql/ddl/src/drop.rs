@@ -52,7 +52,7 @@ impl Schema<'_> {
                 SqlError::new(state, format!("{} \"{name}\" does not exist", kind.keyword().to_lowercase()));
             return self.skip_if(if_exists, self.schema_error(&name).unwrap_or(missing)).map(|()| None);
         };
-        target.require(kind, &name)?;
+        self.require_kind(&target, kind, &name)?;
         if let Target::Relation(object @ Object::Sequence(sequence)) = &target
             && let Some(column) = self.identity_column(sequence)
         {

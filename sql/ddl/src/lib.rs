@@ -47,6 +47,7 @@ mod publication;
 mod reference;
 mod references;
 mod renames;
+mod restore;
 mod rewrite;
 mod sequence;
 mod statement;
@@ -293,8 +294,17 @@ impl Schema<'_> {
 
     /// Creates an empty keyspace with the placement of `old`, which is dropped after the commit.
     async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<Arc<str>> {
+        self.replace_keyspace_with(table, old, self.placement(table, old)?).await
+    }
+
+    /// Like [`Self::replace_keyspace`], with any placement.
+    async fn replace_keyspace_with(
+        &mut self,
+        table: &Table,
+        old: &str,
+        placement: Placement,
+    ) -> Result<Arc<str>> {
         self.exclude_writers(table, LockMode::AccessExclusive).await?;
-        let placement = self.placement(table, old)?;
         self.keyspaces.dropped.push(old.to_owned());
 
         let id = self.next_id().await?;

@@ -86,7 +86,7 @@ impl Schema<'_> {
                 .map(|()| None);
         };
         if kind != ObjectKind::Table || matches!(target, Target::Relation(Object::Type(_))) {
-            target.require(kind, &name)?;
+            self.require_kind(&target, kind, &name)?;
         }
         Ok(Some(target))
     }

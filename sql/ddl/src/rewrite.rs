@@ -13,7 +13,7 @@ use trandb_sql_catalog::definitions::{LoadState, Object, Sequence, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::large::{Encoded, may_split, split};
 use trandb_sql_catalog::rewritten::RowRewriter;
-use trandb_sql_catalog::store::{DuplicateError, Page, Range, ReadMode};
+use trandb_sql_catalog::store::{DuplicateError, Page, Placement, Range, ReadMode};
 use trandb_sql_catalog::stored::build_key;
 use trandb_sql_exec::kv::SortedLoad;
 use trandb_sql_exec::kv::rows::scan_rows;
@@ -80,13 +80,24 @@ impl Schema<'_> {
         table: &mut Table,
         new: &[(usize, Source)],
     ) -> Result<()> {
+        self.rewrite_placed(before, table, new, self.placement(table, &before.rows.keyspace)?).await
+    }
+
+    /// Like [`Self::rewrite_table`], with any placement of the rows.
+    pub(super) async fn rewrite_placed(
+        &mut self,
+        before: &Table,
+        table: &mut Table,
+        new: &[(usize, Source)],
+        placement: Placement,
+    ) -> Result<()> {
         self.drop_automatic_indexes(table);
         self.record_rewrite(table, &Vec::from_iter(new.iter().map(|(place, _)| *place)));
         // The version of a partitioned table stands for the rows of its partitions.
         if !table.is_partitioned() {
             table.collation_version = None;
         }
-        table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
+        table.rows.keyspace = self.replace_keyspace_with(table, &before.rows.keyspace, placement).await?;
         self.replace_batches(table).await?;
         self.copy_rows(before, table, new).await?;
         for (_, source) in new {

@@ -3,6 +3,7 @@
 use super::Schema;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Object, ObjectId, Relation, Table, Trigger, TriggerMode};
+use trandb_sql_expr::functions::definitions::dump::RestoreStep;
 use trandb_sql_planner::bind::view_as_table;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateTrigger, Ident, QualifiedName, TriggerSelector, TriggerState};
@@ -137,6 +138,10 @@ impl Schema<'_> {
         name: &Ident,
         if_exists: bool,
     ) -> Result<()> {
+        // `pg_dump --clean` drops the steps of a restore, which it takes for triggers.
+        if RestoreStep::is_trigger_name(&name.name) && self.environment.is_restore() {
+            return Ok(());
+        }
         let (trigger, mut table) = match self
             .trigger_relation(relation)
             .and_then(|table| Ok((named(&table, &name.name)?.clone(), table)))

@@ -2,6 +2,7 @@
 
 use crate::engine::SqlEngine;
 use crate::kv::counters::SEQUENCE_REQUEST;
+use crate::kv::sessions::STATISTICS_REQUEST;
 use crate::kv::sessions::Sessions;
 use crate::kv::store::{Source, User};
 use crate::kv::{external, pushdown};
@@ -59,6 +60,11 @@ impl SqlService for Service {
         fragment: Bytes,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        if let Some(request) = fragment.strip_prefix(STATISTICS_REQUEST) {
+            let answer = self.sessions.node.statements.counters.serve(request);
+            let undecodable = || Error::unavailable("undecodable request for statistics");
+            return Box::pin(std::future::ready(answer.ok_or_else(undecodable)));
+        }
         if fragment.starts_with(SEQUENCE_REQUEST) {
             return self.serve_sequence(backend, fragment.slice(SEQUENCE_REQUEST.len()..), context);
         }

@@ -29,6 +29,7 @@
 
 mod access;
 mod catalog_cache;
+mod dump;
 mod errors;
 pub mod forwarding;
 mod introspection;

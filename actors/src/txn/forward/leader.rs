@@ -66,10 +66,6 @@ impl RemoteOrigin {
 }
 
 impl Origin for RemoteOrigin {
-    fn node(&self) -> NodeId {
-        self.node
-    }
-
     fn txn(&self) -> Option<TxnId> {
         self.txn
     }

@@ -23,7 +23,6 @@ pub enum Mark {
     UnfinishedIndex,
     /// See [`Table::has_dropped_values`].
     DroppedValues,
-    Graph,
     Collation,
     /// A range type.
     Multirange,
@@ -136,7 +135,6 @@ fn links(object: &Object) -> Vec<Link> {
         object.type_members().iter().flat_map(|(.., ty)| [ty.type_id, ty.oid()]).collect();
     let mut marks = vec![
         (Mark::Legacy, object.dependencies().is_none()),
-        (Mark::Graph, object.is_graph()),
         (Mark::LongName, !long_names(object).is_empty()),
     ];
     marks.extend(super::corrections::marks(object));

@@ -64,7 +64,7 @@ pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum,
 pub use partition_hash::{is_hashable, lookup3, partition_hash};
 pub use partition_index::Partitions;
 pub use past::has_lost_attributes;
-pub use placement::REFERENCE_OPTION;
+pub use placement::{PLACEMENT_OPTION, REFERENCE_OPTION};
 pub use records::Object;
 pub use routines::{Routine, Volatility};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};

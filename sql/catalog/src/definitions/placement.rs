@@ -1,9 +1,10 @@
 //! The placement policies of databases and tables. A table inherits from the table that it is a partition of, and then from its database.
 
-use super::{AccessData, AccessRecord, Catalog, Index, IndexMethod, Object, ObjectId, Table};
+use super::{AccessData, AccessRecord, Catalog, Index, IndexMethod, Object, ObjectId, TEMPORARY, Table};
 use crate::store::PolicyOptions;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_sql_types::data_types::Type;
 
 fn has_policy(object: &Object) -> bool {
     match object {
@@ -96,13 +97,26 @@ impl Catalog {
     }
 }
 
+/// The storage parameter that places a table or an index.
+pub const PLACEMENT_OPTION: &str = "placement";
+
 /// The option of a reference table.
-pub const REFERENCE_OPTION: (&str, &str) = ("placement", "reference");
+pub const REFERENCE_OPTION: (&str, &str) = (PLACEMENT_OPTION, "reference");
 
 impl Table {
     /// Whether every node keeps a copy of it.
     pub fn is_reference(&self) -> bool {
         self.options.iter().any(|(name, value)| (&**name, &**value) == REFERENCE_OPTION)
+    }
+
+    /// Whether a new index is local, unless the table has range placement. An index that begins with a timestamp is, since its ranges are
+    /// in all partitions anyway.
+    pub fn is_local_by_default(&self, index: &Index) -> bool {
+        matches!(index.options.method, IndexMethod::Btree | IndexMethod::Brin | IndexMethod::Hash)
+            && index.options.method.is_ordered()
+            && !(index.is_unique || index.is_constraint || self.schema == TEMPORARY)
+            && !self.shares_first_column(index)
+            && matches!(self.parts(index)[..], [first, ..] if matches!(first.ty, Type::Timestamp | Type::Timestamptz))
     }
 
     /// Whether an index begins with the same encoded column as the keys of the rows.

@@ -4,7 +4,7 @@ use super::{Catalog, Deferral, Object, ObjectId, View};
 use serde::{Deserialize, Serialize};
 
 /// A trigger.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Trigger {
     pub id: ObjectId,
     pub name: String,
@@ -33,9 +33,10 @@ pub struct Trigger {
 }
 
 /// When a trigger fires, relative to its event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TriggerTiming {
     Before,
+    #[default]
     After,
     InsteadOf,
 }
@@ -50,8 +51,9 @@ pub enum TriggerEvent {
 }
 
 /// The values of `session_replication_role` under which a trigger fires.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TriggerMode {
+    #[default]
     Origin,
     Replica,
     Always,

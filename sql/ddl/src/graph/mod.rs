@@ -51,6 +51,11 @@ impl Schema<'_> {
             self.notices.push(format!("property graph \"{}\" will be temporary", name.name()));
         }
         let (schema, name) = self.place(&self.catalog.object_name(name)?, is_temporary || reads_temporary)?;
+        if let Some(id) = self.graph_placeholder(schema, &name)? {
+            // The dump has the traversal indexes that still existed.
+            self.put(Object::View(Arc::new(View { id, schema, name, ..view })));
+            return Ok(());
+        }
         if self.catalog.is_taken(schema, &name) {
             return Err(self.already_exists(&name));
         }

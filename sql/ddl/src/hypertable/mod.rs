@@ -79,7 +79,7 @@ pub(super) fn key_by_time(table: &mut Table) {
 }
 
 impl Schema<'_> {
-    fn owned_table(&self, id: ObjectId) -> Result<Table> {
+    pub(crate) fn owned_table(&self, id: ObjectId) -> Result<Table> {
         self.environment.authority.require_owner(id, &self.catalog)?;
         self.table_copy(id)
     }

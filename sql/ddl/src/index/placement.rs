@@ -2,9 +2,8 @@
 
 use super::options::PLACEMENT;
 use crate::Schema;
-use trandb_sql_catalog::definitions::{Index, IndexMethod, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::definitions::{Index, IndexMethod, ObjectId, Table};
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError};
 
 /// The value of an index's `placement` parameter: whether it is `local`.
@@ -24,7 +23,7 @@ pub(crate) fn check_global(index: &Index) -> Result<()> {
 }
 
 impl Schema<'_> {
-    /// Whether an index is to be local. By default, it is if it begins with a timestamp, since its ranges are in all partitions anyway.
+    /// Whether an index is to be local.
     pub(crate) fn wants_local(&self, table: &Table, index: &Index) -> Result<bool> {
         check_global(index)?;
         let refusal =
@@ -38,11 +37,7 @@ impl Schema<'_> {
         match (requested(&index.options.parameters), refusal) {
             (Some(true), Some(refusal)) => Err(refusal),
             (Some(is_local), _) => Ok(is_local),
-            (None, refusal) => Ok(refusal.is_none()
-                && index.options.method.is_ordered()
-                && !(index.is_unique || index.is_constraint || table.schema == TEMPORARY)
-                && !table.shares_first_column(index)
-                && matches!(table.parts(index)[..], [first, ..] if matches!(first.ty, Type::Timestamp | Type::Timestamptz))),
+            (None, refusal) => Ok(refusal.is_none() && table.is_local_by_default(index)),
         }
     }
 

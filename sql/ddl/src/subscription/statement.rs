@@ -3,9 +3,10 @@
 use super::options::Options;
 use super::require_free_name;
 use crate::errors::fail;
-use trandb_sql_catalog::definitions::subscriptions::Subscription;
+use trandb_sql_catalog::definitions::subscriptions::{OriginFilter, Subscription};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::definitions::dump::ORIGIN_PUBLICATION_PREFIX;
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{Ident, SubscriptionAction, SubscriptionStatement};
 
@@ -49,7 +50,7 @@ impl SubscriptionChange {
             (SubscriptionAction::Create { connection, publications }, _) => {
                 require_free_name(catalog.subscriptions(), name)?;
                 database.check_connection_string(connection)?;
-                let new = Subscription {
+                let mut new = Subscription {
                     name: name.clone(),
                     connection: connection.clone(),
                     slot: Some(name.clone()),
@@ -58,6 +59,11 @@ impl SubscriptionChange {
                     synchronous_commit: "off".to_owned(),
                     ..Subscription::default()
                 };
+                let last = new.publications.last().filter(|_| environment.is_restore());
+                if let Some(origin) = last.and_then(|last| last.strip_prefix(ORIGIN_PUBLICATION_PREFIX)) {
+                    new.origin = Some(OriginFilter::parse(origin)?);
+                    new.publications.pop();
+                }
                 Self::create(new, &options).map(Some)
             }
             (_, None) => fail(state::UNDEFINED_OBJECT, format!("subscription \"{name}\" does not exist")),

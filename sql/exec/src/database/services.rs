@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_api::txn::{BeginOptions, Transaction};
-use trandb_api::{Timestamp, TxnId};
+use trandb_api::{NodeId, Timestamp, TxnId};
 use trandb_memory::{Account, Owner};
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{
@@ -312,6 +312,11 @@ pub trait ClusterSessions: Send + Sync {
     }
     /// The [`Workload::encoded`](trandb_sql_catalog::advisor::Workload::encoded) of each other node. None for a node that does not respond.
     fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+    /// Passes a request to [`Counters::serve`](trandb_sql_catalog::counters::Counters::serve) on each other node. The answer of a node
+    /// that does not respond is None.
+    fn call_peer_statistics(&self, _request: Bytes) -> BoxFuture<'_, Vec<(NodeId, Option<Bytes>)>> {
         Box::pin(std::future::ready(Vec::new()))
     }
     /// The fraction of this node's notification queue that a listener has yet to receive.

@@ -4,7 +4,7 @@
 //! run a subquery for every type or column.
 
 use super::{Exec, Outer};
-use crate::system::{Key, Wanted, estimated_rows, listed_rows, lookup_of};
+use crate::system::{Key, Wanted, counters, dump, estimated_rows, listed_rows, lookup_of};
 use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::definitions::SystemTable;
 use trandb_sql_expr::plan::Expr;
@@ -119,6 +119,9 @@ impl<'p> SystemScan<'p> {
         if self.table.name == "pg_sequences" {
             exec.sequences.fill_last_values(&mut rows, exec.environment, &*exec.database).await?;
         }
+        if self.table.name == "pg_attribute" && exec.environment.is_dump() {
+            dump::extend_column_options(self.table, &mut rows, exec.environment, &*exec.database)?;
+        }
         rows.iter_mut().for_each(|row| row.push(Value::Int(self.table.id.into())));
         Ok(rows)
     }
@@ -138,6 +141,9 @@ impl<'p> SystemScan<'p> {
             if let (column, Wanted::Oids(ids)) = &wanted[at] { Some((*column, ids)) } else { None }
         });
 
+        if !exec.system_rows.contains_key(&table.id) {
+            Box::pin(counters::fetch_for(table, exec.environment, &*exec.database)).await;
+        }
         let mut known = exec.system_rows.remove(&table.id).unwrap_or_default();
         let prefers_index = oids.is_some()
             && (known.all.is_some()

@@ -3,11 +3,22 @@
 use super::databases::each_database;
 use super::definition::{Definition, computed};
 use super::relations::{Class, classes};
-use trandb_sql_catalog::counters::Event;
-use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, TEMPORARY};
+use crate::kv::Database;
+use trandb_sql_catalog::counters::{Event, Request};
+use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, SystemTable, TEMPORARY};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::data_types::Type::{Float8, Int4, Int8, Name, Oid, Timestamptz};
 use trandb_sql_types::value::Value;
+
+/// Fetches the counters of the other nodes, if a system table shows them.
+pub(crate) async fn fetch_for(table: &SystemTable, environment: &Environment, database: &dyn Database) {
+    let (counters, statement) =
+        (&environment.statements.counters, (environment.connection, environment.statement_time));
+    if TABLES.iter().any(|own| own.table.id == table.id) && counters.needs_reports(statement) {
+        let answers = database.call_peer_statistics(Request::Report.encoded()).await;
+        counters.receive(statement, answers);
+    }
+}
 
 fn is_counted(class: Class<'_>) -> bool {
     class.object.is_some() && class.schema != TEMPORARY
@@ -23,7 +34,7 @@ fn index_scans(class: Class<'_>, environment: &Environment) -> Option<i64> {
     environment.statements.counters.index_scans(table)
 }
 
-/// The estimate of the last `ANALYZE`, or else the balance of this node's changes.
+/// The estimate of the last `ANALYZE`, or else the balance of the counted changes.
 fn live_rows(class: Class<'_>, environment: &Environment) -> i64 {
     let balance = || count(class, Event::Insert, environment) - count(class, Event::Delete, environment);
     class.statistics().map_or_else(|| balance().max(0), |known| known.rows as i64)

@@ -1,10 +1,11 @@
 //! `pg_database` and `pg_db_role_setting`.
 
+use super::dump::policy_settings;
 use super::pg::{ACL, TEXTS, table};
 use super::roles::settings;
 use super::rows::{flag, int};
 use super::{Definition, id, text};
-use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, DatabaseAccess, ObjectId, PUBLIC};
+use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, DatabaseAccess, ObjectId, PUBLIC, PUBLIC_ROLE};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::shown_acl;
 use trandb_sql_types::data_types::Type::{Bool, Int4, Name, Oid, OneChar, Text, Xid};
@@ -54,7 +55,15 @@ fn databases(environment: &Environment) -> Vec<Row> {
 
 fn stored_settings(environment: &Environment) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (number, _, database) in each_database(environment) {
+    for (number, name, mut database) in each_database(environment) {
+        let policy = if name == environment.catalog.database_name() {
+            policy_settings(environment)
+        } else {
+            Vec::new()
+        };
+        if !policy.is_empty() {
+            database.settings.entry(PUBLIC_ROLE).or_default().extend(policy);
+        }
         rows.extend(database.settings.iter().map(|(role, own)| vec![id(number), id(*role), settings(own)]));
     }
     for entry in environment.directory().entries().filter(|entry| !entry.role.settings.is_empty()) {

@@ -6,7 +6,6 @@ use super::definition::{Definition, computed};
 use super::listing::Listing;
 use super::shared_dependencies::PG_DEFAULT_ACL;
 use std::collections::BTreeSet;
-use trandb_sql_catalog::definitions::extensions::PLPGSQL;
 use trandb_sql_catalog::definitions::{
     Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, TIMESCALEDB_INFORMATION, Table, UserType,
 };
@@ -16,6 +15,7 @@ use trandb_sql_expr::functions::definitions::classes::{
     CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, PUBLICATION, PUBLICATION_SCHEMA, PUBLICATION_TABLE, RULE,
     SCHEMA, STATISTICS, TRIGGER, TYPE, class_of, relation_of,
 };
+use trandb_sql_expr::functions::definitions::dump::RestoreStep;
 use trandb_sql_expr::functions::definitions::{Constraint, Rule};
 use trandb_sql_expr::functions::system::{constraint_of, default_of};
 use trandb_sql_planner::bind::{ColumnId, column_origins};
@@ -54,6 +54,12 @@ struct Dependencies<'a> {
 /// The OID of the rule that holds a view's query in PostgreSQL.
 fn rule_of(view: ObjectId) -> ObjectId {
     view | FIRST_OF_INDEX
+}
+
+/// A dump sees a continuous aggregate as a table.
+fn has_rule(object: &Object, environment: &Environment) -> bool {
+    let is_aggregate = object.as_table().is_some_and(|table| table.continuous.is_some());
+    object.query().is_some() && !object.is_graph() && !(is_aggregate && environment.is_dump())
 }
 
 impl Dependencies<'_> {
@@ -211,6 +217,43 @@ impl Dependencies<'_> {
         self.add_type(place, table.of_type.unwrap_or(0));
     }
 
+    /// Orders the steps of a table's restore among the other objects, also for a parallel restore.
+    fn restore_steps(&mut self, object: &Object, table: &Table) {
+        let catalog = &*self.environment.catalog;
+        let step = |step: RestoreStep, table: &Table| (TRIGGER, step.trigger_id(table.id), 0);
+        let (settings, mut previous) = (step(RestoreStep::Settings, table), None);
+        for own in RestoreStep::of(table).map(|own| step(own, table)) {
+            self.add(own, (CLASS, table.id, 0), Kind::Automatic);
+            previous.replace(own).into_iter().for_each(|previous| self.add(own, previous, Kind::Normal));
+        }
+        let constraints = Constraint::of(object).into_iter().map(|constraint| (CONSTRAINT, constraint.id, 0));
+        let parts = Vec::from_iter(table.all_indexes().map(|index| (CLASS, index.id, 0)).chain(constraints));
+
+        // Indexes are built before their table is compressed, and after it has become an aggregate.
+        if table.compression().is_some() {
+            parts.iter().for_each(|part| self.add(settings, *part, Kind::Normal));
+        }
+        let source = table.continuous.as_ref().and_then(|continuous| catalog.own_object(continuous.source));
+        let Some((source_object, source)) = source.and_then(|object| Some((object, object.as_table()?)))
+        else {
+            return;
+        };
+        parts.iter().for_each(|part| self.add(*part, settings, Kind::Normal));
+        self.add((CLASS, table.id, 0), (CLASS, source.id, 0), Kind::Normal);
+        self.add_recorded(settings, Dependent::Query, &[Kind::Normal]);
+
+        // A rewrite of the source would invalidate all buckets, and its retention must find the aggregate in order to protect them.
+        for constraint in Constraint::of(source_object) {
+            self.add(settings, (CONSTRAINT, constraint.id, 0), Kind::Normal);
+        }
+        for other in RestoreStep::of(source) {
+            match other {
+                RestoreStep::Jobs => self.add(step(other, source), settings, Kind::Normal),
+                _ => self.add(settings, step(other, source), Kind::Normal),
+            }
+        }
+    }
+
     fn user_type(&mut self, own: &UserType) {
         let place = (TYPE, own.id, 0);
         self.add_recorded(place, Dependent::Default(0), &[]);
@@ -257,14 +300,19 @@ impl Dependencies<'_> {
         }
         if object.is_graph() {
             self.add_recorded(place, Dependent::Query, &[Kind::Normal]);
-        } else if object.query().is_some() {
+        } else if has_rule(object, self.environment) {
             let rule = (RULE, rule_of(object.id()), 0);
             self.add(rule, place, Kind::Internal);
             self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
         }
 
         match object {
-            Object::Table(table) => self.table(table),
+            Object::Table(table) => {
+                self.table(table);
+                if self.environment.is_dump() {
+                    self.restore_steps(object, table);
+                }
+            }
             Object::View(view) => {
                 view.defaults.iter().for_each(|(column, _)| self.default(view.id, *column, Kind::Automatic))
             }
@@ -304,9 +352,6 @@ impl Dependencies<'_> {
     }
 
     fn extensions(&mut self) {
-        for object in super::graphs::undumpable(&self.environment.catalog) {
-            self.add((class_of(object), object.id(), 0), (EXTENSION, PLPGSQL.id, 0), Kind::Extension);
-        }
         for (extension, installed) in self.environment.catalog.extensions() {
             let place = (EXTENSION, extension.id, 0);
             self.add_object(place, installed.schema);
@@ -362,7 +407,7 @@ pub(super) const TABLES: &[Definition] = &[
     computed! {
         2618 PG_CATALOG.pg_rewrite(environment, _, listing)
         by [oid: Object, ev_class: Object] density 0.1
-        for view in listing.objects().filter(|object| object.query().is_some() && !object.is_graph());
+        for view in listing.objects().filter(|object| has_rule(object, environment));
         oid: Oid = rule_of(view.id()),
         rulename: Name = "_RETURN",
         ev_class: Oid = view.id(),

@@ -3,15 +3,13 @@
 use super::definition::{Definition, computed};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::graph::Element;
-use trandb_sql_catalog::definitions::{Catalog, Mark, Object, ObjectId, View};
+use trandb_sql_catalog::definitions::{Object, View};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::access::{acl_value, column_acl_value, is_accessible};
-use trandb_sql_expr::functions::definitions::classes::class_of;
+use trandb_sql_expr::functions::access::is_accessible;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_planner::bind::graph::{Term, elements_of};
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::data_types::Type::{Int4, Name, Text};
-use trandb_sql_types::value::Value;
 
 /// Pairs each graph that the user has a privilege on with each of some items.
 fn each<'a, I: IntoIterator>(
@@ -37,20 +35,6 @@ fn labels(graph: &View) -> BTreeSet<(String, BTreeSet<String>)> {
     all.map(|(_, label)| (label.name, label.properties.into_iter().collect())).collect()
 }
 
-/// Returns the current name of a column, or the text of another expression.
-fn shown(term: &Term, environment: &Environment) -> String {
-    let Some(name) = term.expr.as_name() else { return term.expr.to_string() };
-    let renamed = || {
-        let position = term.alias.as_ref()?.columns.iter().position(|column| column.name == name)?;
-        let table = environment
-            .catalog
-            .relation(&environment.catalog.object_name(&term.table).ok()?, &environment.path)
-            .ok()?;
-        Some(environment.catalog.column_names(table.id()).get(position)?.1)
-    };
-    renamed().unwrap_or(name).to_owned()
-}
-
 /// Returns for each column of an edge's ends: the end, its vertex table, the position, the column and the referenced column.
 fn components(element: Element<Term>) -> Vec<(&'static str, String, i32, (Term, Term))> {
     let mut all = Vec::new();
@@ -58,39 +42,6 @@ fn components(element: Element<Term>) -> Vec<(&'static str, String, i32, (Term, 
         let pairs = (1..).zip(end.columns.into_iter().zip(end.referenced));
         all.extend(pairs.map(|(position, pair)| (side, end.vertex.clone(), position, pair)));
     }
-    all
-}
-
-/// Returns the views and functions that depend on a graph, directly or through each other. `pg_dump` does not know graphs, so it must
-/// skip these too.
-pub(super) fn undumpable(catalog: &Catalog) -> Vec<&Object> {
-    let mut pending: Vec<&Object> = catalog.marked(Mark::Graph).collect();
-    let mut found: BTreeSet<ObjectId> = pending.iter().map(|graph| graph.id()).collect();
-    let mut all = Vec::new();
-    while let Some(needed) = pending.pop() {
-        for object in catalog.users_of(needed) {
-            let is_skipped = object.query().is_some() || matches!(object, Object::Function(_));
-            if is_skipped && catalog.requirements(object).contains(&needed.id()) && found.insert(object.id())
-            {
-                pending.push(object);
-                all.push(object);
-            }
-        }
-    }
-    all.sort_by_key(|object| object.id());
-    all
-}
-
-/// Returns the OID, class, column and privileges of those objects. `pg_dump` leaves out only the privileges that count as initial.
-pub(super) fn undumpable_privileges(environment: &Environment) -> Vec<(ObjectId, u32, u32, Value)> {
-    let mut all = Vec::new();
-    for object in undumpable(&environment.catalog) {
-        let (id, class) = (object.id(), class_of(object));
-        let columns = environment.catalog.column_names(id).into_iter();
-        all.push((id, class, 0, acl_value(id, environment)));
-        all.extend(columns.map(|(column, _)| (id, class, column, column_acl_value(id, column, environment))));
-    }
-    all.retain(|(.., acl)| !acl.is_null());
     all
 }
 
@@ -123,7 +74,7 @@ pub(super) const TABLES: &[Definition] = &[
         13_302 pg_element_table_key_columns(environment)
         for (alias, (position, term)) in |graph| of_elements(graph, |element| (1_i32..).zip(element.key));
         element_table_alias: Name = alias,
-        column_name: Name = shown(&term, environment),
+        column_name: Name = term.column_name(environment),
         ordinal_position: Int4 = position,
     },
     of_graphs! {
@@ -132,8 +83,8 @@ pub(super) const TABLES: &[Definition] = &[
         edge_table_alias: Name = alias,
         vertex_table_alias: Name = vertex,
         edge_end: Text = side,
-        edge_table_column_name: Name = shown(&column, environment),
-        vertex_table_column_name: Name = shown(&referenced, environment),
+        edge_table_column_name: Name = column.column_name(environment),
+        vertex_table_column_name: Name = referenced.column_name(environment),
         ordinal_position: Int4 = position,
     },
     of_graphs! {
@@ -147,7 +98,7 @@ pub(super) const TABLES: &[Definition] = &[
         for (alias, (name, term)) in |graph| of_elements(graph, |element| element.properties);
         element_table_alias: Name = alias,
         property_name: Name = name,
-        property_expression: Text = shown(&term, environment),
+        property_expression: Text = term.shown(true, environment),
     },
     of_graphs! { 13_306 pg_labels(environment) for (name, _) in labels; label_name: Name = name, },
     of_graphs! {

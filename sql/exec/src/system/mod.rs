@@ -9,12 +9,13 @@ mod collations;
 mod constraints;
 mod continuous;
 mod corrections;
-mod counters;
+pub(crate) mod counters;
 mod data_types;
 mod databases;
 mod declared;
 mod definition;
 mod depend;
+pub mod dump;
 mod extended_statistics;
 mod graphs;
 pub(crate) mod hypertables;
@@ -52,7 +53,7 @@ use definition::{Definition, Rows};
 use listing::{Listing, Lookup};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
-use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, SystemTable, Table, UserType, View};
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::{Environment, Introspection};
 use trandb_sql_planner::bind::{
@@ -182,6 +183,10 @@ impl Introspection for Describer {
 
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String {
         shown_body(routine, environment)
+    }
+
+    fn graph_statement(&self, graph: &View, environment: &Environment) -> Result<String> {
+        trandb_sql_planner::bind::graph::graph_statement(graph, environment)
     }
 
     fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()> {

@@ -10,6 +10,7 @@ use trandb_sql_catalog::definitions::{
 };
 use trandb_sql_expr::functions::access::{acl_value, owner_name_of, owner_oid};
 use trandb_sql_expr::functions::definitions::classes::{SCHEMA, relation_of};
+use trandb_sql_expr::functions::definitions::dump::{RestoreStep, is_own_option};
 use trandb_sql_expr::functions::partition::bound_text;
 use trandb_sql_types::data_types::Type::{
     Bool, Float4, Int2, Int4, Int8, Name, NodeTree, Oid, OneChar, Regtype, Text, Xid,
@@ -32,7 +33,8 @@ pub(super) struct Class<'a> {
     columns: usize,
 }
 
-fn of_object(object: &Object) -> Vec<Class<'_>> {
+/// A dump sees a graph as a view, and a continuous aggregate as a table, whose rows it copies.
+fn of_object(object: &Object, is_dump: bool) -> Vec<Class<'_>> {
     let class =
         Class { id: relation_of(object), schema: object.schema(), object: Some(object), ..Class::default() };
     match object {
@@ -40,7 +42,10 @@ fn of_object(object: &Object) -> Vec<Class<'_>> {
             let (kind, index_kind) = if table.is_partitioned() {
                 ('p', 'I')
             } else {
-                (if table.holds.is_some() { 'm' } else { 'r' }, 'i')
+                (
+                    if table.holds.is_some() && !(is_dump && table.continuous.is_some()) { 'm' } else { 'r' },
+                    'i',
+                )
             };
             let indexes = table.all_indexes().map(|index| {
                 let columns = index.columns.len() + index.options.include.len();
@@ -61,7 +66,7 @@ fn of_object(object: &Object) -> Vec<Class<'_>> {
         Object::View(view) => {
             vec![Class {
                 name: &view.name,
-                kind: if object.is_graph() { 'g' } else { 'v' },
+                kind: if object.is_graph() && !is_dump { 'g' } else { 'v' },
                 columns: view.columns.len(),
                 ..class
             }]
@@ -91,7 +96,8 @@ pub(super) fn classes(listing: Listing<'_>) -> impl Iterator<Item = Class<'_>> {
             ..Class::default()
         }
     });
-    system.chain(listing.objects().flat_map(of_object))
+    let is_dump = listing.environment.is_dump();
+    system.chain(listing.objects().flat_map(move |object| of_object(object, is_dump)))
 }
 
 pub(super) fn views(listing: Listing<'_>) -> impl Iterator<Item = &View> {
@@ -161,12 +167,14 @@ impl<'a> Class<'a> {
         self.table.map_or(ReplicaIdentity::Nothing, |table| table.replica_identity).letter()
     }
 
-    fn options(self) -> Option<&'a Vec<(String, String)>> {
-        match (self.index, self.object?) {
-            (Some(index), _) => Some(&index.options.parameters),
-            (_, Object::View(view)) => Some(&view.options),
-            _ => Some(&self.table?.options),
-        }
+    /// A dump sets TranDB's own options in separate statements.
+    fn options(self, is_dump: bool) -> Option<Vec<&'a (String, String)>> {
+        let all = match (self.index, self.object?) {
+            (Some(index), _) => &index.options.parameters,
+            (_, Object::View(view)) => &view.options,
+            _ => &self.table?.options,
+        };
+        Some(all.iter().filter(|(name, _)| !(is_dump && is_own_option(name))).collect())
     }
 
     pub(super) fn statistics(self) -> Option<&'a TableStatistics> {
@@ -199,7 +207,7 @@ pub(super) const TABLES: &[Definition] = &[
         relnatts: Int2 = class.columns,
         relchecks: Int2 = class.table.map_or(0, |table| table.checks.iter().filter(|check| !table.hides(check.id)).count()),
         relhasrules: Bool = matches!(class.kind, 'v' | 'm'),
-        relhastriggers: Bool = class.has_triggers(catalog),
+        relhastriggers: Bool = class.has_triggers(catalog) || environment.is_dump() && class.is(|table| RestoreStep::of(table).next().is_some()),
         relhassubclass: Bool = class.kind != 'i' && catalog.has_children(class.record_id()),
         relrowsecurity: Bool = class.is(|table| table.security.is_enabled),
         relforcerowsecurity: Bool = class.is(|table| table.security.is_forced),
@@ -211,7 +219,7 @@ pub(super) const TABLES: &[Definition] = &[
         relfrozenxid: Xid = 0,
         relminmxid: Xid = 0,
         relacl: ACL = catalog.object(class.id).map(|_| acl_value(class.id, environment)),
-        reloptions: TEXTS = class.options(),
+        reloptions: TEXTS = class.options(environment.is_dump()),
         relpartbound: NodeTree = class.table.and_then(|table| bound_text(table, environment)),
     },
     computed! {
@@ -225,15 +233,12 @@ pub(super) const TABLES: &[Definition] = &[
     },
     computed! {
         3394 PG_CATALOG.pg_init_privs(environment, catalog)
-        for (id, class, column, acl) in std::iter::once(PG_CATALOG)
-            .chain(catalog.has_extension("timescaledb").then_some(TIMESCALEDB_INFORMATION))
-            .map(|schema| (schema, SCHEMA, 0, acl_value(schema, environment)))
-            .chain(super::graphs::undumpable_privileges(environment));
-        objoid: Oid = id,
-        classoid: Oid = class,
-        objsubid: Int4 = column,
+        for schema in std::iter::once(PG_CATALOG).chain(catalog.has_extension("timescaledb").then_some(TIMESCALEDB_INFORMATION));
+        objoid: Oid = schema,
+        classoid: Oid = SCHEMA,
+        objsubid: Int4 = 0,
         privtype: OneChar = 'i',
-        initprivs: ACL = acl,
+        initprivs: ACL = acl_value(schema, environment),
     },
     computed! {
         2224 PG_CATALOG.pg_sequence(_, _, listing)

@@ -9,6 +9,7 @@ use crate::kv::subscriptions::{JOB_KIND, Progress, origin_name, start_positions}
 use trandb_sql_catalog::definitions::subscriptions::Subscription;
 use trandb_sql_catalog::definitions::{BUILT_IN_DATABASE_OID, ObjectId, PUBLIC, SystemTable};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::definitions::dump::ORIGIN_PUBLICATION_PREFIX;
 use trandb_sql_types::data_types::Type::{Bool, Int4, Int8, Name, Oid, OneChar, PgLsn, Text, Timestamptz};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::scalars::Lsn;
@@ -21,6 +22,13 @@ const ERRORS_ID: ObjectId = 14_336;
 const STATUS_ID: ObjectId = 14_957;
 
 const SUSPENDED: &str = "the subscription was copied from another cluster: ALTER SUBSCRIPTION ... ENABLE takes over its replication slot";
+
+/// `pg_dump` does not know the option `origin`, so it sees the option as one more publication.
+fn shown_publications(subscription: &Subscription, environment: &Environment) -> Vec<String> {
+    let origin = subscription.origin.filter(|_| environment.is_dump());
+    let origin = origin.map(|origin| format!("{ORIGIN_PUBLICATION_PREFIX}{}", origin.name()));
+    subscription.publications.iter().cloned().chain(origin).collect()
+}
 
 pub(super) const TABLES: &[Definition] = &[
     computed! {
@@ -39,7 +47,7 @@ pub(super) const TABLES: &[Definition] = &[
         subconninfo: Text = is_superuser(environment).then_some(&subscription.connection),
         subslotname: Name = subscription.slot,
         subsynccommit: Text = subscription.synchronous_commit,
-        subpublications: TEXTS = subscription.publications,
+        subpublications: TEXTS = shown_publications(subscription, environment),
     },
     computed! {
         6000 PG_CATALOG.pg_replication_origin(_, catalog)

@@ -5,6 +5,7 @@ use super::rows::{flag, vector};
 use super::{id, optional, text};
 use trandb_sql_catalog::definitions::{Deferral, Object, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::definitions::dump::RestoreStep;
 use trandb_sql_expr::functions::triggers::{action, column_names, condition};
 use trandb_sql_types::value::{Row, Value};
 
@@ -55,7 +56,14 @@ pub(super) fn pg_trigger(listing: Listing<'_>) -> Vec<Row> {
             optional(trigger.new_table.as_ref()),
         ]
     };
-    listing.triggers().map(row).collect()
+    let mut rows = Vec::from_iter(listing.triggers().map(row));
+    for object in listing.objects().filter(|_| listing.environment.is_dump()) {
+        for step in object.as_table().into_iter().flat_map(|table| RestoreStep::of(table)) {
+            let (id, name) = (step.trigger_id(object.id()), step.trigger_name().to_owned());
+            rows.push(row((object, &Trigger { id, name, ..Trigger::default() })));
+        }
+    }
+    rows
 }
 
 /// The database, schema and name of a trigger, and those of its relation.

@@ -6,7 +6,7 @@ use super::variables::Frame;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use trandb_sql_catalog::deferred::Deferred;
-use trandb_sql_catalog::definitions::{Catalog, Routine, Semantics, SystemTable, Table, UserType};
+use trandb_sql_catalog::definitions::{Catalog, Routine, Semantics, SystemTable, Table, UserType, View};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_catalog::store::Begin;
@@ -48,6 +48,12 @@ pub trait Introspection: std::fmt::Debug + Sync {
 
     /// The same for the SQL-standard body of a routine.
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
+
+    /// Returns the statement that creates a property graph.
+    ///
+    /// # Errors
+    /// Its record is malformed.
+    fn graph_statement(&self, graph: &View, environment: &Environment) -> Result<String>;
 
     /// Returns the query that defines a system table, if there is one.
     fn system_query(&self, table: &SystemTable) -> Option<&'static str>;

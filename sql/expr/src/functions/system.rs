@@ -263,9 +263,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     f("to_regrole", &[Text], Type::Regrole, |args, environment| find(args, Type::Regrole, environment)),
     f("pg_client_encoding", &[], Name, |_, environment| optional(environment.setting("client_encoding"))),
-    f("pg_stat_get_numscans", &[Oid], Int8, |args, environment| {
-        Ok(Value::Int(environment.statements.counters.scans(int_at(args, 0) as u32, &environment.catalog)))
-    }),
     f("pg_size_pretty", &[Int8], Text, pretty_size),
     f("pg_size_pretty", &[Type::Numeric], Text, pretty_size),
     variadic("num_nulls", &[ANY], Int4, |args, _| {

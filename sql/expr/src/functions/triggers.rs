@@ -40,7 +40,7 @@ pub fn action(trigger: &Trigger, environment: &Environment) -> String {
 }
 
 /// The statement that creates a trigger. Unless `is_pretty`, the table's name has its schema.
-pub(crate) fn trigger_definition(id: i64, is_pretty: bool, environment: &Environment) -> Option<String> {
+pub fn trigger_definition(id: i64, is_pretty: bool, environment: &Environment) -> Option<String> {
     let Environment { catalog, path, .. } = environment;
     let (relation, trigger) = catalog.trigger(id.try_into().ok()?)?;
     let columns: Vec<String> = column_names(relation, trigger).into_iter().map(quote_name).collect();

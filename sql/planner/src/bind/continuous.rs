@@ -186,7 +186,10 @@ impl Binder<'_> {
     /// All rows of a continuous aggregate. A real-time one computes those from its watermark on.
     pub(super) fn continuous_rows(&self, table: Arc<Table>) -> Result<Query> {
         let Query { plan, mut fields } = self.table_rows(table.clone(), true)?;
-        let is_real_time = |materialized_only: bool| !materialized_only && !self.is_materialized_only;
+        // A dump has the stored rows, from which the restored aggregate computes the same result.
+        let is_real_time = |materialized_only: bool| {
+            !materialized_only && !self.is_materialized_only && !self.environment.is_dump()
+        };
         let Some(continuous) = table.continuous.as_ref().filter(|own| is_real_time(own.materialized_only))
         else {
             return Ok(Query { plan, fields });

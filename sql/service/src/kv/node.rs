@@ -85,6 +85,13 @@ impl ClusterSessions for Source {
         Box::pin(self.list_workloads())
     }
 
+    fn call_peer_statistics(
+        &self,
+        request: Bytes,
+    ) -> BoxFuture<'_, Vec<(trandb_cluster::NodeId, Option<Bytes>)>> {
+        Box::pin(self.query_statistics(request))
+    }
+
     fn notification_queue_usage(&self) -> f64 {
         self.backend.listeners().map_or(0.0, |listeners| listeners.usage())
     }

@@ -35,6 +35,9 @@ const NODE_SLOTS: u32 = 1 << (31 - COUNTER_BITS);
 /// How long another node may take to answer. Then its sessions are left out of a list, and a signal fails.
 const NODE_WAIT: Duration = Duration::from_secs(3);
 
+/// Precedes a request about the cumulative statistics, which travels like a plan fragment. No request for a sequence begins with it.
+pub(crate) const STATISTICS_REQUEST: &[u8] = &[0xc1, 0xc1];
+
 /// How long a list waits for the release of a lock. The waiter then looks for a deadlock.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
@@ -275,6 +278,17 @@ impl Source {
     pub(crate) async fn list_workloads(&self) -> Vec<Option<Bytes>> {
         let others = self.nodes().into_iter().filter(|node| *node != self.backend.node());
         join_all(others.map(|node| self.backend.query_workload(node, NODE_WAIT))).await
+    }
+
+    /// Sends a request about the cumulative statistics to all other nodes.
+    pub(crate) async fn query_statistics(&self, request: Bytes) -> Vec<(NodeId, Option<Bytes>)> {
+        let request = Bytes::from([STATISTICS_REQUEST, &request[..]].concat());
+        let others = self.nodes().into_iter().filter(|node| *node != self.backend.node());
+        let ask = |node| {
+            let answer = self.backend.fragment(node, request.clone(), self.user.context(NODE_WAIT));
+            async move { (node, answer.await.ok()) }
+        };
+        join_all(others.map(ask)).await
     }
 
     /// Sends a request about one session to its node.

@@ -1,11 +1,39 @@
 //! The session's part of the statistics, and the rows of the system views that show its own state.
 
+use crate::natives::{Call, Native, Returns};
 use crate::{Prepared, Session};
 use trandb_memory::Owner;
-use trandb_sql_catalog::counters::{Counts, Event};
+use trandb_sql_catalog::counters::{Counts, Event, Request};
 use trandb_sql_catalog::definitions::{ObjectId, TEMPORARY, Table};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Row, Value};
+
+pub(crate) const NATIVES: &[Native] = &[Native {
+    name: "pg_stat_reset",
+    inputs: &[],
+    returns: Returns::Value(Type::Void),
+    body: |call| Box::pin(reset_statistics(call)),
+}];
+
+/// Zeroes the counters of the current database on all nodes.
+async fn reset_statistics(call: Call<'_>) -> Result<Value> {
+    let environment = call.session.current_environment();
+    if !environment.rights().owns_everything {
+        return Err(environment.authority.refusal("permission denied for function pg_stat_reset"));
+    }
+    let request = Request::reset(&environment.catalog, environment.statement_time).encoded();
+    environment.statements.counters.serve(&request);
+    let answers = call.session.shared.database.call_peer_statistics(request).await;
+    match answers.into_iter().find(|(_, answer)| answer.is_none()) {
+        Some((node, _)) => {
+            let message = format!("node {node} has not responded, so it may keep its statistics");
+            Err(SqlError::new(state::CANNOT_CONNECT_NOW, message))
+        }
+        None => Ok(Value::text("")),
+    }
+}
 
 fn prepared_row(name: &str, prepared: &Prepared) -> Row {
     let types = prepared.parameter_oids().map(|oid| Value::Int(oid.into()));

@@ -26,6 +26,7 @@ mod status;
 pub(crate) mod vacuum;
 
 pub(super) use declarations::NATIVES;
+pub(crate) use policies::restore_job_id;
 pub(crate) use run::Task;
 pub use run::{DueJob, JobRun};
 pub use schedule::Schedule;

@@ -1,7 +1,7 @@
 //! Adds and removes policies.
 
 use super::actions::time_type;
-use super::arguments::{invalid, period, refuse_unsupported, with_schedule};
+use super::arguments::{invalid, named_job, period, refuse_unsupported, with_schedule};
 use crate::errors::concurrent_change;
 use crate::natives::Call;
 use crate::schema::ddl::edit_catalog;
@@ -21,6 +21,9 @@ const ID_COUNTER: Bytes = Bytes::from_static(b"next-job");
 
 /// As in TimescaleDB, IDs begin after this one.
 const RESERVED_IDS: i64 = 999;
+
+/// A restored job keeps no higher ID, so that enough are left for new jobs.
+const RESTORED_ID_MAX: i64 = 1 << 30;
 
 const RETRY_MICROS: i64 = 300_000_000;
 
@@ -93,7 +96,8 @@ pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result
         requested_start: call.session.shared.database.cluster_time().await?,
         ..Timing::default()
     };
-    let (action, timing) = (action(&call, &table, kind)?, with_schedule(&call, defaults)?);
+    let is_restore = call.session.current_environment().is_restore();
+    let (action, timing) = (action(&call, &table, kind, is_restore)?, with_schedule(&call, defaults)?);
 
     if let Some(existing) = table.jobs.iter().find(|job| job.action.kind() == kind) {
         let message = format!("{} policy already exists for \"{}\"", kind.name(), table.name);
@@ -108,6 +112,26 @@ pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result
     let id = next_job_id(call.session.require_open()?, &call.session.shared).await?;
     store_job(call.session, &table, kind, Some(Job { id, action, timing, is_scheduled: true })).await?;
     Ok(Value::Int(id.into()))
+}
+
+/// Gives a new job the ID that it has in a dump, unless that is taken. Returns the job's ID.
+pub(crate) async fn restore_job_id(call: Call<'_>) -> Result<Value> {
+    call.require_writable()?;
+    let (table, _) = named_job(&call, &*call.session.open_catalog()?)?;
+    lock_job_table(call.session, table.id).await?;
+
+    let catalog = call.session.open_catalog()?;
+    let (table, job) = named_job(&call, &catalog)?;
+    let is_free = |id: &i64| {
+        (RESERVED_IDS + 1..=RESTORED_ID_MAX).contains(id)
+            && catalog.jobs().all(|(_, job)| i64::from(job.id) != *id)
+    };
+    let Some(id) = call.arg("dumped_id").as_int().filter(is_free) else {
+        return Ok(Value::Int(job.id.into()));
+    };
+    call.session.shared.database.raise(ID_COUNTER, id - RESERVED_IDS).await?;
+    store_job(call.session, &table, job.action.kind(), Some(Job { id: id as i32, ..job })).await?;
+    Ok(Value::Int(id))
 }
 
 pub(super) async fn remove(call: Call<'_>, relation: &str, kind: JobKind) -> Result<Value> {
@@ -140,7 +164,8 @@ fn default_interval(table: &Table, ty: Type, kind: JobKind) -> Period {
     }
 }
 
-fn action(call: &Call<'_>, table: &Table, kind: JobKind) -> Result<Action> {
+/// A dump may have the compression policy of a table whose compression was turned off later.
+fn action(call: &Call<'_>, table: &Table, kind: JobKind, is_restore: bool) -> Result<Action> {
     let age = |name| period(call, name)?.ok_or_else(|| invalid(format!("{name} cannot be NULL")));
     match (kind, &table.continuous) {
         (JobKind::Refresh, Some(aggregate)) => {
@@ -164,7 +189,7 @@ fn action(call: &Call<'_>, table: &Table, kind: JobKind) -> Result<Action> {
             Err(SqlError::unsupported("a compression policy on a continuous aggregate"))
         }
         (JobKind::Retention, _) => Ok(Action::Retention { drop_after: age("drop_after")? }),
-        (JobKind::Compression, None) if table.compression().is_some() => {
+        (JobKind::Compression, None) if table.compression().is_some() || is_restore => {
             Ok(Action::Compression { compress_after: age("compress_after")? })
         }
         (JobKind::Compression, None) => {

@@ -41,6 +41,7 @@ pub(crate) struct PlanKey {
     date_order: DateOrder,
     row_security: bool,
     reads_past: bool,
+    may_be_dump: bool,
 }
 
 /// A prepared statement, which can run any number of times.
@@ -449,6 +450,7 @@ impl Session {
             date_order: self.settings.known().date_order,
             row_security: self.settings.known().row_security,
             reads_past: self.settings.known().as_of.is_some(),
+            may_be_dump: self.settings.known().may_be_dump,
         }
     }
 
@@ -518,8 +520,8 @@ impl Session {
         key.authority.as_ptr() == Arc::as_ptr(authority)
             && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
             && (&key.zone, key.date_order) == (&known.zone, known.date_order)
-            && (key.stamp, key.row_security, key.reads_past)
-                == (catalog.stamp(), known.row_security, known.as_of.is_some())
+            && (key.stamp, key.row_security, key.reads_past, key.may_be_dump)
+                == (catalog.stamp(), known.row_security, known.as_of.is_some(), known.may_be_dump)
     }
 
     /// Counts an execution of a statement. Returns how often it had to be planned.

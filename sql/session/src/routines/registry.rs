@@ -15,6 +15,8 @@ const FEATURES: &[&[Native]] = &[
     crate::large_objects::NATIVES,
     crate::replication::decoding::MESSAGE_NATIVES,
     crate::replication::decoding::BACKLOG_NATIVES,
+    crate::introspection::system_views::NATIVES,
+    crate::dump::NATIVES,
 ];
 
 fn numbered() -> impl Iterator<Item = (ObjectId, &'static Native)> {

@@ -127,6 +127,7 @@ const SETTINGS: &[Definition] = &[
     (advisor::UNUSED_AFTER, "2592000000", Duration),
     ("trandb.disabled_rules", "", Special),
     (ONLINE_DDL, "off", Switch),
+    ("trandb.restore_regions", "on", Switch),
     ("trandb.staleness", "0", Duration),
     ("trandb.strict_subscriber", "on", Switch),
     ("transaction_deferrable", "off", Switch),

@@ -65,6 +65,8 @@ pub struct Known {
     pub(crate) current_user: String,
     /// False if a query that a policy would filter is to fail instead.
     pub(crate) row_security: bool,
+    /// `synchronize_seqscans` is off, as in the sessions of `pg_dump`.
+    pub(crate) may_be_dump: bool,
     /// The default isolation level of transactions.
     pub isolation: Isolation,
     /// Whether transactions are read-only by default.
@@ -144,6 +146,7 @@ impl Known {
             session_user: text("session_authorization").to_owned(),
             current_user: current_user.to_owned(),
             row_security: text("row_security") == "on",
+            may_be_dump: text("synchronize_seqscans") == "off",
             isolation: match text("default_transaction_isolation") {
                 "serializable" => Isolation::Serializable,
                 "repeatable read" => Isolation::RepeatableRead,

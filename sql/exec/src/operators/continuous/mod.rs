@@ -15,5 +15,5 @@ mod state;
 pub(super) use changes::Invalidation;
 pub use materialize::materialize;
 pub use ranges::{ALL_TIME, Times};
-pub use state::{LockedState, has_records};
+pub use state::{LockedState, State, dumped_state, has_records};
 pub(crate) use state::{freeze, watermark};

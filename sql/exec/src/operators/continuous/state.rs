@@ -33,8 +33,9 @@ const RECORDS_PER_MERGE: usize = 4096;
 /// The queries that a refresh starts with. With more invalid ranges, it also recomputes the smallest gaps.
 const QUERIES_MAX: usize = 32;
 
+/// What the refreshes of an aggregate have done. Dumps contain it, so its fields must keep their names.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
-struct State {
+pub struct State {
     /// The keyspace of the source's rows, which `TRUNCATE` replaces. None before the first refresh.
     source: Option<Arc<str>>,
     /// The buckets that the next refresh recomputes.
@@ -104,6 +105,31 @@ pub(crate) async fn freeze(source: &Table, dropped: Times, exec: &mut Exec<'_>) 
     Ok(())
 }
 
+/// The state of an aggregate in the statement's snapshot, with all changes in its log. None before the first refresh.
+pub fn dumped_state<'f>(
+    aggregate: &'f Continuous,
+    source: &'f Table,
+    store: &'f mut SqlTransaction,
+) -> BoxFuture<'f, Result<Option<State>>> {
+    Box::pin(async move {
+        let stored = store.get(&aggregate.log, STATE_KEY.clone(), ReadMode::Snapshot).await?;
+        let mut copy = LockedState::of(aggregate, stored)?;
+        if copy.is_new() {
+            return Ok(None);
+        }
+        copy.follow_source(source);
+
+        let mut next = Some(Bytes::new());
+        while let Some(start) = next {
+            let page = store.scan(records(&aggregate.log, start, RECORDS_PER_MERGE)).await?;
+            let changes = page.entries.into_iter().map(|(_, value)| decode::<Ranges>(value));
+            copy.invalidate(changes.collect::<Result<Vec<_>>>()?.iter().flat_map(Ranges::iter));
+            next = page.next;
+        }
+        Ok(Some(State { source: None, ..copy.state }))
+    })
+}
+
 /// The state of an aggregate, in a transaction that holds its lock.
 pub struct LockedState {
     pub buckets: Buckets,
@@ -118,14 +144,31 @@ impl LockedState {
             let mut values = store
                 .lock(&aggregate.log, std::slice::from_ref(&STATE_KEY), Lock::Any(LockMode::Exclusive))
                 .await?;
-            let state: State = values.pop().flatten().map(decode).transpose()?.unwrap_or_default();
-            Ok(Self {
-                buckets: Buckets::new(&aggregate.grid)?,
-                log: aggregate.log.clone(),
-                stored: state.clone(),
-                state,
-            })
+            Self::of(aggregate, values.pop().flatten())
         })
+    }
+
+    fn of(aggregate: &Continuous, stored: Option<Bytes>) -> Result<Self> {
+        let state: State = stored.map(decode).transpose()?.unwrap_or_default();
+        Ok(Self {
+            buckets: Buckets::new(&aggregate.grid)?,
+            log: aggregate.log.clone(),
+            stored: state.clone(),
+            state,
+        })
+    }
+
+    /// Takes the result of [`dumped_state`] for the aggregate that this one is a copy of.
+    pub fn restore(&mut self, dumped: State, source: &Table) {
+        let normal = |ranges: &Ranges| Ranges::of(ranges.iter()).coarsened(STATE_RANGES_MAX);
+        self.state = State {
+            source: Some(source.rows.keyspace.clone()),
+            invalid: Ranges::default(),
+            refreshed: normal(&dumped.refreshed),
+            frozen: normal(&dumped.frozen),
+            ..dumped
+        };
+        self.invalidate(dumped.invalid.iter());
     }
 
     pub fn save(self, store: &mut SqlTransaction) -> BoxFuture<'_, Result<()>> {

@@ -86,13 +86,6 @@ pub(super) const FUNCTIONS: &[Function] = with_inquiries! {
         f("pg_get_userbyid", &[Oid], Name, |args, environment| {
             Ok(Value::text(role_name(int_at(args, 0), environment)))
         }),
-        super::volatile(f("pg_stat_reset", &[], Type::Void, |_, environment| {
-            if !environment.rights().owns_everything {
-                return Err(environment.authority.refusal("permission denied for function pg_stat_reset"));
-            }
-            environment.statements.counters.reset(&environment.catalog, environment.clock());
-            Ok(Value::text(""))
-        })),
         f("pg_stat_statements_reset", &[], Type::Void, |_, environment| {
             if !environment.rights().owns_everything {
                 let message = "permission denied for function pg_stat_statements_reset";

@@ -38,6 +38,9 @@ FUNCTION pg_stat_get_tuples_returned=seq_tup_read, pg_stat_get_tuples_fetched=id
     pg_stat_get_vacuum_count=vacuum_count, pg_stat_get_autovacuum_count=autovacuum_count, pg_stat_get_analyze_count=analyze_count,
     pg_stat_get_autoanalyze_count=autoanalyze_count AS
 SELECT coalesce((SELECT % FROM pg_catalog.pg_stat_all_tables WHERE relid = $1), 0);
+FUNCTION pg_stat_get_numscans AS
+SELECT coalesce((SELECT idx_scan FROM pg_catalog.pg_stat_all_indexes WHERE indexrelid = $1),
+    (SELECT seq_scan FROM pg_catalog.pg_stat_all_tables WHERE relid = $1), 0);
 FUNCTION pg_stat_get_last_vacuum_time=last_vacuum, pg_stat_get_last_autovacuum_time=last_autovacuum,
     pg_stat_get_last_analyze_time=last_analyze, pg_stat_get_last_autoanalyze_time=last_autoanalyze AS
 SELECT % FROM pg_catalog.pg_stat_all_tables WHERE relid = $1;

@@ -1,5 +1,6 @@
 //! The definitions of indexes.
 
+use super::dump::is_own_option;
 use crate::functions::Environment;
 use crate::functions::collation::collation_name;
 use crate::functions::names::{name_in, relation_name};
@@ -59,9 +60,9 @@ pub fn is_unique(index: &Index) -> bool {
     index.is_unique || index.is_deferrable_key()
 }
 
-fn parameters_clause(index: &Index) -> String {
+fn parameters_clause<'a>(parameters: impl Iterator<Item = &'a (String, String)>) -> String {
     let shown = |value: &String| if quote_name(value) == *value { value.clone() } else { quote_text(value) };
-    clause(" WITH ", index.options.parameters.iter().map(|(name, value)| format!("{name}={}", shown(value))))
+    clause(" WITH ", parameters.map(|(name, value)| format!("{name}={}", shown(value))))
 }
 
 /// The definition of an exclusion constraint after `EXCLUDE`.
@@ -78,7 +79,13 @@ pub(super) fn exclusion_clauses(
     [
         clause(&format!(" USING {} ", index.options.method.name()), elements),
         column_clause(" INCLUDE ", table, &index.options.include),
-        parameters_clause(index),
+        parameters_clause(
+            index
+                .options
+                .parameters
+                .iter()
+                .filter(|(name, _)| !(is_own_option(name) && environment.is_dump())),
+        ),
         clause(
             " WHERE ",
             predicate.map(|stored| environment.shown_expression(stored, Some(table), is_pretty)),
@@ -116,7 +123,7 @@ pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environme
         clause(" ", keys),
         column_clause(" INCLUDE ", table, &options.include),
         when(options.nulls_not_distinct, " NULLS NOT DISTINCT").to_owned(),
-        parameters_clause(index),
+        parameters_clause(options.parameters.iter()),
         predicate.map_or_else(String::new, |stored| {
             format!(" WHERE {}", environment.shown_expression(stored, Some(table), is_pretty))
         }),

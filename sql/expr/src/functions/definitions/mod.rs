@@ -3,6 +3,7 @@
 pub mod classes;
 mod comments;
 mod constraints;
+pub mod dump;
 mod indexes;
 mod partitions;
 mod statistics;
@@ -44,7 +45,16 @@ fn view_named(args: &[Value], environment: &Environment) -> Result<Value> {
 }
 
 fn view(args: &[Value], environment: &Environment) -> Result<Value> {
-    let query = object(int_at(args, 0), environment).and_then(Object::query);
+    let object = object(int_at(args, 0), environment);
+    if let (Some(Object::View(view)), Some(layer)) = (object, environment.introspection)
+        && view.graph.is_some()
+        && environment.is_dump()
+    {
+        // An empty view takes the graph's place, until the statement after it replaces the view.
+        let statement = dump::executed(&layer.graph_statement(view, environment)?);
+        return Ok(Value::text(format!(" SELECT;\n{};", dump::by_server(&[statement], &[]))));
+    }
+    let query = object.and_then(Object::query);
     let layout = match args.get(1) {
         Some(Value::Int(width)) => Layout { is_pretty: true, wrap_column: *width as i32 },
         _ => Layout { is_pretty: is_pretty(args), wrap_column: 0 },
@@ -67,6 +77,7 @@ fn index(args: &[Value], environment: &Environment) -> Result<Value> {
     };
     let mut columns = index.columns.iter().map(|part| &part.column).chain(&index.options.include);
     optional(match usize::try_from(int_at(args, 1) - 1) {
+        Err(_) if environment.is_dump() => Some(dump::index_statement(table, index, environment)),
         Err(_) => Some(index_definition(table, index, is_pretty(args), environment)),
         Ok(position) => {
             columns.nth(position).and_then(|column| key_text(table, *column, is_pretty(args), environment))

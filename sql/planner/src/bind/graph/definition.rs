@@ -39,7 +39,7 @@ impl Term {
         self.bind(environment)
     }
 
-    fn source(&self) -> String {
+    pub(super) fn source(&self) -> String {
         TableRef::Table { name: self.table.clone(), alias: self.alias.clone(), only: false, sample: None }
             .to_string()
     }

@@ -5,9 +5,11 @@ mod groups;
 mod joins;
 mod pattern;
 mod quantified;
+mod statement;
 mod variables;
 
 pub use definition::{Term, elements_of, stored_form};
+pub use statement::graph_statement;
 
 use super::scope::Origin;
 use super::select::refuse_aggregates;

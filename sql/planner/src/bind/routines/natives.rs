@@ -5,6 +5,7 @@ use crate::bind::{Binder, Field};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Routine;
 use trandb_sql_expr::functions::built_in::substitutes;
+use trandb_sql_expr::functions::definitions::dump::TRIGGER_DEFINITION;
 use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError};
@@ -63,6 +64,10 @@ impl Binder<'_> {
 
     /// The native routines with the name of a call.
     pub(super) fn natives(&self, call: &ast::Call) -> Vec<&'static Arc<Routine>> {
-        self.environment.calls.natives.iter().filter(|native| native.name == call.name.name()).collect()
+        let name = call.name.name();
+        if name == TRIGGER_DEFINITION && !self.environment.is_dump() {
+            return Vec::new();
+        }
+        self.environment.calls.natives.iter().filter(|native| native.name == name).collect()
     }
 }
