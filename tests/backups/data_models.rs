@@ -98,7 +98,7 @@ fn a_backup_carries_automatic_indexes() {
 
 #[test]
 #[ignore = "ci/drivers: needs pg_dump"]
-fn a_dump_carries_spatial_objects_and_all_rows() {
+fn a_dump_carries_all_data_models() {
     let cluster = single_node();
     run(&mut create(&cluster), "CREATE DATABASE copy");
     let url = format!("postgresql://trandb@{}", cluster.nodes[0].ports.postgres);
@@ -106,5 +106,5 @@ fn a_dump_carries_spatial_objects_and_all_rows() {
     let output =
         clean(Command::new("bash")).args(["-o", "pipefail", "-c", &pipeline]).output().expect("starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    check_tables(&mut connect_to(&cluster, "user=trandb dbname=copy"));
+    check_all(&mut connect_to(&cluster, "user=trandb dbname=copy"));
 }

@@ -24,7 +24,7 @@ const BASIC: [&str; 8] = [
 
 /// The pages that have a test of their own. That of `clients/README.md` is in `sdk/conformance`, and that of `moving-from-postgresql.md`
 /// in `tests/replication/imports.py`.
-const OTHERS: [&str; 13] = [
+const OTHERS: [&str; 14] = [
     "README.md",
     "docs/tutorial/cluster.md",
     "docs/sql/moving-from-postgresql.md",
@@ -37,6 +37,7 @@ const OTHERS: [&str; 13] = [
     "docs/administration/scaling.md",
     "docs/administration/security.md",
     "docs/sql/README.md",
+    "docs/sql/dumps.md",
     "docs/administration/upgrading.md",
 ];
 
@@ -253,7 +254,9 @@ fn the_sql_page_works() {
 
     // This file is a dump of a PostgreSQL database.
     let dumped = format!("cat {}/../tests/drivers/dumped.sql", env!("CARGO_MANIFEST_DIR"));
-    on_fresh_node(commands(&page.replace("pg_dump --no-owner shop", &dumped)));
+    on_fresh_node(commands(
+        &(page.clone() + &read("docs/sql/dumps.md")).replace("pg_dump --no-owner shop", &dumped),
+    ));
 
     // The tutorial's tables are younger than ten minutes.
     let statements = sql_blocks(&page).replace("'-10 min'", "'-1 ms'");

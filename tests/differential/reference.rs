@@ -34,15 +34,19 @@ pub(crate) struct Postgres {
 }
 
 impl Postgres {
+    /// The path of one of its programs.
+    pub(crate) fn program(name: &str) -> PathBuf {
+        PathBuf::from(std::env::var_os("POSTGRES_BIN_DIR").unwrap_or(PROGRAMS.into())).join(name)
+    }
+
     pub(crate) fn start() -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let is_root = geteuid().is_root();
         if is_root {
             std::os::unix::fs::chown(directory.path(), Some(NOBODY), Some(NOBODY)).expect("root may do that");
         }
-        let programs = PathBuf::from(std::env::var_os("POSTGRES_BIN_DIR").unwrap_or(PROGRAMS.into()));
         let command = |program: &str| {
-            let mut command = Command::new(programs.join(program));
+            let mut command = Command::new(Self::program(program));
             command
                 .env("LC_ALL", "C")
                 .env_remove("PGPORT")

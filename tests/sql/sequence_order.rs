@@ -2,7 +2,6 @@
 
 use crate::harness::{Cluster, StopOnDrop, eventually};
 use crate::sql::row_locks::{ask, ask_blocked, run};
-use crate::sql::sequences::wait_spread;
 use crate::sql::statements::connect;
 use postgres::Client;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
@@ -114,7 +113,7 @@ fn ids_rise_while_their_leader_fails_freezes_and_stops() {
 #[ignore = "ci"]
 fn a_spread_database_keeps_the_order_unless_a_sequence_has_a_cache() {
     let (cluster, mut sessions) = start(&["--partitions", "6"]);
-    wait_spread(&cluster);
+    cluster.wait_spread();
     assert!(insert_in_turn(&mut sessions).is_sorted());
 
     run(&mut sessions[0], "ALTER SEQUENCE events_id_seq CACHE 2");

@@ -7,19 +7,10 @@ use postgres::Client;
 
 const DRAW: &str = "SELECT max(nextval('s')) FROM generate_series(1, 500)";
 
-/// Waits until every node leads its share of the partitions.
-pub(super) fn wait_spread(cluster: &Cluster) {
-    eventually("the leaders are spread", || {
-        let led = Vec::from_iter(cluster.nodes.iter().map(|node| node.metric("trandb_raft_is_leader", &[])));
-        let is_even = led.iter().all(|own| *own > 0.0 && led.iter().all(|other| other - own <= 2.0));
-        if is_even { Ok(()) } else { Err(format!("{led:?}")) }
-    });
-}
-
 /// Waits until the leaders have spread, because a move of the counter's leader leaves a gap.
 fn start() -> (Cluster, Client, Client) {
     let (cluster, a, b) = row_locks::start();
-    wait_spread(&cluster);
+    cluster.wait_spread();
     (cluster, a, b)
 }
 

@@ -249,7 +249,7 @@ impl Draft<'_> {
             {
                 return invalid(format!("property \"{name}\" must be a single value"));
             }
-            let term = Term { table: element.key[0].table.clone(), alias: None, expr: expr.clone() };
+            let mut term = Term { table: element.key[0].table.clone(), alias: None, expr: expr.clone() };
             let bound = term.check(environment)?;
             match element.property(name) {
                 _ if element.labels[label].properties.contains(name) => {

@@ -101,7 +101,7 @@ impl RestoreStep {
 
     /// The steps that a table needs, in their order.
     pub fn of(table: &Table) -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().filter(|step| match step {
+        Self::ALL.into_iter().filter(move |step| match step {
             Self::Settings if table.visible_columns().next().is_none() => {
                 table.options.iter().any(|(name, _)| is_own_option(name))
             }

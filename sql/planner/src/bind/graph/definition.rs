@@ -4,7 +4,7 @@
 
 use crate::bind::from::rename;
 use crate::bind::select::refuse_aggregates;
-use crate::bind::{Binder, Query, Scope};
+use crate::bind::{Binder, Query, Scope, kept_query};
 use trandb_sql_catalog::definitions::View;
 use trandb_sql_catalog::definitions::graph::{Element, PropertyGraph};
 use trandb_sql_expr::functions::Environment;
@@ -29,17 +29,26 @@ impl Term {
         binder.term(self, &binder.element_rows(&self.table)?.1)
     }
 
-    /// Binds a new property, whose names need the user's privileges.
-    pub fn check(&self, environment: &Environment) -> Result<Expr> {
+    /// Binds a new property, whose names need the user's privileges, and qualifies them as a stored definition does.
+    pub fn check(&mut self, environment: &Environment) -> Result<Expr> {
         let binder = Binder::new(environment, Vec::new());
         let expr = binder.expr(&self.expr, &binder.element_rows(&self.table)?.1)?;
         if expr.any(&mut |part| part.subplan().is_some()) || !binder.params.borrow().is_empty() {
             return Err(SqlError::unsupported("a subquery or a parameter in a property definition"));
         }
+        if self.expr.as_name().is_none() {
+            let (query, _) = kept_query(&stored_query(&self.query())?, "", Vec::new(), environment)?;
+            self.expr = selected(&query).unwrap_or_else(|| self.expr.clone());
+        }
         self.bind(environment)
     }
 
-    pub(super) fn source(&self) -> String {
+    /// The query that selects it from its table.
+    pub(super) fn query(&self) -> String {
+        format!("SELECT {} FROM {}", self.expr, self.source())
+    }
+
+    fn source(&self) -> String {
         TableRef::Table { name: self.table.clone(), alias: self.alias.clone(), only: false, sample: None }
             .to_string()
     }
@@ -54,6 +63,12 @@ fn terms_of(cte: ast::Cte) -> Option<Vec<Term>> {
         SelectItem::Star { .. } => None,
     };
     select.items.into_iter().map(term).collect()
+}
+
+/// The expression of a query like [`Term::query`].
+pub(super) fn selected(query: &str) -> Option<ast::Expr> {
+    let QueryBody::Select(select) = &stored_query(query).ok()?.body else { return None };
+    if let [SelectItem::Expr { expr, .. }] = &select.items[..] { Some(expr.clone()) } else { None }
 }
 
 /// Reads the element tables of a stored graph.

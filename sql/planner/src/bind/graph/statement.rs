@@ -1,6 +1,6 @@
 //! Prints the definition of a property graph with the current names of its tables and columns.
 
-use super::definition::{Term, elements_of};
+use super::definition::{Term, elements_of, selected};
 use crate::bind::shown_query;
 use trandb_sql_catalog::definitions::graph::{Element, End, Label};
 use trandb_sql_catalog::definitions::{ObjectId, View};
@@ -9,8 +9,6 @@ use trandb_sql_expr::functions::definitions::dump::qualified;
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::parse::ast::{QueryBody, SelectItem};
-use trandb_sql_types::parse::stored_query;
 use trandb_sql_types::parse::token::{Token, significant};
 
 impl Term {
@@ -38,15 +36,8 @@ impl Term {
         if self.expr.as_name().is_some() {
             return quote_name(&self.column_name(environment));
         }
-        let query = format!("SELECT {} FROM {}", self.expr, self.source());
-        let canonical = stored_query(&shown_query(&query, Layout { is_pretty, wrap_column: 0 }, environment));
-        let text = match canonical.as_ref().map(|query| &query.body) {
-            Ok(QueryBody::Select(select)) if let [SelectItem::Expr { expr, .. }] = &select.items[..] => {
-                expr.to_string()
-            }
-            _ => self.expr.to_string(),
-        };
-        self.without_qualifiers(&text, environment)
+        let canonical = shown_query(&self.query(), Layout { is_pretty, wrap_column: 0 }, environment);
+        self.without_qualifiers(&selected(&canonical).as_ref().unwrap_or(&self.expr).to_string(), environment)
     }
 
     /// In the canonical form, each column is qualified with the table's name or alias.
