@@ -61,6 +61,7 @@ impl RoutingTable {
             rules: Arc::new(
                 Rules::new(&state.access, &state.keyspaces, &state.keyspace_settings, &self.rules)
                     .in_version(state.version())
+                    .with_grant_times(state.grant_times.clone())
                     .with_read_only(state.jobs.read_only_reason()),
             ),
         }

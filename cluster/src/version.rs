@@ -57,6 +57,10 @@ pub enum Feature {
     Alterations,
     /// The system group records the nodes' PostgreSQL addresses.
     PostgresAddresses,
+    /// The built-in roles have reserved names in SQL.
+    ReservedRoleNames,
+    /// The system group records when users, memberships and grants began.
+    GrantTimes,
 }
 
 impl Feature {
@@ -64,7 +68,7 @@ impl Feature {
     pub const fn since(self) -> ClusterVersion {
         match self {
             Self::WideKeyspaceIds | Self::SlotLineage => ClusterVersion::V12,
-            Self::Alterations | Self::PostgresAddresses => ClusterVersion::V13,
+            Self::Alterations | Self::PostgresAddresses | Self::ReservedRoleNames | Self::GrantTimes => ClusterVersion::V13,
         }
     }
 }

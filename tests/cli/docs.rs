@@ -202,13 +202,10 @@ fn the_security_and_monitoring_pages_work() {
         ("host=db1 port=7405", format!("host=localhost port={}", port(&ports.postgres))),
         ("db1", format!("localhost:{}", port(&ports.native))),
         // These would prompt.
-        ("--user ada https", "--user ada:ada-password https".to_owned()),
+        ("--user ada https", "--user ada:$(cat ada.password) https".to_owned()),
+        ("psql ", "PGPASSWORD=$(cat ada.password) psql ".to_owned()),
         ("pkcs12", "pkcs12 -passout pass:secret".to_owned()),
     ];
-    shell.run_all([
-        "for user in ada bob prometheus; do echo $user-password > $user.password; done".to_owned()
-    ]);
-    shell.run_all(["export PGPASSWORD=ada-password".to_owned()]);
 
     let mut node = None;
     for mut command in ["docs/administration/security.md", "docs/administration/monitoring.md"]
@@ -232,11 +229,15 @@ fn the_security_and_monitoring_pages_work() {
     // The request of the scrape configuration.
     let scrape = format!(
         "(cd certs/clients/prometheus && curl --cacert ca.pem --cert client.pem --key client.key \
-         -H \"Authorization: Bearer $(cat ../../../prometheus.token)\" https://{}/metrics) | grep -c ^trandb_ready",
+         --user prometheus:$(cat ../../../prometheus.password) https://{}/metrics) | grep -c ^trandb_ready",
         replacements[1].1
     );
     let example = format!("{}/examples/tls {}", programs().display(), replacements[3].1);
-    shell.run_all([scrape, format!("TRANDB_TOKEN=$(trandb token create ada) {example}")]);
+    let as_user = |user: &str| format!("trandb --user {user} --password-file {user}.password");
+    let denied = format!("{} keyspace drop orders --yes; test $? = 77", as_user("prometheus"));
+    // Releasing a lock deletes its key.
+    let release = format!("{} delete shop-7/lock --keyspace orders; test $? != 77", as_user("bob"));
+    shell.run_all([scrape, denied, release, format!("TRANDB_TOKEN=$(trandb token create ada) {example}")]);
 }
 
 #[test]

@@ -141,7 +141,7 @@ def test_add_beside_writers(cluster, sessions, pool):
 
 
 def test_renamed_roles(cluster, sessions, pool):
-    cluster.sql("CREATE ROLE staff", f"CREATE USER porter PASSWORD '{PASSWORD}' IN ROLE staff, reader")
+    cluster.sql("CREATE ROLE staff", f"CREATE USER porter PASSWORD '{PASSWORD}' IN ROLE staff, pg_trandb_reader")
     sessions[0].execute("CREATE TABLE visits (who text); GRANT INSERT ON visits TO staff")
     with connect(cluster, 1, "porter") as plain, connect(cluster, 2, "porter") as switched:
         plain.execute("BEGIN; INSERT INTO visits VALUES (current_user)")

@@ -132,12 +132,16 @@ def a_past_snapshot_needs_present_privileges(lab):
     database = owned_database(lab.cluster, "historian")
     admin = database.as_user("admin")
     admin.sql("SELECT lo_from_bytea(1, 'old')", "GRANT SELECT ON LARGE OBJECT 1 TO historian")
+    admin.sql("SELECT lo_from_bytea(2, 'old'), lo_from_bytea(3, 'old')", "CREATE ROLE archivists", "GRANT SELECT ON LARGE OBJECT 3 TO archivists")
     with database.connect() as exporter:
         exporter.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         [snapshot] = exporter.execute("SELECT pg_export_snapshot()").fetchone()
         read = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", f"SET TRANSACTION SNAPSHOT '{snapshot}'", "SELECT lo_get(1)"
         admin.sql("SELECT lo_put(1, 0, 'new')")
         assert database.sql(*read) == [(b"old",)]
+        admin.sql("GRANT SELECT ON LARGE OBJECT 2 TO historian", "GRANT archivists TO historian")
+        for granted_since in (2, 3):
+            database.fails("42501", *read[:2], f"SELECT lo_get({granted_since})")
         admin.sql("REVOKE SELECT ON LARGE OBJECT 1 FROM historian")
         database.fails("42501", *read)
 

@@ -232,7 +232,7 @@ def only_superusers_see_the_password(lab):
     cluster, secret = lab.new_cluster(1), "only-for-the-publisher"
     pair = Pair(lab, ITEMS, cluster=cluster)
     pair.source.sql(f"CREATE USER feeder REPLICATION PASSWORD '{secret}'")
-    pair.target.sql(f"CREATE USER eve PASSWORD '{PASSWORD}' IN ROLE reader")
+    pair.target.sql(f"CREATE USER eve PASSWORD '{PASSWORD}' IN ROLE pg_trandb_reader")
     eve, server = pair.target.as_user("eve"), f"host=127.0.0.1 port={pair.source.port} dbname={pair.name}"
 
     def reads_catalog():

@@ -491,3 +491,45 @@ fn renewals_of_the_catalog_do_not_count_against_an_administrator() {
     std::thread::sleep(std::time::Duration::from_secs(1));
     assert_eq!([(); 10].map(|()| status(node, &ada, "GET", "/keys/a", "")), [404; 10]);
 }
+
+#[test]
+fn the_audit_log_omits_secrets_in_unusual_places() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("audit.log");
+    let setting = vec![("TRANDB_AUDIT__FILE", file.to_str().expect("text").to_owned())];
+    let cluster = Cluster::start_with(1, &["--partitions", "1"], setting);
+    let node = &cluster.nodes[0];
+    for destination in
+        ["s3://key:hush@bucket/path", "s3://key:hush/path", "az://box?sig=hush", "ftp://key:hush@127.0.0.1/"]
+    {
+        let (code, _, error) =
+            crate::harness::trandb(&cluster.addrs(), &["backup", "create", "--plaintext", destination]);
+        assert_eq!(code, 2, "{error}");
+    }
+
+    let mut ada = super::privileges::superuser(node);
+    for statement in [
+        "CREATE USER bob PASSWORD \"hush\"",
+        "ALTER ROLE ada SET app.key = hush",
+        "ALTER ROLE ada SET app.key TO \"hush\"",
+        "DO $$ BEGIN RAISE insufficient_privilege USING MESSAGE = 'hush'; END $$",
+    ] {
+        super::privileges::ask(&mut ada, statement);
+    }
+    let created = node
+        .http("POST", "/admin/tokens", &[("authorization", &basic("ada", "example"))], br#"{"user": "ada"}"#)
+        .json();
+    let token = created["token"].as_str().expect("a token");
+    assert_eq!(status(node, &basic(token, "x"), "GET", "/keys/a", ""), 401);
+
+    let text = std::fs::read_to_string(&file).expect("a log");
+    assert!(!text.contains("hush") && !text.contains(token), "{text}");
+    for (event, count) in [
+        ("with an invalid target", 4),
+        ("ALTER ROLE ada SET app.key", 2),
+        ("in a function", 1),
+        ("sign in", 1),
+    ] {
+        assert_eq!(text.matches(event).count(), count, "{event}: {text}");
+    }
+}

@@ -12,7 +12,7 @@ fn an_operator_finds_and_ends_a_lock_holder_on_another_node() {
     run(
         &mut ada,
         "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE USER bob PASSWORD 'example';
-         CREATE USER eve PASSWORD 'example'; CREATE USER olga PASSWORD 'example' IN ROLE operator; GRANT ALL ON t TO bob",
+         CREATE USER eve PASSWORD 'example'; CREATE USER olga PASSWORD 'example' IN ROLE pg_trandb_operator; GRANT ALL ON t TO bob",
     );
     let (mut bob, mut eve, mut olga) =
         (sign_in(second, "bob"), sign_in(third, "eve"), sign_in(third, "olga"));

@@ -135,7 +135,7 @@ fn users_have_only_their_granted_privileges() {
         "CREATE TABLE own (a int)",
         "DROP TABLE shop",
         "CREATE ROLE friend",
-        "GRANT admin TO bob",
+        "GRANT pg_trandb_admin TO bob",
     ] {
         refused(&mut bob, text, &SqlState::INSUFFICIENT_PRIVILEGE);
     }

@@ -355,6 +355,22 @@ fn single_nodes_of_1219198_open_and_its_backups_restore() {
     ["1219198-one", "1219198-encrypted", "1219198-three"].into_iter().for_each(restores);
 }
 
+/// Its users have privileges, policies, objects and settings through the built-in roles, which get other names in SQL.
+#[test]
+#[ignore = "ci"]
+fn the_users_of_1219198_keep_their_rights() {
+    let mut release = Release::start("1219198-roles");
+    release.wait_ready();
+    release.check();
+
+    let node = &release.nodes[0];
+    let own_roles =
+        "CREATE ROLE operator ROLE bob; SELECT roles FROM pg_policies WHERE policyname = 'operators'";
+    assert_eq!(psql(node, "ada", own_roles), "{pg_trandb_operator}");
+    release.check_across_a_restart();
+    restores("1219198-roles");
+}
+
 #[test]
 fn a_backup_of_1595379_restores() {
     restores("1595379-one");

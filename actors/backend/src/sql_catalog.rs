@@ -5,8 +5,9 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use trandb_cluster::Error;
 use trandb_cluster::access::{Access, AclChange, Rules, UserId};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, Timestamp};
 
 /// The key of the catalog's version.
 pub const CATALOG_VERSION: &[u8] = b"version";
@@ -30,7 +31,7 @@ pub trait CatalogSnapshot: Any + Send + Sync {
     /// Whether the table exists.
     fn has_table(&self, table: (Option<&str>, &str)) -> bool;
 
-    /// Finds a table, if the `current` catalog lets the user read all of its rows.
+    /// Finds a table, if the `current` catalog lets the user read all of its rows, and this one did at the timestamp `at`.
     ///
     /// # Errors
     /// `not_found`, `denied` or `unauthenticated`.
@@ -38,6 +39,7 @@ pub trait CatalogSnapshot: Any + Send + Sync {
         &self,
         current: &dyn CatalogSnapshot,
         table: (Option<&str>, &str),
+        at: Timestamp,
         rules: &Arc<Rules>,
         user: Option<UserId>,
     ) -> Result<Box<dyn TableRows>, Error>;
@@ -49,7 +51,7 @@ pub trait CatalogSnapshot: Any + Send + Sync {
     fn sequence_generations(&self) -> Vec<Bytes>;
 
     /// Copies a database's entries from the first name to the second, for the catalog `target` whose OID counter is `counter`.
-    /// `access` has the users and roles of the source and of the target.
+    /// `access` has the users and roles of the source and of the target, and the target's version.
     ///
     /// # Errors
     /// `not_found` if there is no such database, `invalid` for an invalid name.
@@ -58,7 +60,7 @@ pub trait CatalogSnapshot: Any + Send + Sync {
         entries: &BTreeMap<Bytes, Bytes>,
         names: (&str, &str),
         target: &dyn CatalogSnapshot,
-        access: [&Access; 2],
+        access: ([&Access; 2], ClusterVersion),
         counter: i64,
     ) -> Result<DatabaseCopy, Error>;
 }

@@ -167,8 +167,9 @@ impl Admission<'_> {
             return self.kv.scan(scan, context).await;
         }
         let user = Authorizer::of(self.kv).user(&rules, context);
-        let allowed =
-            Authorizer::of(self.kv).allow_scan(&rules, user, &scan).and_then(|()| self.requested_scan(&scan));
+        let allowed = Authorizer::of(self.kv)
+            .allow_scan(&rules, user, &scan, None)
+            .and_then(|()| self.requested_scan(&scan));
         // A user without rights must not learn which keyspaces exist.
         let requested = allowed.inspect_err(|error| {
             Auditor::of(self.kv)
@@ -216,7 +217,7 @@ impl Admission<'_> {
         }
         let user = Authorizer::of(self.kv).user(&rules, context);
         let requested = Authorizer::of(self.kv)
-            .allow_scan(&rules, user, scan)
+            .allow_scan(&rules, user, scan, None)
             .and_then(|()| self.requested_scan(scan))
             .ok()?;
         let page = self.kv.scan_packed(scan, context)?;
@@ -252,8 +253,9 @@ impl Admission<'_> {
             .map(|requested| requested.into_iter().flatten().collect::<Vec<_>>());
         let requested = allowed.inspect_err(|error| {
             Auditor::of(self.kv).audit_refusal(context, "transaction", Some(error), || {
-                let refused =
-                    ops.iter().find(|op| Authorizer::of(self.kv).allow_txn_op(&rules, user, op).is_err());
+                let refused = ops
+                    .iter()
+                    .find(|op| Authorizer::of(self.kv).allow_txn_op(&rules, user, op, None).is_err());
                 let requested = refused.and_then(|op| self.requested_in_txn(op).ok()).unwrap_or_default();
                 let keyspaces: BTreeSet<KeyspaceId> = requested.iter().map(|one| one.keyspace).collect();
                 keyspaces.into_iter().map(|id| self.kv.keyspace_name(id)).collect::<Vec<_>>().join(",")

@@ -10,6 +10,10 @@ use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings};
 use trandb_cluster::{Error, TxnId};
 use trandb_runtime::audit::Event;
+use trandb_runtime::peer::Token;
+
+/// `{"` in Base64, with which the header of a JSON Web Token begins.
+const JWT_START: &str = "eyJ";
 
 /// An administrative request as the audit log records it, without its secrets.
 pub(crate) struct AuditInfo {
@@ -17,11 +21,18 @@ pub(crate) struct AuditInfo {
     on: String,
     /// Whether it changes anything.
     is_write: bool,
+    /// Whether the error of running it may quote a secret.
+    hides_error: bool,
 }
 
 impl AuditInfo {
     pub(crate) fn new(action: &'static str, on: String, is_write: bool) -> Self {
-        Self { action, on, is_write }
+        Self { action, on, is_write, hides_error: false }
+    }
+
+    /// For a request with an invalid destination or address, which may contain credentials. Neither it nor the error is logged.
+    pub(crate) fn without_target(action: &'static str, verb: &str, is_write: bool) -> Self {
+        Self { action, on: format!("{verb} with an invalid target"), is_write, hides_error: true }
     }
 }
 
@@ -33,8 +44,14 @@ impl Auditor<'_> {
         self.write_event(user.map(|(name, _)| name), context.from, action, on, error);
     }
 
-    /// Logs a refused sign-in, with the user name that was tried.
+    /// Logs a refused sign-in, with the user name that was tried. Some clients send a token in its place.
     pub(crate) fn audit_refused_sign_in(self, user: Option<&str>, from: Option<IpAddr>, error: &Error) {
+        let is_token = |name: &&str| {
+            let digest = Token::new((*name).to_owned()).digest();
+            name.starts_with(JWT_START)
+                || self.kv.rules().access().tokens.values().any(|token| token.digest == digest)
+        };
+        let user = user.filter(|name| self.context.auth.audit.is_some() && !is_token(name));
         let user = user.map(|name| &name[..name.floor_char_boundary(USER_NAME_BYTES_MAX)]);
         self.write_event(user, from, "sign in", "", Some(error));
     }
@@ -73,7 +90,9 @@ impl Auditor<'_> {
             Err(error) => Err(error),
         };
         if entry.is_write || is_refused {
-            self.audit(context, entry.action, &entry.on, result.as_ref().err());
+            let hidden = (entry.hides_error && !is_refused).then(|| Error::invalid("failed"));
+            let error = result.as_ref().err().map(|error| hidden.as_ref().unwrap_or(error));
+            self.audit(context, entry.action, &entry.on, error);
         }
         result
     }

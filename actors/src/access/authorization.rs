@@ -6,10 +6,11 @@ use trandb_backend::RequestContext;
 use trandb_cluster::access::{
     AccessCommand, Login, Permission, Proof, Right, Rules, SignedIn, UserChange, UserId, is_sql_keyspace,
 };
+use trandb_cluster::cursor::Cursor;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG};
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::wire::{KeyOp, ScanRequest};
-use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId};
+use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, Timestamp};
 
 impl Authorizer<'_> {
     /// The rules that requests are checked against.
@@ -135,29 +136,34 @@ impl Authorizer<'_> {
         if op.is_write() { rules.check_writable() } else { Ok(()) }
     }
 
-    /// Authorizes a scan.
+    /// Authorizes a scan. `snapshot` is that of its transaction, if the client has chosen it.
     pub(super) fn allow_scan(
         self,
         rules: &Rules,
         user: Option<UserId>,
         scan: &ScanRequest,
+        snapshot: Option<Timestamp>,
     ) -> Result<(), Error> {
         rules.check(user, &Permission::SignedIn)?;
         if self.kv.principal.is_sql() {
             return Ok(());
         }
         let keyspace = self.kv.keyspace(scan.keyspace.as_deref())?;
-        self.allow_range(rules, user, keyspace, &scan.prefix)
+        let of_cursor = Cursor::of(scan)?.position.map(|position| position.at);
+        let oldest = [scan.at, of_cursor, snapshot].into_iter().flatten().min();
+        self.allow_range(rules, user, (keyspace, &scan.prefix), oldest)
     }
 
+    /// Authorizes reading the keys with a prefix, as of a past moment if there is one.
     pub(crate) fn allow_range(
         self,
         rules: &Rules,
         user: Option<UserId>,
-        keyspace: KeyspaceId,
-        prefix: &[u8],
+        (keyspace, prefix): (KeyspaceId, &[u8]),
+        at: Option<Timestamp>,
     ) -> Result<(), Error> {
         rules.check(user, &Permission::Range(keyspace, prefix))?;
+        at.map_or(Ok(()), |at| rules.check_since(user, (Right::Scan, keyspace, prefix), at))?;
         self.protect_rows(rules, user, keyspace)
     }
 
@@ -191,9 +197,9 @@ impl Authorizer<'_> {
         }
         match request {
             _ if self.kv.principal.is_sql() => Ok(()),
-            TxnRequest::Op { op, .. } => self.allow_txn_op(rules, user, op),
+            TxnRequest::Op { op, .. } => self.allow_txn_op(rules, user, op, None),
             TxnRequest::Batch(batch) => {
-                batch.ops.iter().try_for_each(|op| self.allow_txn_op(rules, user, op))
+                batch.ops.iter().try_for_each(|op| self.allow_txn_op(rules, user, op, None))
             }
             // An open transaction accepts requests only from its own user (`txn/requests.rs`).
             TxnRequest::Begin { .. }
@@ -204,12 +210,34 @@ impl Authorizer<'_> {
         }
     }
 
-    pub(super) fn allow_txn_op(self, rules: &Rules, user: Option<UserId>, op: &TxnOp) -> Result<(), Error> {
+    /// Authorizes an operation of a transaction whose client has chosen a past snapshot. Only its coordinator's node knows that.
+    pub(crate) fn allow_in_past(
+        self,
+        context: &RequestContext,
+        op: &TxnOp,
+        at: Timestamp,
+    ) -> Result<(), Error> {
+        let rules = self.current_rules()?;
+        self.allow_txn_op(&rules, self.user(&rules, context), op, Some(at)).inspect_err(|error| {
+            Auditor::of(self.kv).audit_refusal(context, "transaction", Some(error), String::new);
+        })
+    }
+
+    pub(super) fn allow_txn_op(
+        self,
+        rules: &Rules,
+        user: Option<UserId>,
+        op: &TxnOp,
+        at: Option<Timestamp>,
+    ) -> Result<(), Error> {
         use Right::{Delete, Read, Write};
         let check = |key: &TxnKey, rights: &[Right]| {
             let keyspace = self.kv.keyspace(key.keyspace.as_deref())?;
             let key = EncodedKey::new(keyspace, &Key::of(keyspace, key.key.clone())?);
             rules.check(user, &Permission::Key(rights, &key))?;
+            if let Some(at) = at.filter(|_| rights.contains(&Read)) {
+                rules.check_since(user, (Read, keyspace, &key.user_key()), at)?;
+            }
             self.protect_rows(rules, user, keyspace)
         };
         let write =
@@ -222,7 +250,7 @@ impl Authorizer<'_> {
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => writes.iter().try_for_each(write),
             TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
-                self.allow_scan(rules, user, scan)
+                self.allow_scan(rules, user, scan, at)
             }
             TxnOp::Sql(SqlOp::DoubleBounds) => {
                 Err(Error::denied("only SQL raises the limits of a transaction"))
@@ -236,7 +264,7 @@ impl Authorizer<'_> {
                     rules.protect_sql(self.kv.keyspace(key.keyspace.as_deref())?)
                 })
             }
-            TxnOp::Checked(op) => self.allow_txn_op(rules, user, op),
+            TxnOp::Checked(op) => self.allow_txn_op(rules, user, op, at),
             TxnOp::Close(name) => {
                 let keyspace = self.kv.keyspace(Some(name))?;
                 rules.check(user, &Permission::Keyspace(keyspace))?;

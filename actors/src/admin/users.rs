@@ -7,6 +7,7 @@ use std::sync::Arc;
 use trandb_backend::RequestContext;
 use trandb_cluster::access::{
     AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Hidden, TokenView, UserId, UserView,
+    is_reserved_user_name, stored_role_name,
 };
 use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_cluster::system::{PreparedAccess, SystemApplied, SystemCommand, SystemState};
@@ -19,10 +20,11 @@ const CHANGES_BYTES_MAX: usize = 2 << 20;
 
 /// Whether a role exists only to hold a user's SQL privileges of cluster version 1. It is dropped with the user.
 fn has_own_role(system: &SystemState, user: &str) -> bool {
-    let mut members = system.access.users.iter().filter(|(_, known)| known.roles.contains(user));
+    let role = stored_role_name(user);
+    let mut members = system.access.users.iter().filter(|(_, known)| known.roles.contains(&role));
     let is_only_member = members.next().is_some_and(|(name, _)| name == user) && members.next().is_none();
     let is_on_sql = |keyspace: Option<&str>| keyspace.is_some_and(|name| name.starts_with(SQL_PREFIX));
-    let grants = system.access.roles.get(user);
+    let grants = system.access.roles.get(&role);
     is_only_member
         && grants.is_some_and(|grants| grants.iter().all(|grant| is_on_sql(grant.keyspace.as_deref())))
 }
@@ -31,7 +33,7 @@ fn view(system: &SystemState) -> AccessView {
     let access = &system.access;
     let user = |(name, user): (&String, &trandb_cluster::access::User)| UserView {
         name: name.clone(),
-        roles: user.roles.iter().cloned().collect(),
+        roles: user.roles.iter().map(|role| access.listed_role(role)).collect(),
         has_password: user.password.is_some(),
         external: user.external,
         limits: user.limits,
@@ -43,7 +45,7 @@ fn view(system: &SystemState) -> AccessView {
         roles: ready
             .into_iter()
             .chain(access.roles.keys().cloned())
-            .map(|role| (role.clone(), access.grants(&role)))
+            .map(|role| (access.listed_role(&role), access.grants(&role)))
             .collect(),
         tokens: access
             .tokens
@@ -67,14 +69,20 @@ impl UserAdmin<'_> {
         request: AccessRequest,
         context: &RequestContext,
     ) -> Result<AccessResponse, Error> {
+        let role = |name: &str| self.context.system().access.requested_role(name).map_err(Error::invalid);
         let command = match request {
             AccessRequest::List => return Ok(AccessResponse::All(view(&self.context.system()))),
+            AccessRequest::PutUser { name, .. } if is_reserved_user_name(&name) => {
+                return Err(Error::invalid(format!("the name {name} is reserved for a built-in role")));
+            }
             AccessRequest::PutUser { name, password, roles, external, limits } => {
                 let password = match password {
                     Some(Hidden(text)) => Some(password::keep(&text, &self.context.random).await?),
                     None => None,
                 };
-                let roles = roles.map(|roles| roles.into_iter().collect());
+                let roles = roles
+                    .map(|roles| roles.iter().map(|name| role(name)).collect::<Result<_, _>>())
+                    .transpose()?;
                 AccessCommand::PutUser { name, password, roles, external, limits, any_name: true }
             }
             AccessRequest::DropUser { name } => {
@@ -83,10 +91,12 @@ impl UserAdmin<'_> {
                 if !has_own_role {
                     return Ok(AccessResponse::Done);
                 }
-                AccessCommand::DropRole { name }
+                AccessCommand::DropRole { name: stored_role_name(&name) }
             }
-            AccessRequest::PutRole { name, grants, was } => AccessCommand::PutRole { name, grants, was },
-            AccessRequest::DropRole { name } => AccessCommand::DropRole { name },
+            AccessRequest::PutRole { name, grants, was } => {
+                AccessCommand::PutRole { name: role(&name)?, grants, was }
+            }
+            AccessRequest::DropRole { name } => AccessCommand::DropRole { name: role(&name)? },
             AccessRequest::DropToken { id } => AccessCommand::DropToken { id },
             AccessRequest::MakeToken { user, lasts_ms } => {
                 let (token, now_ms) = (Token::random(&self.context.random), self.context.time.clock.now_ms());

@@ -10,12 +10,35 @@ use trandb_cluster::access::Permission;
 use trandb_cluster::alterations::KeyspaceAlteration;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::{Extension, Part, PartRequest};
-use trandb_cluster::jobs::{JobRequest, JobResponse};
+use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceView};
 use trandb_cluster::layout::{Departure, LayoutReport, LayoutRequest};
 use trandb_cluster::regions::{PolicyReport, PolicyRequest};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::switchover::PromotionRequest;
+use trandb_runtime::backup::normalize_url;
+
+/// Whether a text has only the characters of host names and ports.
+fn is_address_list(text: &str) -> bool {
+    text.chars().all(|sign| sign.is_alphanumeric() || ".-_:,[] ".contains(sign))
+}
+
+/// The verb of a request whose destination or address is invalid.
+fn with_invalid_target(request: &JobRequest) -> Option<&'static str> {
+    match request {
+        JobRequest::Submit { spec, .. } | JobRequest::SubmitWith { spec, .. } => {
+            let is_valid = match spec {
+                JobSpec::Standby(primary) => is_address_list(&primary.addresses),
+                _ => spec.destinations().iter().all(|destination| normalize_url(&destination.url).is_ok()),
+            };
+            (!is_valid).then(|| spec.kind())
+        }
+        JobRequest::ChangeStandby(change) if !change.addresses.as_deref().is_none_or(is_address_list) => {
+            Some("update standby")
+        }
+        _ => None,
+    }
+}
 
 fn describe_layout(request: &LayoutRequest) -> String {
     match request {
@@ -116,7 +139,10 @@ impl Database {
             JobRequest::Promotion(PromotionRequest::Status(_)) => ("list".to_owned(), false),
             JobRequest::List | JobRequest::Backups(_) | JobRequest::Standby => ("list".to_owned(), false),
         };
-        let entry = AuditInfo::new("jobs", on, is_write);
+        let entry = match with_invalid_target(&request) {
+            Some(verb) => AuditInfo::without_target("jobs", verb, is_write),
+            None => AuditInfo::new("jobs", on, is_write),
+        };
         let run = JobAdmin::of(&self.kv).job(request, context);
         Authorizer::of(&self.kv).run_audited(context, &Permission::Administrator, entry, run).await
     }

@@ -159,7 +159,7 @@ impl Database {
         let get = KeyOp::Get { key, at };
         let system = self.kv.context.system();
         let is_on = system.layout.settings.is_on(FOLLOWER_READS);
-        let kv = self.kv.with_staleness(is_on.then_some(staleness));
+        let kv = self.kv.with_staleness(is_on.then(|| self.kv.staleness_since_grants(staleness)));
         value_of(Admission::of(&kv).execute_allowed(vec![get], context).await.pop())
     }
 }

@@ -88,7 +88,9 @@ impl Database {
             (Authorizer::of(&self.kv).current_rules()?, decode::<HotPartitions>(response)?);
         let user = Authorizer::of(&self.kv).user(&rules, context);
         report.hide_keys(|key| {
-            Authorizer::of(&self.kv).allow_range(&rules, user, key.keyspace(), &key.user_key()).is_ok()
+            Authorizer::of(&self.kv)
+                .allow_range(&rules, user, (key.keyspace(), &key.user_key()), None)
+                .is_ok()
         });
         Ok(encode(&report).into())
     }

@@ -260,8 +260,8 @@ impl ChangeFeeds<'_> {
             Authorizer::of(self.kv).allow_range(
                 &rules,
                 Authorizer::of(self.kv).user(&rules, context),
-                keyspace,
-                prefix,
+                (keyspace, prefix),
+                Some(from.resolved()),
             )
         };
         allow()?;

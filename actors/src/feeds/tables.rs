@@ -57,7 +57,8 @@ impl ChangeFeeds<'_> {
         };
         let find = |catalog: &dyn CatalogSnapshot| {
             let rules = self.kv.rules();
-            catalog.readable_table(&*current, table, &rules, Authorizer::of(self.kv).user(&rules, context))
+            let user = Authorizer::of(self.kv).user(&rules, context);
+            catalog.readable_table(&*current, table, from.resolved(), &rules, user)
         };
         let gone = |error: Error| if error.code == ErrorCode::NotFound { replaced(table.1) } else { error };
         let old = find(&*before).map_err(|error| match error.code {

@@ -42,7 +42,7 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     }
     let target = persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
     let own = run.context.system().access.clone();
-    let access = [&source.metadata.access, &*own];
+    let access = ([&source.metadata.access, &*own], run.context.system().version());
     let copy = |counter| snapshot.copy_database(&entries, (name, new_name), &*target, access, counter);
     let oids = i64::from(copy(0)?.oids);
     // The new OIDs follow those of the source too, so that a stored OID of a dropped object names no object of the copy.
@@ -132,10 +132,9 @@ fn check_references(run: &Run, copy: &DatabaseCopy) -> Result<(), Error> {
     let dropped =
         |what: String| Error::invalid(format!("{what} was dropped during the restore: run it again"));
     let system = run.context.system();
-    let Access { users, acls, .. } = &*system.access;
+    let acls = &system.access.acls;
     for (name, marker) in &copy.roles {
-        let of_user = users.get(name).and_then(|user| acls.users.get(&user.id));
-        if !of_user.into_iter().chain(acls.roles.get(name)).any(|acl| acl.contains_key(marker)) {
+        if !acls.users.values().chain(acls.roles.values()).any(|acl| acl.contains_key(marker)) {
             return Err(dropped(format!("the role {name}")));
         }
     }

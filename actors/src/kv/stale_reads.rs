@@ -5,6 +5,9 @@ use std::time::Duration;
 use trandb_cluster::settings::FOLLOWER_READS;
 use trandb_cluster::{NodeId, PartitionId, Timestamp};
 
+/// How far this node's estimate of cluster time may be ahead of the timestamps.
+const CLOCK_MARGIN_MS: u64 = 1000;
+
 impl KvClient {
     /// See [`trandb_backend::KeyValue::stale_snapshot`]. The request also has leaders close timestamps for a while.
     pub(crate) fn request_stale_snapshot(&self, staleness: Duration) -> Option<Timestamp> {
@@ -18,7 +21,7 @@ impl KvClient {
         snapshot
     }
 
-    /// A closed timestamp that is at most `staleness` old, and at which every keyspace can be read.
+    /// A closed timestamp that is at most `staleness` old, at which every keyspace can be read, and every present right was held.
     pub(crate) fn closed_snapshot(&self, staleness: Duration) -> Option<Timestamp> {
         let (context, system) = (&self.context, self.context.system());
         let cluster_ms = context
@@ -27,12 +30,24 @@ impl KvClient {
             .at(context.time.now())
             .filter(|_| system.layout.settings.is_on(FOLLOWER_READS))?;
         let floor = system.readable_from.values().max().copied().unwrap_or_default();
+        let floor = floor.max(system.grant_times.latest());
         context.time.closed.snapshot(
             u64::try_from(staleness.as_millis()).unwrap_or(u64::MAX),
             floor,
             cluster_ms,
             context.time.uptime_ms(),
         )
+    }
+
+    /// Shortens a staleness, so that a read without a snapshot shows nothing from before the last grant.
+    pub(crate) fn staleness_since_grants(&self, staleness: Duration) -> Duration {
+        let (time, system) = (&self.context.time, self.context.system());
+        if system.grant_times.is_empty() {
+            return staleness;
+        }
+        let granted_ms = system.grant_times.latest().millis() + CLOCK_MARGIN_MS;
+        let age_ms = time.cluster_clock.at(time.now()).map_or(0, |now_ms| now_ms.saturating_sub(granted_ms));
+        staleness.min(Duration::from_millis(age_ms))
     }
 
     /// The nearest replica of a partition, if that has closed the timestamp.

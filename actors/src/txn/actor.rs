@@ -153,8 +153,10 @@ pub(super) async fn begin(
     let (coordinator, slot) = take_coordinator(context).await?;
     let idle = Arc::new(Idle::new(idle_timeout, context.time.uptime_ms()));
     let owner = request.user.map(|signed| signed.user);
+    let is_sql = kv.principal.is_sql();
+    let chosen_snapshot = at.filter(|_| !is_sql && !kv.principal.is_job());
     let handle =
-        Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql: kv.principal.is_sql() };
+        Handle { actor: coordinator.actor.clone(), idle: idle.clone(), owner, is_sql, chosen_snapshot };
     let snapshot = (!is_lock_holder).then(|| OpenSnapshot::new(context.clone(), read_at.min(txn.begin)));
     let memory = (!kv.principal.is_job()).then(|| {
         account.unwrap_or_else(|| context.account_of(owner)).charge(trandb_memory::Kind::Transaction)

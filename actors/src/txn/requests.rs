@@ -2,6 +2,7 @@
 
 use super::actor::begin;
 use super::{TxnIds, Txns};
+use crate::access::Authorizer;
 use crate::context::TxnStatus;
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, ForwardedTxnRequest, TxnAction, TxnMessage};
 use ractor::rpc::CallResult;
@@ -115,6 +116,9 @@ impl Txns<'_> {
         let (context, message) = (*context, |request| TxnMessage { txn, request });
         let called = match request {
             TxnRequest::Op { op, .. } => {
+                if let Some(at) = handle.chosen_snapshot {
+                    Authorizer::of(self.kv).allow_in_past(&context, op, at)?;
+                }
                 let op = Box::new(op.clone());
                 handle.actor.call(|reply| message(TxnAction::Op(op, context, reply)), timeout).await
             }

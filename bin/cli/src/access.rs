@@ -44,7 +44,7 @@ pub(crate) enum UserCommand {
 
 #[derive(clap::Args)]
 pub(crate) struct UserSettings {
-    /// Comma-separated roles: reader, writer, operator, admin, or roles created with `trandb role grant`.
+    /// Comma-separated roles: reader, writer, operator, admin, or roles created with `trandb role grant`. `--roles ''` removes all.
     #[arg(long, value_name = "ROLES", value_delimiter = ',')]
     roles: Option<Vec<String>>,
     /// File containing the password; a trailing newline is ignored. A user without a password authenticates
@@ -156,7 +156,8 @@ impl UserSettings {
             connections: self.connections.or(old.connections).filter(|&limit| limit > 0),
             memory_bytes: self.memory.or(old.memory_bytes).filter(|&limit| limit > 0),
         });
-        Ok(AccessRequest::PutUser { name, password, roles: self.roles, external: self.external, limits })
+        let roles = self.roles.map(|roles| roles.into_iter().filter(|role| !role.is_empty()).collect());
+        Ok(AccessRequest::PutUser { name, password, roles, external: self.external, limits })
     }
 }
 

@@ -1,12 +1,13 @@
 //! The access rules against which requests are checked. They are rebuilt with each partition map.
 
-use super::{Access, Login, Proof, Rate, Right, SignedIn, TokenDigest, UserId, UserLimits};
+use super::{Access, GrantTimes, Login, Proof, Rate, Right, SignedIn, TokenDigest, UserId, UserLimits};
 use crate::change::Change;
 use crate::command::Write;
 use crate::error::Error;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::keyspace::{KeyspaceNames, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX, SQL_REFERENCE_SUFFIX};
+use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
 use crate::wire::KeyOp;
 use std::collections::BTreeMap;
@@ -104,6 +105,7 @@ pub struct Rules {
     keyspaces: BTreeMap<KeyspaceId, KeyspaceRules>,
     names: KeyspaceNames,
     access: Arc<Access>,
+    grant_times: Arc<GrantTimes>,
     version: ClusterVersion,
     /// The reason why clients cannot write.
     read_only: Option<&'static str>,
@@ -168,6 +170,7 @@ impl Rules {
             keyspaces: with_rules.collect(),
             names: keyspaces.clone(),
             access: access.clone(),
+            grant_times: Arc::default(),
             version: ClusterVersion::default(),
             read_only: None,
         }
@@ -177,6 +180,12 @@ impl Rules {
     #[must_use]
     pub fn in_version(self, version: ClusterVersion) -> Self {
         Self { version, ..self }
+    }
+
+    /// The same rules, whose rights began at these times.
+    #[must_use]
+    pub fn with_grant_times(self, grant_times: Arc<GrantTimes>) -> Self {
+        Self { grant_times, ..self }
     }
 
     /// The same rules in a cluster that refuses the writes of clients for this reason, if there is one.
@@ -201,6 +210,11 @@ impl Rules {
     /// The users, roles and privileges from which the rules were built.
     pub fn access(&self) -> &Access {
         &self.access
+    }
+
+    /// When their rights began.
+    pub fn grant_times(&self) -> &GrantTimes {
+        &self.grant_times
     }
 
     /// Whether both have the same users, roles and privileges, and the same version. It compares pointers, so it may miss equal ones.
@@ -328,6 +342,45 @@ impl Rules {
         })
     }
 
+    /// Checks that a user has held a right on the keys with a prefix since a moment. It follows [`Self::check`] for a historical read.
+    ///
+    /// # Errors
+    /// `denied`, unless the user is an administrator.
+    pub fn check_since(
+        &self,
+        user: Option<UserId>,
+        (right, keyspace, prefix): (Right, KeyspaceId, &[u8]),
+        at: Timestamp,
+    ) -> Result<(), Error> {
+        let (access, times) = (&*self.access, &*self.grant_times);
+        if at >= times.latest() || self.check(user, &Permission::Administrator).is_ok() {
+            return Ok(());
+        }
+
+        let user = user.and_then(|user| access.users.get(self.about(user)?.0));
+        let is_held = user.is_some_and(|user| {
+            let roles = user.roles.iter().filter(|role| times.member_since(user.id, role) <= at);
+            roles.flat_map(|role| times.grants_at(access, role, at)).any(|grant| {
+                grant.rights.contains(&right)
+                    && prefix.starts_with(grant.prefix.as_bytes())
+                    && grant
+                        .keyspace
+                        .is_none_or(|name| covered_keyspaces(&name, &self.names).contains(&keyspace))
+            })
+        });
+        if !is_held {
+            return Err(Error::denied(format!(
+                "permission denied: the {right} right on these keys was granted after the timestamp {at}"
+            )));
+        }
+        match times.has_markers_of(at) || self.protect_sql(keyspace).is_ok() {
+            true => Ok(()),
+            false => Err(Error::denied(format!(
+                "permission denied: the keyspace may have had row-level security at the timestamp {at}"
+            ))),
+        }
+    }
+
     /// Like [`Self::check`], for an operation on a key.
     ///
     /// # Errors
@@ -337,7 +390,13 @@ impl Rules {
             KeyOp::Get { .. } | KeyOp::Exists { .. } => &[Right::Read][..],
             KeyOp::Write(write) => rights_for(write),
         };
-        self.check(user, &Permission::Key(rights, op.key()))
+        self.check(user, &Permission::Key(rights, op.key()))?;
+        match op {
+            KeyOp::Get { key, at: Some(at) } | KeyOp::Exists { key, at: Some(at) } => {
+                self.check_since(user, (Right::Read, key.keyspace(), &key.user_key()), *at)
+            }
+            _ => Ok(()),
+        }
     }
 }
 

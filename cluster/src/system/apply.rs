@@ -4,7 +4,7 @@ use super::{
     Admission, DEFAULT_KEYSPACE, Invitation, Invitee, JoinCredentials, NodeAddresses, NodeInfo,
     PartitionInfo, SystemApplied, SystemCommand, SystemState, TokenDigest,
 };
-use crate::access::AccessCommand;
+use crate::access::{Access, AccessCommand};
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 use crate::limits::{NODES_MAX, OLD_NODES_MAX, PARTITIONS_MAX, REPLICATION_MAX};
 use crate::metadata::MetadataChange;
@@ -137,10 +137,20 @@ impl SystemState {
             }
             _ => index,
         };
-        Arc::make_mut(&mut self.access).apply(index, command.clone())?;
+        let mut next = Access::clone(&self.access);
+        next.apply(index, command.clone())?;
+        self.replace_access(next, command.parts(), self.jobs.now);
         self.record(MetadataChange::Access(index, command));
         self.epoch = epoch;
         Ok(())
+    }
+
+    /// Replaces the users with the result of some commands. Their new rights begin at `at`.
+    pub(super) fn replace_access(&mut self, next: Access, commands: &[AccessCommand], at: Timestamp) {
+        if self.version().has(Feature::GrantTimes) {
+            self.grant_times = Arc::new(self.grant_times.after([&self.access, &next], commands, at));
+        }
+        self.access = Arc::new(next);
     }
 
     fn found(

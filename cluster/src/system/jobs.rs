@@ -11,7 +11,6 @@ use crate::keyspace::{NewKeyspace, is_hidden};
 use crate::metadata::MetadataChange;
 use crate::switchover::FenceState;
 use crate::version::ClusterVersion;
-use std::sync::Arc;
 
 /// Jobs that run at once. At the limit a new one is refused.
 const ACTIVE_MAX: usize = 32;
@@ -228,7 +227,9 @@ impl SystemState {
             }
             Some(access) => {
                 let access = if has_version_8 { access.without_tokens_of(&self.access) } else { access };
-                Arc::make_mut(&mut self.access).merge(&access);
+                let mut next = (*self.access).clone();
+                next.merge(&access);
+                self.replace_access(next, &[], self.jobs.now);
                 self.record(MetadataChange::MergeAccess(access));
             }
             None => {}

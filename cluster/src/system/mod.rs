@@ -27,7 +27,7 @@ pub use dropped_names::DroppedNames;
 pub use prepared_access::PreparedAccess;
 
 use crate::TxnId;
-use crate::access::{Access, AccessCommand};
+use crate::access::{Access, AccessCommand, GrantTimes};
 use crate::alterations::KeyspaceAlteration;
 use crate::colocation::TableHome;
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
@@ -158,6 +158,9 @@ pub struct SystemState {
     /// From cluster version 13 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prepared_access: Option<Arc<PreparedAccess>>,
+    /// When the rights in `access` began, from cluster version 13 on.
+    #[serde(default, skip_serializing_if = "GrantTimes::is_empty")]
+    pub grant_times: Arc<GrantTimes>,
 }
 
 impl SystemState {

@@ -75,7 +75,9 @@ impl SystemState {
         };
         self.epoch = epoch;
         if let Some(at) = committed {
-            Arc::make_mut(&mut self.access).apply(epoch.0, prepared.command.clone())?;
+            let mut next = Access::clone(&self.access);
+            next.apply(epoch.0, prepared.command.clone())?;
+            self.replace_access(next, prepared.command.parts(), at);
             self.jobs.now = self.jobs.now.max(at);
             self.record_at(at, MetadataChange::Access(epoch.0, prepared.command.clone()));
         }

@@ -116,7 +116,8 @@ impl SystemState {
             return self.mirror_access(epoch, id, access.clone(), change);
         }
         if let Ok(next) = after(&self.access, &change) {
-            (self.access, self.epoch) = (next.into(), epoch);
+            self.replace_access(next, commands_of(&change), self.jobs.now);
+            self.epoch = epoch;
             self.record(change);
         }
         Ok(())
@@ -133,8 +134,7 @@ impl SystemState {
         let mut previous = self.active_job(id)?.standby.primary_access.take();
         let mut own = self.access.clone();
         // Users are matched by name. A renamed one keeps its ID and password, unless an administrator of the standby has the new name.
-        let commands = if let MetadataChange::Access(_, command) = &change { command.parts() } else { &[] };
-        for command in commands {
+        for command in commands_of(&change) {
             if let AccessCommand::DropUser { name } = command {
                 // A later command may take its name.
                 Arc::make_mut(&mut own).users.remove(name);
@@ -151,11 +151,16 @@ impl SystemState {
         self.active_job(id)?.standby.primary_access = Some(Arc::new(stored));
         if next != *self.access {
             let is_equivalent = after(&self.access, &change).is_ok_and(|changed| changed == next);
-            self.record(if is_equivalent { change } else { MetadataChange::SetAccess(next.clone()) });
-            (self.access, self.epoch) = (next.into(), epoch);
+            self.replace_access(next.clone(), commands_of(&change), self.jobs.now);
+            self.record(if is_equivalent { change } else { MetadataChange::SetAccess(next) });
+            self.epoch = epoch;
         }
         Ok(())
     }
+}
+
+fn commands_of(change: &MetadataChange) -> &[AccessCommand] {
+    if let MetadataChange::Access(_, command) = change { command.parts() } else { &[] }
 }
 
 fn after(access: &Access, change: &MetadataChange) -> Result<Access, Refusal> {

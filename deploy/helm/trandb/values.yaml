@@ -66,7 +66,7 @@ backup:
 
 # These two need the Prometheus Operator.
 serviceMonitor:
-  # Also creates the user `prometheus`, with the role `operator`.
+  # Also creates the user `prometheus`, without roles.
   enabled: false
   interval: 30s
   labels: {}

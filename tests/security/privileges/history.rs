@@ -7,10 +7,10 @@ use postgres::Client;
 use trandb_client::Timestamp;
 
 /// Returns the sessions of the owner of the database `app`, who is no superuser, and of `eve`, on different nodes.
-fn owner_and_reader(cluster: &Cluster) -> (Client, Client) {
+pub(super) fn owner_and_reader(cluster: &Cluster) -> (Client, Client) {
     run(
         &mut superuser(&cluster.nodes[0]),
-        "CREATE USER app PASSWORD 'example'; CREATE USER eve PASSWORD 'example'; CREATE USER bob PASSWORD 'example' IN ROLE reader;
+        "CREATE USER app PASSWORD 'example'; CREATE USER eve PASSWORD 'example'; CREATE USER bob PASSWORD 'example' IN ROLE pg_trandb_reader;
         CREATE DATABASE app OWNER app",
     );
     let session = |node, user| eventually("the node knows the user", || connect(node, user, "app"));
@@ -18,7 +18,7 @@ fn owner_and_reader(cluster: &Cluster) -> (Client, Client) {
 }
 
 /// Returns the statements that begin a read of this moment, in both ways.
-fn moment(client: &mut Client) -> [String; 2] {
+pub(super) fn moment(client: &mut Client) -> [String; 2] {
     run(client, "SELECT pg_sleep(0.05)");
     let (time, snapshot) =
         (ask(client, "SELECT now() FROM pg_sleep(0.05)"), ask(client, "SELECT pg_export_snapshot()"));
@@ -29,7 +29,7 @@ fn moment(client: &mut Client) -> [String; 2] {
 }
 
 /// Runs each statement in the present, which caches its plan, and then in the past.
-fn expect_past(client: &mut Client, moment: &[String; 2], cases: &[(&str, &str)]) {
+pub(super) fn expect_past(client: &mut Client, moment: &[String; 2], cases: &[(&str, &str)]) {
     for begin in moment {
         for case in cases {
             ask(client, case.0);
@@ -131,7 +131,8 @@ fn only_the_owner_reads_dropped_columns() {
     let (mut app, mut eve) = owner_and_reader(&cluster);
     run(
         &mut app,
-        "CREATE TYPE card AS (brand text, number text); CREATE TABLE staff (id int PRIMARY KEY, pin text, cards card[])",
+        "CREATE TYPE card AS (brand text, number text); CREATE TABLE staff (id int PRIMARY KEY, pin text, cards card[]);
+        GRANT SELECT ON staff TO eve",
     );
     let now_ms = ask(&mut app, "SELECT (extract(epoch FROM now()) * 1000)::bigint + 25 FROM pg_sleep(0.05)");
     let cursor = Timestamp::from_millis(now_ms.parse().expect("a number"));
@@ -139,10 +140,7 @@ fn only_the_owner_reads_dropped_columns() {
     let rows = ask(&mut app, "SELECT format('/keys?keyspace=sql-%s.%s', indrelid, indexrelid) FROM pg_index");
     assert_eq!(http(node, "bob", "GET", &rows, ""), 200);
     let past = moment(&mut app);
-    run(
-        &mut app,
-        "ALTER TABLE staff DROP pin; ALTER TYPE card DROP ATTRIBUTE number; GRANT SELECT ON staff TO eve",
-    );
+    run(&mut app, "ALTER TABLE staff DROP pin; ALTER TYPE card DROP ATTRIBUTE number");
 
     let refused = [
         "SELECT pin FROM staff",

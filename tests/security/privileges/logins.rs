@@ -21,7 +21,7 @@ fn nologin_and_valid_until_bind_every_protocol_on_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let node = &cluster.nodes[2];
     let mut ada = superuser(&cluster.nodes[0]);
-    run(&mut ada, "CREATE USER bob PASSWORD 'example' IN ROLE writer VALID UNTIL '2999-01-01'");
+    run(&mut ada, "CREATE USER bob PASSWORD 'example' IN ROLE pg_trandb_writer VALID UNTIL '2999-01-01'");
     let mut session = sign_in(node, "bob");
     let request = AccessRequest::MakeToken { user: "bob".to_owned(), lasts_ms: 0 };
     let made = native(node, "ada").and_then(|client| client.access(request));
@@ -64,7 +64,7 @@ fn nologin_and_valid_until_bind_every_protocol_on_every_node() {
 
     run(
         &mut ada,
-        "CREATE ROLE eve PASSWORD 'example' IN ROLE reader; CREATE ROLE old VALID UNTIL '2001-01-01'",
+        "CREATE ROLE eve PASSWORD 'example' IN ROLE pg_trandb_reader; CREATE ROLE old VALID UNTIL '2001-01-01'",
     );
     run(&mut ada, "ALTER ROLE old LOGIN PASSWORD 'example'");
     assert_eq!(["eve", "old"].map(|user| http(node, user, "GET", "/metrics", "")), [401; 2]);

@@ -1,9 +1,11 @@
 //! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover the cases that it cannot check.
 
+mod built_in_roles;
 mod database_names;
 mod generated;
 mod history;
 mod logins;
+mod new_grants;
 mod noninterference;
 mod owners;
 mod role_commits;
@@ -127,7 +129,10 @@ fn ordinary_users_change_only_their_temporary_objects() {
     let node = &cluster.nodes[0];
     let mut ada = superuser(node);
     run(&mut ada, PAY);
-    run(&mut ada, "CREATE INDEX by_card ON pay (card); GRANT writer TO bob; GRANT ALL ON pay TO bob");
+    run(
+        &mut ada,
+        "CREATE INDEX by_card ON pay (card); GRANT pg_trandb_writer TO bob; GRANT ALL ON pay TO bob",
+    );
     let mut bob = sign_in(node, "bob");
     for statement in [
         "ALTER TABLE pay DROP COLUMN card",

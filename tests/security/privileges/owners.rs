@@ -78,13 +78,13 @@ fn createrole_gives_no_rights_outside_sql() {
     let node = &cluster.nodes[0];
     run(
         &mut superuser(node),
-        "CREATE USER hr CREATEROLE PASSWORD 'example'; CREATE USER olga PASSWORD 'example' IN ROLE operator",
+        "CREATE USER hr CREATEROLE PASSWORD 'example'; CREATE USER olga PASSWORD 'example' IN ROLE pg_trandb_operator",
     );
     let mut hr = sign_in(node, "hr");
     for statement in [
-        "GRANT reader TO hr",
+        "GRANT pg_trandb_reader TO hr",
         "GRANT ada TO hr",
-        "CREATE USER boss IN ROLE admin",
+        "CREATE USER boss IN ROLE pg_trandb_admin",
         "CREATE ROLE boss SUPERUSER",
         "ALTER USER hr BYPASSRLS",
         "ALTER USER olga PASSWORD 'mine'",
@@ -110,7 +110,7 @@ fn no_protocol_feed_or_past_read_bypasses_row_security() {
     let node = &cluster.nodes[0];
     let mut ada = superuser(node);
     run(&mut ada, PAY);
-    run(&mut ada, "GRANT reader TO bob; GRANT SELECT ON pay, ids TO eve; SELECT pg_sleep(0.05)");
+    run(&mut ada, "GRANT pg_trandb_reader TO bob; GRANT SELECT ON pay, ids TO eve; SELECT pg_sleep(0.05)");
     let past = format!("SET trandb.as_of = '{}'", ask(&mut ada, "SELECT now() FROM pg_sleep(0.05)"));
     let rows = ask(&mut ada, "SELECT format('sql-%s.%s', indrelid, indexrelid) FROM pg_index");
     let paths = [format!("/keys?keyspace={rows}"), "/keys?keyspace=sql-catalog".to_owned()];

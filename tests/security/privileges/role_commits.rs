@@ -39,7 +39,7 @@ fn concurrent_changes_through_the_admin_api_fail_the_commit_or_are_kept() {
     for (statement, method, path, body) in [
         ("CREATE USER eve PASSWORD 'other'", "PUT", "/admin/users/eve", r#"{"password": "example"}"#),
         ("CREATE ROLE staff", "PUT", "/admin/roles/staff", r#"{"grants": []}"#),
-        ("GRANT reader TO eve", "DELETE", "/admin/users/eve", ""),
+        ("GRANT pg_trandb_reader TO eve", "DELETE", "/admin/users/eve", ""),
     ] {
         run(&mut ada, &format!("BEGIN; INSERT INTO marks VALUES (1); CREATE ROLE early; {statement}"));
         assert!(http(node, "ada", method, path, body) < 300, "{path}");
@@ -49,10 +49,11 @@ fn concurrent_changes_through_the_admin_api_fail_the_commit_or_are_kept() {
         );
     }
 
-    run(&mut ada, "BEGIN; GRANT reader TO bob");
+    run(&mut ada, "BEGIN; GRANT pg_trandb_reader TO bob");
     assert!(http(node, "ada", "PUT", "/admin/users/bob", r#"{"roles": ["staff"]}"#) < 300);
     run(&mut ada, "COMMIT");
-    let roles = "SELECT pg_has_role('bob', 'reader', 'MEMBER'), pg_has_role('bob', 'staff', 'MEMBER')";
+    let roles =
+        "SELECT pg_has_role('bob', 'pg_trandb_reader', 'MEMBER'), pg_has_role('bob', 'staff', 'MEMBER')";
     assert_eq!(ask(&mut ada, roles), "t|t");
 }
 

@@ -93,7 +93,7 @@ fn key_value_clients_read_no_more_than_sql_allows_and_refusals_are_audited() {
     let node = &cluster.nodes[0];
     let mut ada = superuser(node);
     run(&mut ada, PAY);
-    run(&mut ada, "GRANT operator TO bob; GRANT SELECT ON ids TO eve");
+    run(&mut ada, "GRANT pg_trandb_operator TO bob; GRANT SELECT ON ids TO eve");
     run(&mut ada, "PREPARE indirect AS GRANT SELECT ON ids TO bob");
     run(&mut ada, "EXECUTE indirect");
 

@@ -54,6 +54,8 @@ pub(crate) struct Handle {
     pub(crate) owner: Option<UserId>,
     /// SQL began it. A key-value client could commit half of a statement, so only SQL may use it.
     pub(crate) is_sql: bool,
+    /// The past snapshot that a key-value client has chosen.
+    pub(crate) chosen_snapshot: Option<Timestamp>,
 }
 
 impl Handle {

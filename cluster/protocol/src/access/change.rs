@@ -2,6 +2,7 @@
 
 use super::{
     Access, AclChange, Grant, Login, Password, READY, TokenDigest, User, UserId, UserLimits, UserToken,
+    stored_role_name,
 };
 use crate::keyspace::check_name;
 use crate::limits::KEY_BYTES_MAX;
@@ -109,7 +110,7 @@ pub enum AccessCommand {
     All(Vec<Self>),
     /// Precedes the creation of a user or role. Refused if a user has the name.
     RequireNew {
-        /// The name.
+        /// The name in SQL.
         name: String,
         /// Whether a role must have it, or must not.
         is_role: bool,
@@ -259,7 +260,7 @@ impl Access {
                 }
             }
             AccessCommand::RequireNew { name, is_role } => {
-                if self.users.contains_key(&name) || self.has_role(&name) != is_role {
+                if self.users.contains_key(&name) || self.has_role(&stored_role_name(&name)) != is_role {
                     return Err(format!("the user or role {name} was created or dropped concurrently"));
                 }
             }

@@ -17,6 +17,7 @@ mod merge;
 mod mirror;
 mod rename;
 mod request;
+mod role_names;
 
 pub use acl::{ACL_ENTRIES_MAX, Acl, AclChange, Acls, Grantee};
 pub use change::{
@@ -24,6 +25,7 @@ pub use change::{
 };
 pub use login::Login;
 pub use request::{AccessRequest, AccessResponse, AccessView, Credentials, Hidden, TokenView, UserView};
+pub use role_names::{is_reserved_user_name, stored_role_name};
 
 use crate::limits::Rate;
 use serde::{Deserialize, Serialize};

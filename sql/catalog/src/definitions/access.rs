@@ -142,7 +142,7 @@ pub struct DatabaseAccess {
 #[serde(default)]
 pub struct Role {
     pub name: String,
-    /// Only for a role that is no user. A user is a superuser as a member of `admin`.
+    /// Only for a role that is no user. A user is a superuser as a member of `pg_trandb_admin`.
     pub is_superuser: bool,
     pub creates_databases: bool,
     pub creates_roles: bool,

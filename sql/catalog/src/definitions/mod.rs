@@ -128,6 +128,8 @@ pub struct Catalog {
     system: &'static [&'static SystemTable],
     /// In a historical read, the catalog whose privileges apply.
     present: Option<Arc<Self>>,
+    /// The timestamp of an older snapshot that is read, and the catalog of that time. Its privileges apply too.
+    moment: Option<(u64, Arc<Self>)>,
     /// None below cluster version 12.
     in_force: Option<Arc<corrections::InForce>>,
 }

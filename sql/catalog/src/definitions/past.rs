@@ -1,4 +1,4 @@
-//! The catalog of a historical read: past definitions under present privileges.
+//! The catalog of a historical read: past definitions, under the privileges of both the present and the past.
 
 use super::{
     AccessData, AccessRecord, AclItem, BOOTSTRAP_ROLE, Catalog, Column, OBJECT_ID_END, Object, ObjectAccess,
@@ -42,7 +42,8 @@ impl Catalog {
     /// A past catalog with the roles, privileges and row security of the present one. Views and functions keep the owner who was
     /// responsible for their definition.
     #[must_use]
-    pub fn with_access_of(mut self, present: &Arc<Self>) -> Self {
+    pub fn with_access_of(mut self, present: &Arc<Self>, at: u64) -> Self {
+        let then = Arc::new(self.clone());
         let is_access = |record: &&Object| matches!(record, Object::Access(_));
         // An object needs no replacement if its record and its privileges are unchanged.
         let changed = self.changed_ids(present);
@@ -79,7 +80,23 @@ impl Catalog {
         past.into_iter().for_each(|id| self.remove(id));
         replacements.into_iter().for_each(|record| self.put(record));
         self.present = Some(present.clone());
-        self
+        self.reading(at, then)
+    }
+
+    /// The same catalog for reading data as of the timestamp `at`. That also needs the privileges in `then`, the catalog of that time.
+    #[must_use]
+    pub fn reading(self, at: u64, then: Arc<Self>) -> Self {
+        Self { moment: Some((at, then)), ..self }
+    }
+
+    /// The arguments of [`Self::reading`].
+    pub fn moment(&self) -> Option<(u64, &Self)> {
+        self.moment.as_ref().map(|(at, then)| (*at, &**then))
+    }
+
+    /// The catalog with the present definitions.
+    pub fn present(&self) -> &Self {
+        self.present.as_deref().unwrap_or(self)
     }
 
     /// Whether this is the catalog of a historical read.

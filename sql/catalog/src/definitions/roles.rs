@@ -3,6 +3,8 @@
 use super::{Acl, ObjectId, Privileges, merge_acl};
 use std::collections::{BTreeMap, BTreeSet};
 
+const BUILT_IN_PREFIX: &str = "pg_trandb_";
+
 /// Key-value rights on a keyspace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
@@ -45,12 +47,32 @@ pub struct Roles {
     pub roles: BTreeMap<String, Vec<Grant>>,
     /// The privileges on SQL objects.
     pub acls: BTreeMap<Grantee, Acl>,
+    /// The built-in roles have no prefix, as below cluster version 13.
+    pub has_plain_names: bool,
 }
 
 impl Roles {
-    /// Whether every cluster has a role of this name.
-    pub fn is_built_in(name: &str) -> bool {
-        matches!(name, "reader" | "writer" | "operator" | "admin")
+    /// The built-in role of superusers.
+    pub const ADMIN: &str = "pg_trandb_admin";
+
+    /// The reserved name of a built-in role that other protocols know by this name.
+    pub fn reserved_name(plain: &str) -> Option<String> {
+        matches!(plain, "reader" | "writer" | "operator" | "admin")
+            .then(|| format!("{BUILT_IN_PREFIX}{plain}"))
+    }
+
+    /// The name without its prefix, if it is that of a built-in role.
+    pub fn built_in<'a>(&self, name: &'a str) -> Option<&'a str> {
+        let plain = if self.has_plain_names { name } else { name.strip_prefix(BUILT_IN_PREFIX)? };
+        Self::reserved_name(plain).map(|_| plain)
+    }
+
+    /// Whether a user is a member of the built-in role that had the same name below cluster version 13.
+    pub fn has_built_in_namesake(&self, name: &str) -> bool {
+        self.users
+            .get(name)
+            .zip(Self::reserved_name(name))
+            .is_some_and(|(user, role)| user.roles.contains(&role))
     }
 
     /// Whether there is a user or a role of that name.
@@ -115,7 +137,7 @@ impl Roles {
             self.users.insert(to.to_owned(), user);
             move_acl(Grantee::User);
         }
-        if !Self::is_built_in(name)
+        if self.built_in(name).is_none()
             && let Some(grants) = self.roles.remove(name)
         {
             self.roles.insert(to.to_owned(), grants);

@@ -28,11 +28,20 @@ enum Login {
     SignedOut,
 }
 
+/// When the cluster's users, memberships and key-value grants began.
+pub struct RoleHistory {
+    /// The timestamp of the newest one.
+    pub latest: u64,
+    /// Returns those that are no newer than a timestamp.
+    pub roles_at: Box<dyn Fn(u64) -> Roles + Send + Sync>,
+}
+
 /// The cluster's users at one moment.
 struct Cluster {
     login: Login,
     /// Not copied for the ordinary statements of a superuser.
     roles: LazyLock<Arc<Roles>, Box<dyn FnOnce() -> Arc<Roles> + Send>>,
+    history: Option<RoleHistory>,
     directory: Mutex<Option<Arc<Directory>>>,
 }
 
@@ -83,10 +92,16 @@ impl Identity {
 }
 
 impl Authority {
-    fn new(login: Login, name: &str, all: impl FnOnce() -> Roles + Send + 'static) -> Self {
+    fn new(
+        login: Login,
+        name: &str,
+        all: impl FnOnce() -> Roles + Send + 'static,
+        history: Option<RoleHistory>,
+    ) -> Self {
         let cluster = Cluster {
             login,
             roles: LazyLock::new(Box::new(|| Arc::new(all()))),
+            history,
             directory: Mutex::default(),
         };
         Self::with_identity(Arc::new(cluster), Identity::of([name; 3]))
@@ -97,7 +112,12 @@ impl Authority {
     }
 
     /// For a user. `own` needs to contain only that user and its roles; `all` returns every user and role.
-    pub fn of_user(name: &str, own: &Roles, all: impl FnOnce() -> Roles + Send + 'static) -> Self {
+    pub fn of_user(
+        name: &str,
+        own: &Roles,
+        all: impl FnOnce() -> Roles + Send + 'static,
+        history: RoleHistory,
+    ) -> Self {
         let roles: Vec<&str> =
             own.users.get(name).into_iter().flat_map(|user| &user.roles).map(String::as_str).collect();
         let rights = GlobalRights::of(&roles, own);
@@ -105,23 +125,24 @@ impl Authority {
             if rights.owns_everything() && rights.manages_roles() { Login::Superuser } else { Login::User },
             name,
             all,
+            Some(history),
         )
     }
 
     /// For a cluster without users, where every session is a superuser.
     pub fn unrestricted(all: impl FnOnce() -> Roles + Send + 'static) -> Self {
-        Self::new(Login::Open, "", all)
+        Self::new(Login::Open, "", all, None)
     }
 
     /// For a session whose user was dropped, whose credentials are no longer valid, or that began before there were users.
     pub fn signed_out() -> Self {
-        Self::new(Login::SignedOut, "", Roles::default)
+        Self::new(Login::SignedOut, "", Roles::default, None)
     }
 
     /// The authority of the database itself. It binds stored definitions without any check or policy.
     pub fn internal() -> Arc<Self> {
         static INTERNAL: LazyLock<Arc<Authority>> =
-            LazyLock::new(|| Arc::new(Authority::new(Login::Internal, "", Roles::default)));
+            LazyLock::new(|| Arc::new(Authority::new(Login::Internal, "", Roles::default, None)));
         INTERNAL.clone()
     }
 
@@ -265,11 +286,24 @@ impl Authority {
         &self.cluster.roles
     }
 
+    /// Whether a user, membership or key-value grant of the cluster began after a timestamp.
+    pub fn has_grants_after(&self, at: u64) -> bool {
+        self.cluster.history.as_ref().is_some_and(|history| history.latest > at)
+    }
+
     pub fn directory(&self, catalog: &Catalog) -> Arc<Directory> {
         let (mut cached, login) = (lock(&self.cluster.directory), &self.identity.login);
         cached.take_if(|directory| !directory.is_for(login, catalog));
-        let new =
-            || Arc::new(Directory::new(Arc::clone(&self.cluster.roles), self.is_open(), login, catalog));
+        let new = || {
+            let present = || Arc::clone(&self.cluster.roles);
+            let mut directory = Directory::new(present(), self.is_open(), login, catalog);
+            directory.earlier = catalog.moment().map(|(at, then)| {
+                let history = self.cluster.history.as_ref().filter(|history| history.latest > at);
+                let roles = history.map_or_else(present, |history| Arc::new((history.roles_at)(at)));
+                Arc::new(Directory::new(roles, self.is_open(), login, then))
+            });
+            Arc::new(directory)
+        };
         cached.get_or_insert_with(new).clone()
     }
 
@@ -297,6 +331,7 @@ impl Authority {
         let may_choose = self.identity.is_switched()
             || self.is_authenticated_as_superuser()
             || session_user == login && is_member();
-        (self.is_signed_in() && may_choose).then(|| Rights::of(id, directory))
+        let rights = (self.is_signed_in() && may_choose).then(|| Rights::of(id, directory))?;
+        Some(if self.identity.is_switched() { rights } else { rights.chosen_by(session_user) })
     }
 }

@@ -77,7 +77,11 @@ impl Authority {
 
     /// The error for a missing privilege on an object.
     pub fn denied(&self, id: ObjectId, catalog: &Catalog) -> SqlError {
-        self.refusal_about("permission denied for", id, catalog)
+        let error = self.refusal_about("permission denied for", id, catalog);
+        match catalog.moment() {
+            Some(_) => error.hint("Data of a past moment needs the privileges and policies of both that moment and the present."),
+            None => error,
+        }
     }
 
     fn refusal_about(&self, problem: &str, id: ObjectId, catalog: &Catalog) -> SqlError {

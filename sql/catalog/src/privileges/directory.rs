@@ -38,7 +38,15 @@ const PREDEFINED: [(RoleId, &str, &[RoleId]); 8] = [
 ];
 
 pub fn missing_role(name: &str) -> SqlError {
-    SqlError::new(state::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
+    let error = SqlError::new(state::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"));
+    match Roles::reserved_name(name) {
+        Some(reserved) => error.hint(format!("The built-in role {name} is called {reserved} in SQL.")),
+        None => error,
+    }
+}
+
+fn moment_of(catalog: &Catalog) -> Option<(u64, i64)> {
+    catalog.moment().map(|(at, then)| (at, then.version))
 }
 
 /// One role.
@@ -66,7 +74,10 @@ pub struct Directory {
     names: BTreeMap<RoleId, String>,
     /// Of the current database.
     pub(super) database_access: ObjectAccess,
+    /// The roles at the catalog's [moment](Catalog::moment).
+    pub(super) earlier: Option<Arc<Self>>,
     /// The inputs, for [`Self::is_for`].
+    moment: Option<(u64, i64)>,
     index: AccessIndex,
     database: Option<String>,
     login: String,
@@ -86,6 +97,8 @@ impl Directory {
             entries: BTreeMap::new(),
             names: BTreeMap::new(),
             database_access: database.unwrap_or_default().access,
+            earlier: None,
+            moment: moment_of(catalog),
             index: catalog.access.clone(),
             database: catalog.database.clone(),
             login: login.to_owned(),
@@ -93,8 +106,11 @@ impl Directory {
 
         let hash =
             |name: &str| name.bytes().fold(0_u32, |hash, byte| hash.wrapping_mul(131) ^ u32::from(byte));
-        for name in cluster.roles.keys() {
-            let mut ids = 2 * FIRST_USER + hash(name) % FIRST_USER..RoleId::MAX;
+        // A built-in role has the same OID under both of its names.
+        let mut roles = Vec::from_iter(cluster.roles.keys().map(|name| (cluster.built_in(name), name)));
+        roles.sort_by_key(|(plain, _)| plain.is_none());
+        for (plain, name) in roles {
+            let mut ids = 2 * FIRST_USER + hash(plain.unwrap_or(name)) % FIRST_USER..RoleId::MAX;
             let id = ids.find(|id| !directory.names.contains_key(id)).unwrap_or(RoleId::MAX);
             directory.add(id, name);
         }
@@ -108,19 +124,28 @@ impl Directory {
             if let AccessData::Role(role) = &record.data
                 && let Some(name) = cluster.holder_of(id, &role.name)
             {
+                // Below cluster version 13, a built-in role's record was also that of the user with its name.
+                if cluster.built_in(name) == Some(role.name.as_str())
+                    && cluster.has_built_in_namesake(&role.name)
+                    && let Some(user) =
+                        directory.entries.get_mut(&role.name).filter(|user| user.record.is_none())
+                {
+                    user.role = role.clone();
+                }
                 let role = Role { name: name.to_owned(), ..role.clone() };
                 *directory.add(id, name) = Entry { id, record: Some(id), role };
             }
         }
 
-        let admins = cluster.users.iter().filter(|(_, user)| user.roles.contains("admin"));
+        let admin = if cluster.has_plain_names { "admin" } else { Roles::ADMIN };
+        let admins = cluster.users.iter().filter(|(_, user)| user.roles.contains(admin));
         match admins.min_by_key(|(_, user)| user.id) {
             _ if is_open => directory.add(BOOTSTRAP_ROLE, login),
             Some((name, _)) => directory.add(BOOTSTRAP_ROLE, name),
             None if cluster.users.contains_key("admin") => {
                 directory.add(BOOTSTRAP_ROLE, "bootstrap superuser")
             }
-            None => directory.add(BOOTSTRAP_ROLE, "admin"),
+            None => directory.add(BOOTSTRAP_ROLE, admin),
         };
         directory
     }
@@ -147,6 +172,7 @@ impl Directory {
         Arc::ptr_eq(&self.index.shared, &catalog.access.shared)
             && self.database == catalog.database
             && self.login == login
+            && self.moment == moment_of(catalog)
     }
 
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
@@ -155,6 +181,12 @@ impl Directory {
 
     pub fn named(&self, name: &str) -> Result<&Entry> {
         self.entries.get(name).ok_or_else(|| missing_role(name))
+    }
+
+    /// The same for a name in a stored policy or setting. If no role has it, the plain name of a built-in role still stands for that.
+    pub fn named_in_text(&self, name: &str) -> Result<&Entry> {
+        let built_in = || self.entries.get(&Roles::reserved_name(name)?);
+        self.named(name).or_else(|error| built_in().ok_or(error))
     }
 
     pub fn entry(&self, id: RoleId) -> Option<&Entry> {

@@ -19,7 +19,7 @@ pub mod key_value;
 mod rights;
 
 pub use crate::definitions::{Acl, AclChange, Grant, Grantee, Privileges, RoleChange, Roles, User};
-pub use authority::Authority;
+pub use authority::{Authority, RoleHistory};
 
 pub use directory::{Directory, Entry, READ_ALL_SETTINGS, READ_ALL_STATS, SIGNAL_BACKEND, missing_role};
 pub use rights::Rights;

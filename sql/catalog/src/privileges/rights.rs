@@ -1,10 +1,10 @@
-//! The effective privileges of one role.
+//! The effective privileges of one role. For data of a past moment, a role has only those that it also had then, unless it is the owner now.
 
 use super::directory::{READ_ALL_DATA, WRITE_ALL_DATA};
 use super::{Acl, Directory, Grant, Grantee, Privileges, Roles, acl, key_value};
 use crate::definitions::{
-    AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, PUBLIC_ROLE, RoleId,
-    Table, merge_acl,
+    AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, PUBLIC_ROLE, Policy,
+    RoleId, Table, merge_acl,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,6 +59,8 @@ pub struct Rights {
     /// Granted below cluster version 6.
     from_cluster: Acl,
     from_key_value: Acl,
+    /// Its rights at the catalog's [moment](Catalog::moment).
+    earlier: Option<Box<Self>>,
 }
 
 impl Rights {
@@ -110,12 +112,66 @@ impl Rights {
             everywhere,
             from_cluster,
             from_key_value: key_value::acl_of(grants_of(&cluster_roles, cluster)),
+            earlier: directory.earlier.as_ref().map(|then| {
+                // A role gets another OID with its record, so it is found by its name.
+                Box::new(Self::of(then.named(&role.name).map_or(PUBLIC_ROLE, |entry| entry.id), then))
+            }),
         }
     }
 
     /// Not even the rights of `PUBLIC`.
     pub(super) fn none(directory: &Arc<Directory>) -> Self {
         Self { inherited: BTreeSet::new(), from_cluster: Acl::new(), ..Self::of(RoleId::MAX, directory) }
+    }
+
+    /// For a session that has chosen this role. It has no past rights unless its user could have connected and chosen the role then.
+    pub(super) fn chosen_by(mut self, session_user: &str) -> Self {
+        let (Some(then), Ok(user)) = (&self.earlier, self.directory.named(session_user)) else { return self };
+        let (user, directory) = (Self::of(user.id, &self.directory), then.directory.clone());
+        let connects = |rights: &Self| {
+            rights
+                .by_access(&rights.directory.database_access, AclKind::Database)
+                .0
+                .contains(Privileges::CONNECT)
+        };
+        let could_choose = directory.cluster.users.contains_key(session_user)
+            && user
+                .earlier()
+                .is_some_and(|was| was.is_member(then.id) && (connects(was) || !connects(&user)));
+        if !could_choose && !user.owns_everything && self.directory.cluster.users.contains_key(session_user) {
+            self.earlier = Some(Box::new(Self::none(&directory)));
+        }
+        self
+    }
+
+    /// Its rights at the catalog's [moment](Catalog::moment), if that has one.
+    pub fn earlier(&self) -> Option<&Self> {
+        self.earlier.as_deref()
+    }
+
+    /// The past rights and catalog that restrict a relation. None if the read is current, or the role owns the relation.
+    fn restriction<'a>(&'a self, id: ObjectId, catalog: &'a Catalog) -> Option<(&'a Self, &'a Catalog)> {
+        let (earlier, (_, then)) = self.earlier().zip(catalog.moment())?;
+        let is_relation = matches!(then.acl_kind(id), Some(AclKind::Relation | AclKind::Sequence));
+        (is_relation && !self.owns(id, catalog.present())).then_some((earlier, then))
+    }
+
+    /// Whether a relation's schema or policies have kept more from the role than they do now.
+    fn was_hidden(&self, id: ObjectId, catalog: &Catalog, (earlier, then): (&Self, &Catalog)) -> bool {
+        let uses_schema = |rights: &Self, catalog: &Catalog| {
+            catalog
+                .object(id)
+                .is_some_and(|object| rights.on(object.schema(), catalog).contains(Privileges::USAGE))
+        };
+        uses_schema(self, catalog) && !uses_schema(earlier, then)
+            || earlier.policies(id, then).is_some_and(|old| Some(old) != self.policies(id, catalog))
+    }
+
+    /// The policies of a table that name the role. None if row-level security does not apply to it.
+    fn policies<'a>(&self, id: ObjectId, catalog: &'a Catalog) -> Option<Vec<&'a Policy>> {
+        let table = catalog.table(id).filter(|table| self.is_subject_to_policies(table, catalog))?;
+        let applies = |policy: &&Policy| policy.roles.iter().any(|role| self.inherits(*role));
+        Some(table.security.policies.iter().filter(applies).collect())
     }
 
     pub fn is_superuser(&self) -> bool {
@@ -185,6 +241,15 @@ impl Rights {
 
     /// Its privileges on an object.
     pub fn on(&self, id: ObjectId, catalog: &Catalog) -> Privileges {
+        match self.restriction(id, catalog) {
+            Some(past) if self.was_hidden(id, catalog, past) => Privileges::NONE,
+            Some((earlier, then)) => self.granted(id, catalog) & earlier.granted(id, then),
+            None => self.granted(id, catalog),
+        }
+    }
+
+    /// Its privileges on an object by one catalog alone.
+    fn granted(&self, id: ObjectId, catalog: &Catalog) -> Privileges {
         let Some(kind) = catalog.acl_kind(id) else {
             if id == PG_LARGEOBJECT && !self.owns_everything {
                 return Privileges::NONE;
@@ -231,13 +296,19 @@ impl Rights {
         columns: &[u32],
         catalog: &Catalog,
     ) -> bool {
-        let has = |column| self.on_column(id, column, catalog).0.intersects(privilege);
+        let has_all = |rights: &Self, catalog: &Catalog| {
+            let has = |column| rights.on_column(id, column, catalog).0.intersects(privilege);
+            rights.granted(id, catalog).intersects(privilege)
+                || has(None) && columns.iter().all(|column| has(Some(*column)))
+        };
         // A privilege on a table does not extend to the columns that it had in the past.
         if catalog.is_past() && columns.iter().any(|column| catalog.is_dropped_since(id, *column)) {
             return self.owns(id, catalog) && self.on(id, catalog).intersects(privilege);
         }
-        self.on(id, catalog).intersects(privilege)
-            || has(None) && columns.iter().all(|column| has(Some(*column)))
+        has_all(self, catalog)
+            && self
+                .restriction(id, catalog)
+                .is_none_or(|past| has_all(past.0, past.1) && !self.was_hidden(id, catalog, past))
     }
 
     pub fn is_subject_to_policies(&self, table: &Table, catalog: &Catalog) -> bool {

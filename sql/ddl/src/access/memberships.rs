@@ -54,6 +54,15 @@ impl Editor<'_> {
                 let message = "role \"pg_database_owner\" cannot have explicit members or be a member";
                 return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
             }
+            // A script that creates its role `admin` only if that is missing would make its members superusers.
+            (true, false) if directory.cluster.has_built_in_namesake(name) && name != member_name => {
+                let message = format!(
+                    "role \"{name}\" is a user with the built-in role of that name, and cannot be granted"
+                );
+                return Err(SqlError::new(INVALID_GRANT_OPERATION, message).hint(format!(
+                    "Grant pg_trandb_{name} for the built-in role. To use the name for a role of your own, rename the user."
+                )));
+            }
             // A user may join the role of the same name.
             (true, false)
                 if directory.memberships(role.id, false).contains(&member.id)

@@ -12,9 +12,6 @@ use trandb_sql_types::value::{Value, from_text};
 
 const RESERVED_NAME: &str = "42939";
 
-/// The cluster's role for superusers.
-const ADMIN: &str = "admin";
-
 fn reserved(name: &str) -> SqlError {
     SqlError::new(RESERVED_NAME, format!("role name \"{name}\" is reserved"))
 }
@@ -65,6 +62,8 @@ impl Editor<'_> {
     fn check_new_name(&self, name: &str) -> Result<()> {
         if matches!(name, "public" | "none")
             || name.starts_with("pg_")
+            // Other protocols know an application's role `admin` as `sql:admin`.
+            || name.strip_prefix("sql:").and_then(Roles::reserved_name).is_some()
             || role_name(name, &self.environment.authority) != name
         {
             return Err(reserved(name));
@@ -83,9 +82,11 @@ impl Editor<'_> {
 
         // The first user must be an administrator from the start.
         let is_admin = options.superuser == Some(true)
-            || self.rights().manages_roles && options.member_of.iter().any(|role| role.name == ADMIN);
+            || self.rights().manages_roles && options.member_of.iter().any(|role| role.name == Roles::ADMIN);
         self.defer(match needs_user(options) {
-            true => put_user(name, options, Some(is_admin.then(|| ADMIN.to_owned()).into_iter().collect())),
+            true => {
+                put_user(name, options, Some(is_admin.then(|| Roles::ADMIN.to_owned()).into_iter().collect()))
+            }
             false => RoleChange::CreateRole(name.to_owned()),
         })
         .await?;
@@ -116,9 +117,13 @@ impl Editor<'_> {
         if is_user {
             self.alter_user(name, options).await?;
         } else if needs_user(options) {
+            if self.directory().cluster.built_in(name).is_some() {
+                return Err(reserved(name));
+            }
             let is_superuser =
                 options.superuser.unwrap_or(entry.role.is_superuser || entry.id == BOOTSTRAP_ROLE);
-            let roles = [self.directory().cluster.has(name).then_some(name), is_superuser.then_some(ADMIN)];
+            let roles =
+                [self.directory().cluster.has(name).then_some(name), is_superuser.then_some(Roles::ADMIN)];
             self.defer(put_user(
                 name,
                 options,
@@ -158,7 +163,7 @@ impl Editor<'_> {
         }
         self.require_control(&entry)?;
         if !directory.cluster.users.contains_key(name)
-            && (Roles::is_built_in(name) || !directory.cluster.has(name))
+            && (directory.cluster.built_in(name).is_some() || !directory.cluster.has(name))
         {
             return Err(reserved(name));
         }
@@ -176,8 +181,12 @@ impl Editor<'_> {
 
     async fn alter_user(&mut self, name: &str, options: &RoleOptions) -> Result<()> {
         if let Some(is_member) = options.superuser {
-            self.defer(RoleChange::Membership { user: name.to_owned(), role: ADMIN.to_owned(), is_member })
-                .await?;
+            self.defer(RoleChange::Membership {
+                user: name.to_owned(),
+                role: Roles::ADMIN.to_owned(),
+                is_member,
+            })
+            .await?;
         }
         if options.password.is_some() || options.connection_limit.is_some() {
             self.defer(put_user(name, options, None)).await?;
@@ -264,7 +273,7 @@ impl Editor<'_> {
         if is_user {
             self.defer(RoleChange::DropUser(name.clone())).await?;
         }
-        match (directory.cluster.roles.contains_key(name), Roles::is_built_in(name)) {
+        match (directory.cluster.roles.contains_key(name), directory.cluster.built_in(name).is_some()) {
             (true, true) if !is_user => Err(SqlError::new(
                 state::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("the role {name} is built in and cannot be dropped"),

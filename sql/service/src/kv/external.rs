@@ -8,9 +8,10 @@ use std::sync::Arc;
 use trandb_backend::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };
-use trandb_cluster::Error;
-use trandb_cluster::access::{Access, Acl, AclChange, Grantee, Rules, UserId};
+use trandb_cluster::access::{Access, Acl, AclChange, Grantee, Rules, UserId, stored_role_name};
 use trandb_cluster::keyspace::{SQL_LARGE_VALUES, SQL_PREFIX};
+use trandb_cluster::version::{ClusterVersion, Feature};
+use trandb_cluster::{Error, Timestamp};
 use trandb_sql::kv::catalog;
 use trandb_sql::privileges::Privileges;
 use trandb_sql::{DATABASE, SqlError, external, state};
@@ -69,6 +70,7 @@ impl CatalogSnapshot for Snapshot {
         &self,
         current: &dyn CatalogSnapshot,
         table: (Option<&str>, &str),
+        at: Timestamp,
         rules: &Arc<Rules>,
         user: Option<UserId>,
     ) -> Result<Box<dyn TableRows>, Error> {
@@ -78,13 +80,13 @@ impl CatalogSnapshot for Snapshot {
             // Without users, the session's name is that of the bootstrap role.
             authority = authority.for_session(DEFAULT_USER, DEFAULT_USER, DEFAULT_USER);
         }
-        let readable = Self::downcast(current).0.authorize(table, authority);
+        let readable = Self::downcast(current).0.authorize(table, authority, at.0);
         Ok(Box::new(Rows(readable.map_err(from_sql)?)))
     }
 
     fn logins_restricted_only_in_sql(&self, rules: &Rules) -> Vec<String> {
         let mut names = Vec::new();
-        for role in self.0.roles(&roles_of(rules.access(), None)) {
+        for role in self.0.roles(&roles_of(rules.access(), None, rules.version())) {
             if let Some(user) = rules.access().users.get(&role.name)
                 && (role.no_login && !user.login.is_disabled
                     || role.valid_until.and_then(unix_ms).is_some() && user.login.valid_until_ms.is_none())
@@ -104,16 +106,19 @@ impl CatalogSnapshot for Snapshot {
         entries: &BTreeMap<Bytes, Bytes>,
         names: (&str, &str),
         target: &dyn CatalogSnapshot,
-        access: [&Access; 2],
+        (access, version): ([&Access; 2], ClusterVersion),
         counter: i64,
     ) -> Result<DatabaseCopy, Error> {
-        let roles = access.map(|access| roles_of(access, None));
+        let roles = access.map(|access| roles_of(access, None, version));
         let copy = self.0.copy_database(entries, names, &Self::downcast(target).0, roles.each_ref(), counter);
         let mut copy = copy.map_err(from_sql)?;
 
         let marker = |role: &external::CopiedRole| AclChange {
             grantee: match access[1].users.contains_key(&role.name) {
                 true => Grantee::User(role.name.clone()),
+                false if version.has(Feature::ReservedRoleNames) => {
+                    Grantee::Role(stored_role_name(&role.name))
+                }
                 false => Grantee::Role(role.name.clone()),
             },
             grant: Acl::from([(role.id, Privileges::ROLE_MARKER.0)]),

@@ -4,12 +4,15 @@ use super::store::{REQUEST_MAX, Source};
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_backend::Backend;
-use trandb_cluster::access::{self, Access, AccessCommand, Proof, Rules, SignedIn, UserChange, UserId};
-use trandb_cluster::{Error, ErrorCode, TxnId};
+use trandb_cluster::access::{
+    self, Access, AccessCommand, Proof, Rules, SignedIn, UserChange, UserId, stored_role_name,
+};
+use trandb_cluster::version::{self, ClusterVersion};
+use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 use trandb_runtime::password;
 use trandb_sql::kv::{AccessControl, Feature, VersionGates, translated};
 use trandb_sql::privileges::{
-    Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, Roles, User,
+    Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, RoleHistory, Roles, User,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -61,7 +64,11 @@ impl AccessControl for Source {
     }
 
     fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
-        let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
+        // A function's message may contain values.
+        let refusal = refusal.map(|error| match error.fields().context {
+            Some(_) => Error::denied("permission denied in a function"),
+            None => Error::denied(error.fields().message.clone()),
+        });
         self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
     }
 }
@@ -101,6 +108,7 @@ impl Source {
                 if let Some(own) = &roles {
                     let new = AccessCommand::RequireNew { name: name.clone(), is_role: own.contains(&name) };
                     let (password, external, limits) = (None, None, None);
+                    let roles = Some(own.iter().map(|role| stored_role_name(role)).collect());
                     let put =
                         AccessCommand::PutUser { name, password, roles, external, limits, any_name: true };
                     commands.splice(..0, [new, put]);
@@ -108,7 +116,7 @@ impl Source {
                 commands
             }
             RoleChange::Membership { user, role, is_member } => {
-                vec![AccessCommand::AlterUser(user, UserChange::Member(role, is_member))]
+                vec![AccessCommand::AlterUser(user, UserChange::Member(stored_role_name(&role), is_member))]
             }
             RoleChange::Login { user, is_disabled, valid_until } => {
                 let valid_until = valid_until.map(|micros| UserChange::ValidUntil(unix_ms(micros)));
@@ -118,9 +126,9 @@ impl Source {
             RoleChange::DropUser(name) => vec![AccessCommand::DropUser { name }],
             RoleChange::CreateRole(name) => vec![
                 AccessCommand::RequireNew { name: name.clone(), is_role: false },
-                AccessCommand::PutRole { name, grants: Vec::new(), was: None },
+                AccessCommand::PutRole { name: stored_role_name(&name), grants: Vec::new(), was: None },
             ],
-            RoleChange::DropRole(name) => vec![AccessCommand::DropRole { name }],
+            RoleChange::DropRole(name) => vec![AccessCommand::DropRole { name: stored_role_name(&name) }],
             RoleChange::Acls(changes) => {
                 vec![AccessCommand::ChangeAcls(
                     changes.into_iter().map(stored_change).collect::<Result<_>>()?,
@@ -140,10 +148,18 @@ pub(super) fn unix_ms(micros: i64) -> Option<u64> {
 pub(super) fn authority_of(rules: &Arc<Rules>, user: Option<UserId>) -> Authority {
     let all = {
         let rules = rules.clone();
-        move || roles_of(rules.access(), None)
+        move || roles_of(rules.access(), None, rules.version())
     };
     match user.and_then(|user| rules.about(user)) {
-        Some((name, _)) => Authority::of_user(name, &roles_of(rules.access(), Some(name)), all),
+        Some((name, _)) => {
+            let (own, known) = (roles_of(rules.access(), Some(name), rules.version()), rules.clone());
+            let roles_at = move |at| {
+                roles_of(&known.grant_times().access_at(known.access(), Timestamp(at)), None, known.version())
+            };
+            let history =
+                RoleHistory { latest: rules.grant_times().latest().0, roles_at: Box::new(roles_at) };
+            Authority::of_user(name, &own, all, history)
+        }
         None if rules.are_open() => Authority::unrestricted(all),
         None => Authority::signed_out(),
     }
@@ -176,8 +192,10 @@ fn refused(error: Error) -> SqlError {
     }
 }
 
-/// All users and roles, or only one user and its roles.
-pub(super) fn roles_of(access: &Access, only: Option<&str>) -> Roles {
+/// All users and roles, or only one user and its roles, by the names that they have in SQL at this version.
+pub(super) fn roles_of(access: &Access, only: Option<&str>, version: ClusterVersion) -> Roles {
+    let has_plain_names = !version.has(version::Feature::ReservedRoleNames);
+    let in_sql = |role: &str| if has_plain_names { role.to_owned() } else { access.sql_role_name(role) };
     let acl = |acl: &access::Acl| acl.iter().map(|(id, bits)| (*id, Privileges(*bits))).collect::<Acl>();
     let (users, names): (Vec<_>, Vec<&str>) = match only.and_then(|name| access.users.get_key_value(name)) {
         Some((name, user)) => (vec![(name, user)], user.roles.iter().map(String::as_str).collect()),
@@ -187,10 +205,14 @@ pub(super) fn roles_of(access: &Access, only: Option<&str>) -> Roles {
         }
     };
 
-    let mut roles = Roles::default();
+    let mut roles = Roles { has_plain_names, ..Roles::default() };
     roles.acls.insert(Grantee::Public, acl(&access.acls.public));
     for (name, user) in users {
-        let known = User { id: user.id.0, roles: user.roles.clone(), connections: user.limits.connections };
+        let known = User {
+            id: user.id.0,
+            roles: user.roles.iter().map(|role| in_sql(role)).collect(),
+            connections: user.limits.connections,
+        };
         roles.users.insert(name.clone(), known);
         roles.acls.extend(access.acls.users.get(&user.id).map(|own| (Grantee::User(name.clone()), acl(own))));
     }
@@ -200,8 +222,8 @@ pub(super) fn roles_of(access: &Access, only: Option<&str>) -> Roles {
             keyspace,
             prefix,
         };
-        roles.roles.insert(name.to_owned(), access.grants(name).into_iter().map(grant).collect());
-        roles.acls.extend(access.acls.roles.get(name).map(|own| (Grantee::Role(name.to_owned()), acl(own))));
+        roles.roles.insert(in_sql(name), access.grants(name).into_iter().map(grant).collect());
+        roles.acls.extend(access.acls.roles.get(name).map(|own| (Grantee::Role(in_sql(name)), acl(own))));
     }
     roles
 }
@@ -220,7 +242,7 @@ fn stored_change(change: AclChange) -> Result<access::AclChange> {
     let grantee = match change.grantee {
         Grantee::Public => access::Grantee::Public,
         Grantee::User(name) => access::Grantee::User(name),
-        Grantee::Role(name) => access::Grantee::Role(name),
+        Grantee::Role(name) => access::Grantee::Role(stored_role_name(&name)),
     };
     let converted = match change.converted {
         Some((was, grants)) => Some((stored_grants(was)?, stored_grants(grants)?)),

@@ -95,9 +95,11 @@ impl Session {
         };
         if is_allowed {
             Ok(())
-        } else {
+        } else if is_identity {
             Err(authority
                 .refusal(format!("permission denied to set {name} to \"{}\"", value.unwrap_or_default())))
+        } else {
+            Err(authority.refusal(format!("permission denied to set parameter \"{name}\"")))
         }
     }
 
@@ -147,11 +149,10 @@ impl Session {
             ];
             for (name, value) in defaults.into_iter().flatten().flatten() {
                 // The other settings were authorized when they were stored.
-                let allowed = if name.eq_ignore_ascii_case("role") {
-                    self.authorize_setting(name, Some(value))
-                } else {
-                    Ok(())
-                };
+                let is_role = name.eq_ignore_ascii_case("role");
+                let role = is_role.then(|| directory.named_in_text(value).ok()).flatten();
+                let value = role.map_or(value, |entry| &entry.role.name);
+                let allowed = if is_role { self.authorize_setting(name, Some(value)) } else { Ok(()) };
                 if let Err(error) = allowed.and_then(|()| self.settings.set(name, Some(value))) {
                     self.notices.push(("WARNING", error.fields().message.clone()));
                 }

@@ -6,6 +6,7 @@ use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Activity, SessionState};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::parse::token::{Kind, significant};
 
 /// Bytes of a statement that are reported, as with PostgreSQL's default `track_activity_query_size`. The rest is cut off.
 const QUERY_BYTES_MAX: usize = 1024;
@@ -15,6 +16,39 @@ fn shortened(prepared: &Prepared) -> Arc<str> {
         text if text.len() <= QUERY_BYTES_MAX => text.clone(),
         text => text[..text.floor_char_boundary(QUERY_BYTES_MAX)].into(),
     }
+}
+
+/// Also removes the values that are written as names: that of a setting, and a password or connection string in double quotes.
+fn without_secrets(text: &str) -> String {
+    let tokens = Vec::from_iter(significant(text));
+    let is_word = |at: usize, words: &[&str]| {
+        tokens.get(at).is_some_and(|token| words.iter().any(|word| token.text.eq_ignore_ascii_case(word)))
+    };
+    let is_definition = is_word(0, &["create", "alter"])
+        && is_word(1, &["role", "user", "group", "database", "subscription", "system"]);
+    if !is_definition && !is_word(0, &["set"]) {
+        return text.to_owned();
+    }
+
+    let (mut kept, mut start, mut is_setting) = (String::new(), 0, false);
+    for (at, token) in tokens.iter().enumerate() {
+        is_setting |= is_word(at, &["set"]) && !is_word(1, &["subscription"]);
+        if is_setting
+            && is_word(at, &["=", "to"])
+            && !is_word(at - 1, &["role"])
+            && !is_word(at + 1, &["default"])
+        {
+            return format!("{kept}{} ?", &text[start..token.range().end]);
+        }
+        if let Some(value) = tokens
+            .get(at + 1)
+            .filter(|next| next.kind == Kind::QuotedName && is_word(at, &["password", "connection"]))
+        {
+            kept.extend([&text[start..value.start], "?"]);
+            start = value.range().end;
+        }
+    }
+    kept + &text[start..]
 }
 
 impl Session {
@@ -69,7 +103,7 @@ impl Session {
             Ok(_) if self.changes_privileges(prepared.statement.as_ref()) => None,
             _ => return,
         };
-        self.shared.database.audit(&shortened(prepared), refusal);
+        self.shared.database.audit(&without_secrets(&shortened(prepared)), refusal);
     }
 
     /// `PREPARE` counts too, because only it has the statement's text.

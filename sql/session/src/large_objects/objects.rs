@@ -11,6 +11,7 @@ use trandb_sql_catalog::definitions::{
     AccessRecord, Catalog, FIRST_ID, LargeObjectStore, ObjectAccess, Privileges, RoleId,
 };
 use trandb_sql_catalog::large_objects::LargeObject;
+use trandb_sql_catalog::privileges::{Authority, Rights};
 use trandb_sql_catalog::store::Begin;
 use trandb_sql_ddl::access::role_name;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -124,9 +125,12 @@ pub(super) fn with_new_version(shared: &Shared, object: LargeObject) -> LargeObj
 
 fn authorize_large_object(session: &Session, object: &LargeObject, needs: Requirement) -> Result<()> {
     let authority = session.authority();
-    let rights = authority.rights(&*session.open_catalog()?);
+    require(&authority, &authority.rights(&*session.open_catalog()?), object, needs)
+}
+
+fn require(authority: &Authority, rights: &Rights, object: &LargeObject, needs: Requirement) -> Result<()> {
     let problem = match needs {
-        Requirement::Privileges(all) if !object.privileges(&rights).contains(all) => "permission denied for",
+        Requirement::Privileges(all) if !object.privileges(rights).contains(all) => "permission denied for",
         Requirement::Ownership if !rights.inherits(object.access.owner) => "must be owner of",
         _ => return Ok(()),
     };
@@ -141,19 +145,34 @@ pub(super) async fn find_large_object(
 ) -> Result<(LargeObjectStore, LargeObject)> {
     let store = large_object_store(session).await?.ok_or_else(|| missing(id))?;
     let object = open_storage(session.transaction(), &store).get(id).await?.ok_or_else(|| missing(id))?;
-    authorize_large_object(session, &object, needs)?;
-
-    // A historical read also needs the present privileges. Only the owner can read an object that has been removed.
-    if session.modes().at.is_some() {
-        let mut now = session.shared.database.begin(Begin { read_only: true, ..Begin::default() }).await?;
-        let present = Storage::new(&mut now, &store).get(id).await;
-        now.abort().await;
-        match present?.filter(|present| present.identity == object.identity) {
-            Some(present) => authorize_large_object(session, &present, needs)?,
-            None => authorize_large_object(session, &object, Requirement::Ownership)?,
-        }
+    match session.modes().at {
+        Some(_) => Box::pin(authorize_history(session, &store, &object, needs)).await?,
+        None => authorize_large_object(session, &object, needs)?,
     }
     Ok((store, object))
+}
+
+/// A historical read needs the privileges of both moments, or present ownership. Only the owner can read an object that has been removed.
+async fn authorize_history(
+    session: &mut Session,
+    store: &LargeObjectStore,
+    past: &LargeObject,
+    needs: Requirement,
+) -> Result<()> {
+    let mut now = session.shared.database.begin(Begin { read_only: true, ..Begin::default() }).await?;
+    let present = Storage::new(&mut now, store).get(past.id).await;
+    now.abort().await;
+    let Some(present) = present?.filter(|present| present.identity == past.identity) else {
+        return authorize_large_object(session, past, Requirement::Ownership);
+    };
+    authorize_large_object(session, &present, needs)?;
+
+    let authority = session.authority();
+    let rights = authority.rights(&*session.open_catalog()?);
+    match rights.inherits(present.access.owner) {
+        true => Ok(()),
+        false => require(&authority, rights.earlier().unwrap_or(&rights), past, needs),
+    }
 }
 
 /// Locks an object. A role that may not change it takes no lock.

@@ -32,6 +32,8 @@ const PREPARED_MAX: usize = 10_000;
 /// The inputs that a cached plan depends on.
 pub(crate) struct PlanKey {
     stamp: (i64, u64, Option<i64>, bool),
+    /// See [`moment_key`].
+    moment: Option<(i64, Option<u64>)>,
     path: Arc<[String]>,
     authority: Weak<Authority>,
     disabled_rules: RuleSet,
@@ -42,6 +44,11 @@ pub(crate) struct PlanKey {
     row_security: bool,
     reads_past: bool,
     may_be_dump: bool,
+}
+
+/// The inputs of the past privileges that a plan was bound with: a version of the catalog, and a timestamp if grants have followed it.
+fn moment_key(catalog: &Catalog, authority: &Authority) -> Option<(i64, Option<u64>)> {
+    catalog.moment().map(|(at, then)| (then.version, authority.has_grants_after(at).then_some(at)))
 }
 
 /// A prepared statement, which can run any number of times.
@@ -442,6 +449,7 @@ impl Session {
     pub(crate) fn plan_key(&self, catalog: &Catalog, authority: &Arc<Authority>) -> PlanKey {
         PlanKey {
             stamp: catalog.stamp(),
+            moment: moment_key(catalog, authority),
             path: self.settings.known().path.clone(),
             authority: Arc::downgrade(authority),
             disabled_rules: self.settings.known().disabled_rules,
@@ -519,6 +527,7 @@ impl Session {
         let known = self.settings.known();
         key.authority.as_ptr() == Arc::as_ptr(authority)
             && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
+            && key.moment == moment_key(catalog, authority)
             && (&key.zone, key.date_order) == (&known.zone, known.date_order)
             && (key.stamp, key.row_security, key.reads_past, key.may_be_dump)
                 == (catalog.stamp(), known.row_security, known.as_of.is_some(), known.may_be_dump)

@@ -69,7 +69,7 @@ impl Session {
         known: Option<Arc<Catalog>>,
         is_implicit: bool,
     ) -> Result<()> {
-        let has_past_catalog = begin.at.is_some() && known.is_none();
+        let past_moment = begin.at.filter(|_| known.is_none());
         let mut catalog = match known {
             Some(catalog) => catalog,
             None => self.catalog(false).await?,
@@ -83,11 +83,14 @@ impl Session {
         }
         let isolation = self.effective_isolation(begin);
         let mut store = self.begin_store(Begin { at, isolation, ..begin }).await?;
-        if has_past_catalog {
+        if let Some(moment) = past_moment {
             // An index that was created later has no entries at that time.
             let past = self.shared.with_corrections(Arc::new(Box::pin(load(&mut store, &catalog)).await?));
-            catalog =
-                Arc::new(Arc::unwrap_or_clone(past).with_temporary_of(&catalog).with_access_of(&catalog));
+            catalog = Arc::new(
+                Arc::unwrap_or_clone(past)
+                    .with_temporary_of(&catalog)
+                    .with_access_of(&catalog, moment.timestamp().0),
+            );
         }
         self.adopt(store, begin, catalog, is_implicit);
         Ok(())

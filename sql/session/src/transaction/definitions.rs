@@ -105,7 +105,10 @@ impl Session {
         let committed = if open.has_new_catalog { &open.written_by } else { catalog };
         open.first_catalog.take_if(|_| !open.store.may_have_snapshot());
         let first = open.first_catalog.get_or_insert_with(|| committed.clone());
-        if first.version == catalog.version {
+        // A stale snapshot precedes its transaction, so later grants do not apply to it.
+        let stale_at = open.begin.at.filter(|_| !catalog.is_past()).map(|at| at.timestamp().0);
+        let has_new_grants = |at| self.shared.database.authority().has_grants_after(at);
+        if first.version == catalog.version && !stale_at.is_some_and(has_new_grants) {
             return None;
         }
         let changed = committed.changed_tables(first).into_iter();
@@ -121,6 +124,9 @@ impl Session {
             (without_indexes(catalog, first, is_late), first.trees_shrunk_in(committed));
         if !shrunk_trees.is_empty() {
             usable.get_or_insert_with(|| Catalog::clone(catalog)).shrunk_trees = shrunk_trees;
+        }
+        if let Some(at) = stale_at {
+            usable = Some(usable.unwrap_or_else(|| Catalog::clone(catalog)).reading(at, first.clone()));
         }
         usable.map(Arc::new)
     }

@@ -4,8 +4,8 @@
 
 {{- if .Values.serviceMonitor.enabled }}
   {{- $password := "--new-password-file=/etc/trandb/secrets/metrics-password" }}
-  {{- $steps = append $steps (list "metrics-user" "user" "create" "prometheus" "--roles=operator" "--if-not-exists" $password) }}
-  {{- $steps = append $steps (list "metrics-password" "user" "alter" "prometheus" $password) }}
+  {{- $steps = append $steps (list "metrics-user" "user" "create" "prometheus" "--if-not-exists" $password) }}
+  {{- $steps = append $steps (list "metrics-password" "user" "alter" "prometheus" "--roles=" $password) }}
   {{- $files = append $files (dict "secret" (include "trandb.authSecret" .) "key" "metrics-password" "path" "metrics-password") }}
 {{- end }}
 

@@ -227,7 +227,7 @@ pub(super) fn has_role(args: &[Value], environment: &Environment) -> Result<Valu
         (Value::Int(id), _) => *id as ObjectId,
         // Tools also ask about those of PostgreSQL's predefined roles that do not exist here.
         (_, name) if name.starts_with("pg_") => role_id(name, environment).unwrap_or(ObjectId::MAX),
-        (_, name) => role_id(name, environment)?,
+        (_, name) => environment.directory().named_in_text(name)?.id,
     };
     let mut holds = false;
     for (keyword, with_option) in keywords {

@@ -43,7 +43,9 @@ fn hides_no_rows(view: &View, catalog: &Catalog, depth: usize) -> bool {
         Some(Object::View(inner)) => depth < DEPTH_MAX && hides_no_rows(inner, catalog, depth + 1),
         _ => true,
     };
+    // The owner of a temporary view may be a role that the session has gained since.
     view.option("security_invoker") != Some("true")
+        && !catalog.object(view.id).is_some_and(Object::is_temporary)
         && catalog.is_unchanged_since(view)
         && stored_query(&view.query).is_ok_and(|query| is_projection(&query))
         && view.needs.iter().all(is_open)

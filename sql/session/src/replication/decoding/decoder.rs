@@ -4,7 +4,7 @@ use super::command::PluginOption;
 use super::history::read_catalog;
 use super::options::Options;
 use super::origins::{Origin, Origins};
-use super::output::{Described, Sink};
+use super::output::{Decoded, Described, Sink};
 use super::published::PublishedTables;
 use super::slots::require_decoding;
 use super::subscribed::Subscribed;
@@ -27,6 +27,17 @@ pub struct Decoder {
     pub(super) tables: PublishedTables,
     pub(super) described: Described,
     pub(super) origins: Origins,
+    /// The session's role is known to have had the right to replicate under this catalog.
+    is_authorized: bool,
+}
+
+/// The sink for a time at which the session's role could not replicate. The decoder passes that time only if it has no changes.
+struct Refusal(SqlError);
+
+impl Sink for Refusal {
+    fn send(&mut self, _: Decoded) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(Err(self.0.clone())))
+    }
 }
 
 impl Decoder {
@@ -48,6 +59,7 @@ impl Decoder {
             catalog,
             tables: PublishedTables::new(),
             described: Described::new(),
+            is_authorized: false,
         };
         decoder.adopt(past, position, session).await?;
         Ok(decoder)
@@ -61,7 +73,7 @@ impl Decoder {
     /// Sends the next page of transactions, up to a position or else up to the present. Returns whether it has reached that.
     ///
     /// # Errors
-    /// `55000` if the history is gone, `42704` for a missing publication, and those of the sink.
+    /// `55000` if the history is gone, `42501` for changes that are older than the role's right to them, `42704` for a missing publication, and those of the sink.
     pub fn advance<'a>(
         &'a mut self,
         session: &'a Session,
@@ -76,6 +88,11 @@ impl Decoder {
                 None => history.position().await?,
             };
             if self.position < upto {
+                let mut refusal = self.authorize(session).await?;
+                let sink: &mut dyn Sink = match &mut refusal {
+                    Some(refusal) => refusal,
+                    None => sink,
+                };
                 match history.next_schema_change(self.position, upto).await? {
                     Some(at) if at == self.position + 1 => self.send_schema_change(at, session, sink).await?,
                     next if self.catalog.has_legacy_decoding() => {
@@ -87,6 +104,22 @@ impl Decoder {
             yield_now().await;
             Ok(self.position >= upto)
         })
+    }
+
+    /// None if the session's role had the `REPLICATION` attribute at the position, or is a superuser.
+    async fn authorize(&mut self, session: &Session) -> Result<Option<Refusal>> {
+        if self.is_authorized || session.authority().is_superuser() {
+            return Ok(None);
+        }
+        let present = session.committed_catalog(false).await?;
+        let (authority, both) =
+            (session.authority(), Catalog::clone(&present).reading(self.position, self.catalog.clone()));
+        let rights = authority.rights(&both);
+        self.is_authorized = rights.owns_everything || rights.earlier().is_some_and(|then| then.replicates);
+
+        let message = "permission denied to read changes from before the role could use replication";
+        let hint = "Read them with a role that could, or skip them with pg_replication_slot_advance.";
+        Ok((!self.is_authorized).then(|| Refusal(authority.refusal(message).hint(hint))))
     }
 
     /// Switches to the catalog of a position, and returns the tables of the previous one.
@@ -101,7 +134,7 @@ impl Decoder {
                 ));
             }
         };
-        self.catalog = Arc::new(catalog);
+        (self.catalog, self.is_authorized) = (Arc::new(catalog), false);
 
         self.subscribed.resolve(&self.catalog, session).await?;
 

@@ -85,12 +85,12 @@ impl CatalogSnapshot {
         Ok(TableRows { definition: table.clone(), catalog, table, names: None, omitted: Vec::new() })
     }
 
-    /// Checks that a user may read all rows and columns of a table, which an earlier catalog may have defined. Only its owner
-    /// sees the columns and attributes that have been dropped since.
+    /// Checks that a user may read all rows and columns of a table, which an earlier catalog may have defined, and could
+    /// at the timestamp `at`. Only its owner sees the columns and attributes that have been dropped since.
     ///
     /// # Errors
     /// `42501`, or `42P01` if the table was dropped.
-    pub fn authorize(&self, mut rows: TableRows, authority: Arc<Authority>) -> Result<TableRows> {
+    pub fn authorize(&self, mut rows: TableRows, authority: Arc<Authority>, at: u64) -> Result<TableRows> {
         let present = self.0.table(rows.table.id).and_then(|table| {
             let database = match self.0.object(table.schema) {
                 Some(Object::Schema(schema)) => schema.database.as_deref(),
@@ -119,6 +119,14 @@ impl CatalogSnapshot {
             );
         }
         let is_owner = authority.is_superuser() || authority.rights(&catalog).owns(table.id, &catalog);
+        if !is_owner && (authority.has_grants_after(at) || !Arc::ptr_eq(&catalog, &rows.catalog)) {
+            let both = Catalog::clone(&catalog).reading(at, rows.catalog.clone());
+            if authority.require(table.id, Privileges::SELECT, &both).is_err() {
+                let message =
+                    format!("permission denied: the user could not read table {} at the cursor", table.name);
+                return Err(authority.refusal(message));
+            }
+        }
 
         if rows.table.columns.iter().any(|column| column.ty().contains(&Type::is_catalog_name)) {
             rows.names = Some(Box::new(Environment {
