@@ -35,3 +35,31 @@ fn a_missing_or_shortened_last_segment_is_reported_as_damage() {
     node.restart();
     assert_eq!(node.client().get("last").expect("is read").expect("is there").value, "acknowledged");
 }
+
+#[test]
+fn after_an_orderly_stop_damage_to_the_last_write_is_reported() {
+    const VALUE: &[u8] = b"the last acknowledged value";
+    let mut cluster = Cluster::single(&["--partitions", "1"]);
+    cluster.client().put("last", VALUE).expect("is written");
+    let node = &mut cluster.nodes[0];
+    node.sigterm();
+    assert_eq!(node.wait_exit(), Some(0), "{}", node.log());
+
+    // The last batch with records may follow that of the value, so both are damaged in turn.
+    let segment = node.data_dir().join("wal/0000000000000001.wal");
+    let whole = fs::read(&segment).expect("is read");
+    let value = whole.windows(VALUE.len()).rposition(|found| found == VALUE).expect("is in the log");
+    let has_records = |batch: &[u8]| batch.starts_with(b"tbat") && batch[20..24] != [0; 4];
+    let last_batch = 64 * whole.chunks(64).rposition(has_records).expect("a batch");
+    for at in [value, last_batch] {
+        let mut damaged = whole.clone();
+        damaged[at] ^= 1;
+        fs::write(&segment, damaged).expect("is ours");
+        node.restart_with(&[]);
+        assert_eq!(node.wait_exit(), Some(65), "{}", node.log());
+    }
+
+    fs::write(&segment, whole).expect("is ours");
+    node.restart();
+    assert_eq!(node.client().get("last").expect("is read").expect("is there").value, VALUE);
+}

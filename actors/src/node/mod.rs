@@ -393,7 +393,11 @@ impl RunningNode {
             // A listener that panicked has nothing left to drain.
             let _ = protocol.await;
         }
-        self.parts.end().await;
+        if has_failed {
+            self.parts.end().await;
+        } else {
+            self.parts.end_orderly().await;
+        }
         if self.context.time.started.elapsed() > self.context.replicas.vote_delay
             && let Err(error) = self.storage.shorten_recorded_lease(self.context.config.raft.election_max_ms)
         {

@@ -112,7 +112,7 @@ impl Starting {
         let writer = storage.take_writer();
         let (log_failed, log_full) = (writer.failed(), writer.full());
         let (wal_actor, sink) = root::start_wal(writer.clone()).await?;
-        parts.wal = Some(wal_actor.clone());
+        (parts.wal, parts.writer) = (Some(wal_actor.clone()), Some(writer.clone()));
         let turns = Turns::new(Arc::new(sink));
         let sign_ins = SignIns::new(&self.random);
         let audit = AuditLog::open(&config.audit).map_err(StartError::Audit)?;

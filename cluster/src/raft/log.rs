@@ -24,7 +24,7 @@ pub trait Archive: Send + Sync {
     /// Reads the payload of an entry.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// When it cannot be read. The archive itself reports damage to the operator.
     fn read(&self, id: LogId) -> Result<Payload, String>;
 }
 
@@ -204,10 +204,8 @@ impl Storage for EntryLog {
                 Some(place) => self.recent.get(place as usize).cloned().ok_or(StorageError::Unavailable)?,
                 None => match self.read(index) {
                     Ok(entry) => entry,
-                    // The read is for a follower, and will be retried. All other callers read only entries that are in memory.
-                    Err(_) if context.can_async() => {
-                        return Err(StorageError::LogTemporarilyUnavailable.into());
-                    }
+                    // The read is for a follower, which gets a snapshot instead. All other callers read only entries that are in memory.
+                    Err(_) if context.can_async() => return Err(StorageError::Compacted.into()),
                     Err(error) => return Err(error),
                 },
             };

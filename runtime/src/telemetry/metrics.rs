@@ -367,6 +367,12 @@ pub const METRICS: &[Metric] = &[
         &[],
         "1 while no writes are acknowledged because the log's disk is full or read-only.",
     ),
+    row(
+        "trandb_wal_read_errors_total",
+        Counter,
+        &[],
+        "Reads of log entries that were damaged or unreadable.",
+    ),
     row("trandb_wal_segments", Gauge, &[], "Log segments on disk."),
     row("trandb_wal_bytes", Gauge, &[], "Size of all log segments."),
     // Checkpoints.

@@ -20,7 +20,7 @@ const FULL_PAUSE: Duration = Duration::from_millis(250);
 /// A request in the writer's queue.
 pub(super) enum Request {
     Write { records: Vec<Record>, bytes: u64, done: Done },
-    Inspect(Box<dyn FnOnce(&Wal) + Send>),
+    Inspect(Box<dyn FnOnce(&mut Wal) + Send>),
 }
 
 /// Publishes the writer's status, and releases the queue space that `Writer::submit` reserved.
@@ -97,7 +97,7 @@ impl Batches {
                     self.records.extend(more);
                     bytes += more_bytes;
                 }
-                Request::Inspect(inspect) => inspect(&self.wal),
+                Request::Inspect(inspect) => inspect(&mut self.wal),
             }
             let has_capacity = bytes < self.gauge.options.batch_bytes_max;
             next = if has_capacity { self.held.pop_front().or_else(&mut more) } else { None };
@@ -140,7 +140,7 @@ impl Batches {
     /// Holds a write that arrives while the disk is full or read-only. It still counts against the queue's limit.
     fn hold(&mut self, request: Request) {
         match request {
-            Request::Inspect(inspect) => inspect(&self.wal),
+            Request::Inspect(inspect) => inspect(&mut self.wal),
             write @ Request::Write { .. } => self.held.push_back(write),
         }
     }

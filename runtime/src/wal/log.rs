@@ -156,6 +156,17 @@ impl Wal {
         written
     }
 
+    /// Appends a batch without records. It proves that the previous batch was durable, so recovery cannot take damage in that one for a
+    /// torn write.
+    pub(super) fn write_closing_batch(&mut self) -> Result<(), WalError> {
+        if self.poisoned {
+            return Err(WalError::Poisoned);
+        }
+        let written = self.write_batch(&[]).map(drop);
+        self.poisoned = written.is_err();
+        written
+    }
+
     /// Returns a reader that any thread can use.
     pub fn reader(&self) -> WalReader {
         WalReader { open: self.open.clone(), cipher: None }
@@ -166,10 +177,11 @@ impl Wal {
         self.durable.clone()
     }
 
-    /// Groups that keep alive segments more than `segments_behind` before the current one. Their checkpoint
+    /// Groups that keep alive segments more than `segments_behind` before the current one, or a damaged segment. Their checkpoint
     /// should be forced and their log purged.
     pub fn pinned_by(&self, segments_behind: usize) -> Vec<Pinned> {
-        self.index.older_than(self.current.header.sequence.saturating_sub(segments_behind as u64))
+        let oldest_wanted = self.current.header.sequence.saturating_sub(segments_behind as u64);
+        self.index.older_than(oldest_wanted.max(self.open.damaged() + 1))
     }
 
     /// The size of the log.
@@ -191,7 +203,8 @@ impl Wal {
     fn write_batch(&mut self, records: &[Record]) -> Result<Vec<Location>, WalError> {
         let mut carry = self.carry_if_empty();
         let mut bytes = batch_bytes(carry.iter().chain(records));
-        if self.offset + bytes + END_MARK_BYTES as u64 > self.current.bytes {
+        let is_damaged = self.open.damaged() == self.current.header.sequence;
+        if is_damaged || self.offset + bytes + END_MARK_BYTES as u64 > self.current.bytes {
             // A new segment always begins with the carry.
             carry = self.index.carry();
             bytes = batch_bytes(carry.iter().chain(records));
@@ -274,7 +287,7 @@ impl Wal {
                 break;
             }
             self.open.remove(oldest.header.sequence);
-            self.segments.retire(&oldest)?;
+            self.segments.retire(&oldest, oldest.header.sequence > self.open.damaged())?;
             self.publish_stats();
         }
         Ok(())

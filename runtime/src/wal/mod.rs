@@ -34,6 +34,11 @@
 //!   and opening fails with [`WalError::Corrupt`];
 //! - otherwise it was never acknowledged: it is zeroed, and the log continues from its position.
 //!
+//! An orderly stop appends a *closing batch* without records, so that every batch with records has a later one.
+//!
+//! A read that fails while the log is open marks its segment as damaged. The log continues in a new segment, and [`Wal::pinned_by`] lists
+//! the groups that must be checkpointed before the damaged one can be retired.
+//!
 //! Batches begin at multiples of 64 bytes, which makes that search fast, and the salt keeps clients from forging such a header in a value.
 //! The last valid batch is rewritten and synced before anything else, because after a failed sync the page cache may hold data that is not
 //! on the disk.
@@ -48,8 +53,8 @@
 //!
 //! # Caveats
 //!
-//! Corruption of the very last batch is indistinguishable from a torn write, so the batch is discarded. The other replicas still have it,
-//! and peers that know of it refuse to link to this node. Distinguishing the two cases would need a second write after every sync.
+//! After a crash, corruption of the very last batch is indistinguishable from a torn write, so the batch is discarded. The other replicas
+//! still have it, and peers that know of it refuse to link to this node. Distinguishing the two would need a second write after every sync.
 
 mod batches;
 mod error;

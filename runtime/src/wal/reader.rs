@@ -6,34 +6,53 @@ use super::segment::Segment;
 use crate::cipher::Cipher;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 use trandb_cluster::PartitionId;
 
 /// The open segments by sequence number, shared by the log and its readers.
 #[derive(Clone, Default)]
-pub(super) struct OpenSegments(Arc<RwLock<BTreeMap<u64, Segment>>>);
+pub(super) struct OpenSegments {
+    segments: Arc<RwLock<BTreeMap<u64, Segment>>>,
+    damaged: Arc<AtomicU64>,
+}
 
 impl OpenSegments {
+    /// The newest segment in which a read has failed, or zero. The log retires it as soon as it can, because recovery would refuse it.
+    pub(super) fn damaged(&self) -> u64 {
+        self.damaged.load(Ordering::Relaxed)
+    }
+
+    fn report_damage(&self, sequence: u64, error: &WalError) {
+        metrics::counter!("trandb_wal_read_errors_total").increment(1);
+        if self.damaged.fetch_max(sequence, Ordering::Relaxed) < sequence {
+            tracing::error!(%error, "a log entry is unreadable; followers get a snapshot, and checkpoints will replace its segment");
+        }
+    }
+
     pub(super) fn add(&self, segment: Segment) {
-        self.0.write().expect("no holder of this lock panics").insert(segment.header.sequence, segment);
+        self.segments
+            .write()
+            .expect("no holder of this lock panics")
+            .insert(segment.header.sequence, segment);
     }
 
     pub(super) fn remove(&self, sequence: u64) {
-        self.0.write().expect("no holder of this lock panics").remove(&sequence);
+        self.segments.write().expect("no holder of this lock panics").remove(&sequence);
     }
 
     pub(super) fn first(&self) -> Option<Segment> {
-        self.0.read().expect("no holder of this lock panics").values().next().cloned()
+        self.segments.read().expect("no holder of this lock panics").values().next().cloned()
     }
 
     /// The number of segments and their total size in bytes.
     pub(super) fn count(&self) -> (usize, u64) {
-        let open = self.0.read().expect("no holder of this lock panics");
+        let open = self.segments.read().expect("no holder of this lock panics");
         (open.len(), open.values().map(|segment| segment.bytes).sum())
     }
 
     fn get(&self, sequence: u64) -> Option<Segment> {
-        self.0.read().expect("no holder of this lock panics").get(&sequence).cloned()
+        self.segments.read().expect("no holder of this lock panics").get(&sequence).cloned()
     }
 }
 
@@ -112,7 +131,10 @@ impl WalReader {
             }
             // The segment may have been recycled while it was read.
             Err(_) if self.open.get(sequence).is_none() => Err(WalError::Purged { segment: sequence }),
-            Err(error) => Err(error),
+            Err(error) => {
+                self.open.report_damage(sequence, &error);
+                Err(error)
+            }
         }
     }
 }

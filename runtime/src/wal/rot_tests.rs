@@ -93,3 +93,23 @@ fn a_flipped_byte_never_gives_another_value() {
     }
     assert!(unharmed > 0 && cut > 0 && refused > 1000, "{unharmed} unharmed, {cut} cut, {refused} refused");
 }
+
+#[tokio::test]
+async fn after_a_closing_batch_no_flipped_byte_discards_records() {
+    let pristine = SimDisk::new();
+    build(&pristine, 3);
+    let options = WalOptions { segment_bytes: SEGMENT_BYTES, salt: 99 };
+    let (wal, _) = Wal::open(Arc::new(pristine.clone()), Path::new(DIR), options).unwrap();
+    Writer::inline(wal).write_closing_batch().await.unwrap();
+    let (whole, _) = open(&pristine).unwrap();
+    assert_eq!(whole[&PartitionId(1)].2.len(), 3);
+
+    for offset in 0..SEGMENT_BYTES {
+        let disk = pristine.copy(0);
+        disk.rot(&segments(&disk)[0], offset).unwrap();
+        match open(&disk) {
+            Ok((held, _)) => assert_eq!(held, whole, "byte {offset}"),
+            Err(error) => assert!(matches!(error, WalError::Corrupt { .. }), "byte {offset} gave {error}"),
+        }
+    }
+}

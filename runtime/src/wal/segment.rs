@@ -174,8 +174,8 @@ impl Segments {
     }
 
     /// Recycles or removes a segment. Durable on return, so that a crash never leaves a gap between segments.
-    pub(super) fn retire(&mut self, segment: &Segment) -> Result<(), WalError> {
-        if self.free.len() < FREE_SEGMENTS_MAX && segment.bytes == self.segment_bytes {
+    pub(super) fn retire(&mut self, segment: &Segment, may_recycle: bool) -> Result<(), WalError> {
+        if may_recycle && self.free.len() < FREE_SEGMENTS_MAX && segment.bytes == self.segment_bytes {
             let free = self.path(segment.header.sequence, "free");
             self.disk.rename(&segment.path, &free).map_err(WalError::io("rename", &segment.path))?;
             self.free.push(free);

@@ -265,7 +265,18 @@ impl Writer {
     /// # Errors
     /// [`WalError::Closed`] when the writer has stopped.
     pub async fn stats(&self) -> Result<WalStats, WalError> {
-        self.inspect(Wal::stats).await
+        self.inspect(|wal| wal.stats()).await
+    }
+
+    /// Ends the log with a closing batch, after all queued records. Call it when nothing more is submitted.
+    ///
+    /// # Errors
+    /// Those of [`Writer::write`]. A full or read-only disk is not waited for.
+    pub async fn write_closing_batch(&self) -> Result<(), WalError> {
+        let waits_for_disk = self.shared.full.borrow().clone();
+        waits_for_disk.map_or(Ok(()), Err)?;
+        self.write(Vec::new()).await?;
+        self.inspect(Wal::write_closing_batch).await?
     }
 
     /// Writes all queued records and blocks until the thread has ended. A `slow` writer stops immediately instead.
@@ -287,10 +298,10 @@ impl Writer {
 
     async fn inspect<T: Send + 'static>(
         &self,
-        inspect: impl FnOnce(&Wal) -> T + Send + 'static,
+        inspect: impl FnOnce(&mut Wal) -> T + Send + 'static,
     ) -> Result<T, WalError> {
         let receiver = match &self.shared.mode {
-            Mode::Inline(wal) => return lock(wal).as_ref().map(inspect).ok_or(WalError::Closed),
+            Mode::Inline(wal) => return lock(wal).as_mut().map(inspect).ok_or(WalError::Closed),
             Mode::Queued { queue, .. } => {
                 let (sender, receiver) = oneshot::channel();
                 let request = Request::Inspect(Box::new(move |wal| drop(sender.send(inspect(wal)))));
