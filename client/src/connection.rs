@@ -96,11 +96,22 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// Dials `addr` and introduces itself as `client`, all within `timeout`.
+    /// Dials `addr` and introduces itself as `client`, all within `timeout` after the name lookup.
     ///
     /// # Errors
     /// [`ConnectionError`] if the connection fails, the Welcome does not arrive in time, or the node refuses.
     pub async fn open(
+        dialer: &dyn Dialer,
+        addr: &str,
+        client: &str,
+        timeout: Duration,
+    ) -> Result<Self, ConnectionError> {
+        dialer.resolve(addr).await.map_err(|error| broken(addr, error))?;
+        Self::open_within(dialer, addr, client, timeout).await
+    }
+
+    /// The same, with the lookup included in `timeout`, for callers that can use another node. The lookup continues for the next attempt.
+    pub(crate) async fn open_within(
         dialer: &dyn Dialer,
         addr: &str,
         client: &str,
@@ -340,7 +351,7 @@ impl Connection {
     }
 }
 
-fn broken(addr: &str, reason: impl ToString) -> ConnectionError {
+pub(crate) fn broken(addr: &str, reason: impl ToString) -> ConnectionError {
     ConnectionError::Broken { addr: addr.to_owned(), reason: reason.to_string() }
 }
 

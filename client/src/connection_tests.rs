@@ -85,3 +85,28 @@ async fn pipelined_responses_are_read_together() {
         assert!(reads.load(Ordering::Relaxed) <= 4, "{reads:?} reads for {ANSWERS} answers");
     }
 }
+
+/// A dialer whose lookups take longer than the connection timeout.
+struct SlowLookup(SingleStream);
+
+impl Dialer for SlowLookup {
+    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+        self.0.dial(addr)
+    }
+
+    fn resolve<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            Ok(())
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeout_begins_after_the_lookup() {
+    let (ours, _silent) = duplex(1 << 10);
+    let dialer = SlowLookup(SingleStream(Mutex::new(Some(Counting { stream: ours, reads: Arc::default() }))));
+    let began = tokio::time::Instant::now();
+    let error = Connection::open(&dialer, "a", "test", Duration::from_secs(2)).await.expect_err("is silent");
+    assert_eq!(began.elapsed().as_secs(), 7, "{error}");
+}

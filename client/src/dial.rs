@@ -5,6 +5,8 @@ use futures_util::future::BoxFuture;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use trandb_dial::{Resolver, connect_any};
 
 /// A connected byte stream.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -18,28 +20,47 @@ pub type BoxedStream = Box<dyn Stream>;
 pub trait Dialer: Send + Sync + 'static {
     /// Connects to `addr`, a `host:port`. The caller bounds the time.
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
+
+    /// Resolves the name in `addr` ahead of [`dial`](Self::dial), so that a slow lookup does not count against the connection timeout.
+    fn resolve<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 impl<D: Dialer + ?Sized> Dialer for Arc<D> {
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         (**self).dial(addr)
     }
+
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        (**self).resolve(addr)
+    }
 }
 
 /// Dials TCP with `TCP_NODELAY`, since the client batches its own writes. The default port is 7400.
+///
+/// It tries all addresses of a name, and keeps the last good ones while lookups are slow or fail.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpDialer;
 
 impl Dialer for TcpDialer {
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         Box::pin(async move {
-            let addr =
-                parse_address(addr).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-            let stream = tokio::net::TcpStream::connect(addr).await?;
+            let addresses = addresses_of(addr).await?;
+            let stream = connect_any(&addresses, TcpStream::connect).await?;
             stream.set_nodelay(true)?;
             Ok(Box::new(stream) as BoxedStream)
         })
     }
+
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move { addresses_of(addr).await.map(drop) })
+    }
+}
+
+async fn addresses_of(addr: &str) -> io::Result<Vec<String>> {
+    let addr = parse_address(addr).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+    Resolver::system().resolve(&addr).await
 }
 
 /// Dials TCP and encrypts it.
@@ -80,5 +101,9 @@ impl Dialer for TlsDialer {
             let host = addr.rsplit_once(':').map_or(&*addr, |(host, _)| host);
             Ok(Box::new(self.0.open(stream, host)?) as BoxedStream)
         })
+    }
+
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        TcpDialer.resolve(addr)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::breaker::Breaker;
 use crate::channel::Channel;
-use crate::connection::{Connection, ConnectionError};
+use crate::connection::{Connection, ConnectionError, broken};
 use crate::join::Membership;
 use crate::options::Options;
 use futures_util::future::BoxFuture;
@@ -151,7 +151,10 @@ impl Node {
         let (began, timeout) = (Instant::now(), options.connect_timeout.min(remaining));
         node.greetings.fetch_add(1, Ordering::Relaxed);
         async move {
-            let answer = match Connection::open(dialer.as_ref(), &node.addr, &name, timeout).await {
+            let opened =
+                timeout_at(began + remaining, Connection::open(dialer.as_ref(), &node.addr, &name, timeout));
+            let late = |_| Err(broken(&node.addr, format!("no welcome within {} ms", remaining.as_millis())));
+            let answer = match opened.await.unwrap_or_else(late) {
                 Ok(connection) => {
                     let cluster = connection.welcome().cluster;
                     *lock(&node.greeted) = Some((Instant::now(), connection));
@@ -254,7 +257,8 @@ impl Node {
                 let mut connection = match self.take_greeted() {
                     Some(connection) => connection,
                     None => {
-                        Connection::open(options.dialer.as_ref(), &self.addr, &options.name, timeout).await?
+                        Connection::open_within(options.dialer.as_ref(), &self.addr, &options.name, timeout)
+                            .await?
                     }
                 };
                 // Before credentials are sent.
@@ -293,9 +297,13 @@ impl Node {
         options: &Options,
         membership: &Membership,
     ) -> Result<crate::dial::BoxedStream, ConnectionError> {
-        let mut connection =
-            Connection::open(options.dialer.as_ref(), &self.addr, &options.name, options.connect_timeout)
-                .await?;
+        let mut connection = Connection::open_within(
+            options.dialer.as_ref(),
+            &self.addr,
+            &options.name,
+            options.connect_timeout,
+        )
+        .await?;
         self.check_cluster(&connection, membership)?;
         if let Some(credentials) = &options.credentials {
             connection.sign_in(credentials).await?;

@@ -1,12 +1,14 @@
 //! Cluster formation: decides from the seeds' responses whether a fresh node joins a cluster, founds one or waits.
 //!
 //! The seed list is the initial membership. Several nodes may found the cluster concurrently: each computes the same IDs from the same
-//! list, and their Raft group decides which cluster ID wins. Founding requires a majority of fresh seeds with the same list. A wiped
-//! node that can reach the others therefore never founds a second cluster, because every majority includes a member of the first.
+//! list, and their Raft group decides which cluster ID wins. By default, founding requires all seeds to be fresh and to have the same
+//! list, so one surviving disk prevents a second cluster. A seed's name may have several addresses. Any of them can lead to a cluster to
+//! join, but a founder's name must stand for one node.
 //!
-//! Caveat: if a majority of a cluster's disks is wiped at once, the remaining nodes cannot stop those nodes from
-//! founding a new cluster, which rejects the old members because its ID differs. [`Bootstrap`] can prevent this.
+//! Caveat: if the disks of all seeds are wiped at once, the other members cannot stop them from founding a new cluster, which rejects the
+//! old members because its ID differs. [`Bootstrap::Never`] prevents this.
 
+use crate::fault::{Planted, is_planted};
 use crate::ids::{ClusterId, InstanceId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -14,16 +16,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Bootstrap {
-    /// When a majority of the seeds are up and empty.
-    #[default]
+    /// When a majority of the seeds are up and empty. A node with a join token requires all of them.
     Majority,
     /// When all seeds are up and empty, so that one surviving volume prevents it.
+    #[default]
     All,
     /// Never: it only joins.
     Never,
 }
 
-/// The known state of one seed.
+/// The known state of one address of a seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SeedState {
     /// No answer.
@@ -48,12 +50,28 @@ pub enum SeedState {
     },
 }
 
+/// The state of each address of one seed.
+pub type Answers = Vec<(String, SeedState)>;
+
+/// The node that decides.
+#[derive(Debug, Clone, Copy)]
+pub struct Candidate<'a> {
+    /// Its data directory.
+    pub instance: InstanceId,
+    /// The peer address that it advertises.
+    pub advertised: &'a str,
+    /// When it may found a cluster.
+    pub bootstrap: Bootstrap,
+    /// Whether it has a join token, which suggests that its cluster exists.
+    pub has_token: bool,
+}
+
 /// The next step of a fresh node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     /// Retry later, for this reason.
     Wait(String),
-    /// Send a join request to this seed.
+    /// Send a join request to this address.
     Join(String),
     /// Bootstrap the system group together with the other founders.
     Found {
@@ -72,28 +90,61 @@ pub fn normalize(seeds: &[String]) -> Vec<String> {
     seeds
 }
 
-/// Decides what the node with `instance` does next. `seeds` is its own list, normalized, and `answers` holds one
-/// state per seed.
+/// Decides what the node does next. `seeds` is its own list, normalized, and `answers` has one element per seed.
 ///
 /// # Panics
 /// When there are not as many answers as seeds.
-pub fn decide(
-    instance: InstanceId,
-    seeds: &[String],
-    answers: &[SeedState],
-    bootstrap: Bootstrap,
-) -> Decision {
+pub fn decide(node: Candidate<'_>, seeds: &[String], answers: &[Answers]) -> Decision {
     assert_eq!(seeds.len(), answers.len(), "one answer per seed");
-    for (seed, answer) in seeds.iter().zip(answers) {
+    for (address, answer) in answers.iter().flatten() {
         if matches!(answer, SeedState::Member { .. }) {
-            return Decision::Join(seed.clone());
+            return Decision::Join(address.clone());
         }
     }
-    for (seed, answer) in seeds.iter().zip(answers) {
+    for (address, answer) in answers.iter().flatten() {
         if let SeedState::Rejoins { cluster } = answer {
-            return Decision::Wait(format!("{seed} belongs to cluster {cluster}, of which no member is up"));
+            return Decision::Wait(format!(
+                "{address} belongs to cluster {cluster}, of which no member is up"
+            ));
         }
     }
+
+    let state = |(seed, answers): (&String, _)| single_state(node, seed, seeds.len(), answers);
+    match seeds.iter().zip(answers).map(state).collect::<Result<Vec<_>, _>>() {
+        Ok(states) => decide_founding(node, seeds, &states),
+        Err(why) => Decision::Wait(why),
+    }
+}
+
+/// The state of the one node that a seed stands for, or the reason why it may stand for several.
+fn single_state(
+    node: Candidate<'_>,
+    seed: &str,
+    seeds: usize,
+    answers: &Answers,
+) -> Result<SeedState, String> {
+    let (silent, up): (Vec<_>, Vec<_>) = answers.iter().partition(|(_, state)| *state == SeedState::Silent);
+    let Some((address, state)) = up.first() else { return Ok(SeedState::Silent) };
+    let advice = "name each node separately in --seeds";
+    if let Some((other, _)) = up.iter().find(|(_, other)| other != state) {
+        return Err(format!("the seed {seed} leads to different nodes, at {address} and {other}: {advice}"));
+    }
+
+    // A silent address may be a member that is down. Each founder rules that out for its own seed: the address is of an IP version on
+    // which it does not answer at all, or the seed is the name that it advertises among other founders.
+    let is_own = matches!(state, SeedState::Fresh { instance, .. } if *instance == node.instance);
+    let is_declared = seeds > 1 && seed.eq_ignore_ascii_case(node.advertised);
+    let answers_on = |is_v6| up.iter().any(|(address, _)| address.starts_with('[') == is_v6);
+    match silent.iter().find(|(other, _)| answers_on(other.starts_with('['))) {
+        Some((other, _)) if is_own && !is_declared => {
+            Err(format!("the seed {seed} also leads to {other}, which may be another node: {advice}"))
+        }
+        _ => Ok(state.clone()),
+    }
+}
+
+/// Decides whether to found a cluster with seeds of which none has one.
+fn decide_founding(node: Candidate<'_>, seeds: &[String], answers: &[SeedState]) -> Decision {
     let mut me = None;
     let mut fresh = 0;
     for (place, (seed, answer)) in seeds.iter().zip(answers).enumerate() {
@@ -105,7 +156,7 @@ pub fn decide(
                     seeds[first]
                 ));
             }
-            if *theirs == instance {
+            if *theirs == node.instance {
                 me = Some(NodeId(place as u64 + 1));
             } else if normalize(their_seeds) != seeds {
                 return Decision::Wait(format!(
@@ -117,9 +168,10 @@ pub fn decide(
             fresh += 1;
         }
     }
-    let needed = match bootstrap {
-        Bootstrap::Majority => seeds.len() / 2 + 1,
-        Bootstrap::All => seeds.len(),
+    let needed = match node.bootstrap {
+        _ if is_planted(Planted::MajorityFounds) => seeds.len() / 2 + 1,
+        Bootstrap::Majority if !node.has_token => seeds.len() / 2 + 1,
+        Bootstrap::Majority | Bootstrap::All => seeds.len(),
         Bootstrap::Never => {
             return Decision::Wait("no seed knows a cluster, and node.bootstrap is \"never\"".into());
         }
@@ -142,13 +194,9 @@ pub fn decide(
 
 /// Like [`decide`], for a node that was a member of `cluster` before its data was set aside. Such a node
 /// never founds a cluster, because the other members still have the data.
-///
-/// # Panics
-/// When there are not as many answers as seeds.
-pub fn decide_again(cluster: ClusterId, seeds: &[String], answers: &[SeedState]) -> Decision {
-    assert_eq!(seeds.len(), answers.len(), "one answer per seed");
+pub fn decide_again(cluster: ClusterId, answers: &[Answers]) -> Decision {
     let mut others = None;
-    for (seed, answer) in seeds.iter().zip(answers) {
+    for (seed, answer) in answers.iter().flatten() {
         match answer {
             SeedState::Member { cluster: theirs } if *theirs == cluster => {
                 return Decision::Join(seed.clone());
@@ -167,19 +215,59 @@ pub fn decide_again(cluster: ClusterId, seeds: &[String], answers: &[SeedState])
 mod tests {
     use super::*;
 
+    fn candidate(instance: InstanceId) -> Candidate<'static> {
+        Candidate { instance, advertised: "other:1", bootstrap: Bootstrap::Majority, has_token: false }
+    }
+
+    /// The answers of seeds that have one address each.
+    fn single(states: &[SeedState]) -> Vec<Answers> {
+        seeds().into_iter().zip(states).map(|(seed, state)| vec![(seed, state.clone())]).collect()
+    }
+
     fn decide(instance: InstanceId, seeds: &[String], answers: &[SeedState]) -> Decision {
-        super::decide(instance, seeds, answers, Bootstrap::Majority)
+        super::decide(candidate(instance), seeds, &single(answers))
+    }
+
+    #[test]
+    fn seed_with_several_addresses_founds_only_as_one_node() {
+        let shared = vec!["db:1".to_owned()];
+        let fresh = |instance| SeedState::Fresh { instance: InstanceId(instance), seeds: shared.clone() };
+        let with = |address: &str, state| {
+            let node = Candidate { advertised: "db:1", ..candidate(InstanceId(7)) };
+            super::decide(node, &shared, &[vec![("10.0.0.1:1".into(), fresh(7)), (address.into(), state)]])
+        };
+        let waits = |decision, part| matches!(decision, Decision::Wait(why) if why.contains(part));
+        let member = SeedState::Member { cluster: ClusterId(5) };
+        assert_eq!(with("10.0.0.2:1", member), Decision::Join("10.0.0.2:1".into()));
+        assert!(waits(with("10.0.0.2:1", fresh(8)), "leads to different nodes"));
+        assert!(waits(with("[::2]:1", fresh(8)), "leads to different nodes"));
+        assert!(waits(with("10.0.0.2:1", SeedState::Silent), "may be another node"));
+        assert!(matches!(with("10.0.0.2:1", fresh(7)), Decision::Found { .. }));
+        assert!(matches!(with("[::1]:1", SeedState::Silent), Decision::Found { .. }));
+    }
+
+    #[test]
+    fn advertised_seed_may_have_a_dead_address() {
+        let mut answers = single(&[fresh(7), fresh(8), fresh(9)]);
+        answers.iter_mut().for_each(|seed| seed.insert(0, ("10.0.0.9:1".into(), SeedState::Silent)));
+        for (advertised, founds) in [("A:1", true), ("other:1", false)] {
+            let decision =
+                super::decide(Candidate { advertised, ..candidate(InstanceId(7)) }, &seeds(), &answers);
+            assert_eq!(matches!(decision, Decision::Found { .. }), founds, "{decision:?}");
+        }
     }
 
     #[test]
     fn the_bootstrap_mode_restricts_founding_but_not_joining() {
         let member = SeedState::Member { cluster: ClusterId(5) };
-        for (mode, founds) in [
-            (Bootstrap::Majority, [true, true]),
-            (Bootstrap::All, [false, true]),
-            (Bootstrap::Never, [false, false]),
+        for (bootstrap, has_token, founds) in [
+            (Bootstrap::Majority, false, [true, true]),
+            (Bootstrap::Majority, true, [false, true]),
+            (Bootstrap::default(), false, [false, true]),
+            (Bootstrap::Never, false, [false, false]),
         ] {
-            let with = |third| super::decide(InstanceId(7), &seeds(), &[fresh(7), fresh(8), third], mode);
+            let node = Candidate { bootstrap, has_token, ..candidate(InstanceId(7)) };
+            let with = |third| super::decide(node, &seeds(), &single(&[fresh(7), fresh(8), third]));
             assert_eq!(
                 [SeedState::Silent, fresh(9)].map(|third| matches!(with(third), Decision::Found { .. })),
                 founds
@@ -245,7 +333,7 @@ mod tests {
 
     #[test]
     fn former_member_rejoins_and_never_founds() {
-        let decide = |answers: [SeedState; 3]| decide_again(ClusterId(5), &seeds(), &answers);
+        let decide = |answers: [SeedState; 3]| decide_again(ClusterId(5), &single(&answers));
         let again = || SeedState::Rejoins { cluster: ClusterId(5) };
         let wait = |why: &str| Decision::Wait(why.replace('5', &ClusterId(5).to_string()));
         let none = "no seed is in cluster 5, from which this node's data is to be rebuilt";

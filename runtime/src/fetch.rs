@@ -14,7 +14,7 @@ use trandb_tls::ClientTls;
 /// The maximum size of a response body.
 pub(crate) const BYTES_MAX: usize = 1 << 20;
 
-/// The timeout of a whole request, from the first packet to the last.
+/// The timeout for connecting, and again for the request. It excludes the name lookup.
 const WAIT: Duration = Duration::from_secs(5);
 
 /// Fetches the document at a URL.
@@ -24,9 +24,7 @@ const WAIT: Duration = Duration::from_secs(5);
 /// # Errors
 /// A message with the URL and the cause.
 pub(crate) async fn fetch(address: &str) -> Result<Vec<u8>, String> {
-    let fetched = timeout(WAIT, get(address)).await;
-    let fetched = fetched.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs())));
-    fetched.map_err(|why| format!("{address}: {why}"))
+    get(address).await.map_err(|why| format!("{address}: {why}"))
 }
 
 fn is_this_machine(host: &str) -> bool {
@@ -44,7 +42,7 @@ async fn get(address: &str) -> Result<Vec<u8>, String> {
     };
     let port = uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
     let mut stream: BoxedStream =
-        RealNet.dial(&format!("{host}:{port}")).await.map_err(|error| error.to_string())?;
+        RealNet.dial_within(&format!("{host}:{port}"), WAIT).await.map_err(|error| error.to_string())?;
     if is_encrypted {
         let tls = ClientTls::of_this_machine().map_err(|error| error.to_string())?;
         stream = Box::new(tls.open(stream, host).map_err(|error| error.to_string())?);
@@ -60,20 +58,21 @@ async fn get(address: &str) -> Result<Vec<u8>, String> {
         .header(USER_AGENT, "trandb")
         .body(Empty::<&[u8]>::new())
         .map_err(|error| error.to_string())?;
-    let exchange = async {
+    let exchange = timeout(WAIT, async {
         let answer = sender.send_request(request).await.map_err(|error| explained(&error))?;
         if !answer.status().is_success() {
             return Err(format!("the server returned {}", answer.status()));
         }
         let body = Limited::new(answer.into_body(), BYTES_MAX).collect().await;
         body.map(|body| body.to_bytes().to_vec()).map_err(|error| error.to_string())
-    };
+    });
     tokio::pin!(exchange);
-    tokio::select! {
+    let fetched = tokio::select! {
         result = &mut exchange => result,
         // The connection ends when the server closes it. The response is then complete, or has failed.
         _ = connection => exchange.await,
-    }
+    };
+    fetched.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs())))
 }
 
 fn explained(error: &hyper::Error) -> String {

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use trandb_dial::{Resolver, connect_any};
 
 /// How long a closing connection waits for its client to read the final message and close. Closing a TCP socket with unread input sends a
 /// reset, which discards the data that the client has not read yet.
@@ -33,8 +34,29 @@ pub type BoxedStream = Box<dyn ByteStream>;
 
 /// Opens connections and listeners.
 pub trait Net: Send + Sync + 'static {
-    /// Connects to `addr`, a `host:port`. Has no deadline of its own: the caller sets one.
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
+    /// The addresses of `addr`, a `host:port`. The first lookup of a name can take many seconds, so a short timeout must not include it.
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(async move { Ok(vec![addr.to_owned()]) })
+    }
+
+    /// Connects to one result of [`Self::resolve`]. Has no deadline of its own: the caller sets one.
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
+
+    /// Connects to any address of `addr`, a `host:port`. Has no deadline of its own: the caller sets one.
+    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+        Box::pin(async move {
+            let addresses = self.resolve(addr).await?;
+            connect_any(&addresses, |address| self.connect(address)).await
+        })
+    }
+
+    /// The same, with a timeout that begins after the lookup.
+    fn dial_within<'a>(&'a self, addr: &'a str, limit: Duration) -> BoxFuture<'a, io::Result<BoxedStream>> {
+        Box::pin(async move {
+            let addresses = self.resolve(addr).await?;
+            tokio::time::timeout(limit, connect_any(&addresses, |address| self.connect(address))).await?
+        })
+    }
 
     /// Listens on `addr`, a `host:port`. Port 0 selects a free port.
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
@@ -72,9 +94,13 @@ fn configure(stream: &TcpStream) -> io::Result<()> {
 pub struct RealNet;
 
 impl Net for RealNet {
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(Resolver::system().resolve(addr))
+    }
+
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         Box::pin(async move {
-            let stream = TcpStream::connect(addr).await?;
+            let stream = TcpStream::connect(address).await?;
             configure(&stream)?;
             Ok(traffic::dialed(stream))
         })

@@ -116,8 +116,14 @@ struct TlsNet {
 }
 
 impl Net for TlsNet {
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
-        Box::pin(async move { Ok(Box::new(self.tls.own.dial(self.net.dial(addr).await?)?) as BoxedStream) })
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        self.net.resolve(addr)
+    }
+
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+        Box::pin(
+            async move { Ok(Box::new(self.tls.own.dial(self.net.connect(address).await?)?) as BoxedStream) },
+        )
     }
 
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {

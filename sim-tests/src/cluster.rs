@@ -3,14 +3,13 @@
 use crate::background_faults::BackgroundFaults;
 use crate::clock;
 use crate::host::{Host, NATIVE_PORT, PeerPorts};
+use crate::name_service::NameService;
 use crate::net::Tunnel;
-use crate::park;
 use crate::plan::Plan;
 use crate::trace::Trace;
 use crate::watchdog;
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,19 +56,19 @@ pub struct Cluster {
     latency_max: Duration,
     clock_error: Option<Duration>,
     background_faults: BackgroundFaults,
+    name_service: NameService,
     orders: Orders,
 }
 
 impl Cluster {
-    /// Sets up the network and new nodes. The first node binds its unused listener to `park`, and the others to neighboring addresses
-    /// ([`crate::park`]).
-    pub fn new<'a>(plan: &Plan, park: SocketAddr) -> (Sim<'a>, Self, OrderExecutor) {
+    /// Sets up the network and new nodes.
+    pub fn new<'a>(plan: &Plan) -> (Sim<'a>, Self, OrderExecutor) {
         let mut sim = turmoil::Builder::new()
             .simulation_duration(plan.limit)
             .min_message_latency(plan.latency_min)
             .max_message_latency(plan.latency_max)
             .tcp_capacity(TCP_SEGMENTS_MAX)
-            // ractor_cluster binds a real listener, to which nothing connects.
+            // ractor_cluster binds a real listener.
             .enable_tokio_io()
             .enable_random_order()
             .rng_seed(plan.seed)
@@ -77,15 +76,10 @@ impl Cluster {
         let names: Vec<String> = (1..=plan.nodes).map(|id| format!("n{id}")).collect();
         let peer_ports = PeerPorts::new(&names);
         let background_faults = BackgroundFaults::new(plan);
+        let name_service = NameService::default();
         let hosts: Vec<Arc<Host>> = (0..plan.nodes)
             .map(|index| {
-                Arc::new(Host::new(
-                    plan,
-                    index,
-                    peer_ports.clone(),
-                    &background_faults,
-                    park::of(park, index),
-                ))
+                Arc::new(Host::new(plan, index, peer_ports.clone(), &background_faults, &name_service))
             })
             .collect();
         for host in &hosts {
@@ -101,6 +95,7 @@ impl Cluster {
             latency_max: plan.latency_max,
             clock_error: clock::error_max(plan),
             background_faults,
+            name_service,
             orders: Rc::default(),
         };
         let crew = OrderExecutor {
@@ -129,6 +124,11 @@ impl Cluster {
     /// The background faults.
     pub fn background_faults(&self) -> &BackgroundFaults {
         &self.background_faults
+    }
+
+    /// The name service that nodes ask.
+    pub fn name_service(&self) -> &NameService {
+        &self.name_service
     }
 
     /// See [`clock::error_max`].

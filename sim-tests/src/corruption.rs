@@ -1,7 +1,7 @@
 //! Damages the log on a simulated disk.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use trandb_runtime::disk::{Disk, SimDisk};
 
 /// The directory of a simulated node's log.
@@ -44,4 +44,21 @@ pub fn flip_log_bit(disk: &SimDisk, random: u64) -> io::Result<bool> {
         return Ok(true);
     }
     Ok(false)
+}
+
+/// Flips a bit of `mark` in the log. Returns the damaged segment, or none if the log does not contain `mark`.
+///
+/// # Errors
+/// When the log cannot be read.
+pub fn flip_bit_of(disk: &SimDisk, mark: &[u8]) -> io::Result<Option<PathBuf>> {
+    for path in disk.read_dir(Path::new(LOG))? {
+        let file = disk.open(&path)?;
+        let mut bytes = vec![0; file.len()? as usize];
+        file.read_at(&mut bytes, 0)?;
+        if let Some(offset) = bytes.windows(mark.len()).position(|found| found == mark) {
+            disk.rot(&path, offset as u64)?;
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
 }

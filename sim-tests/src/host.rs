@@ -4,18 +4,18 @@ use crate::background_faults::BackgroundFaults;
 use crate::clock::SimClock;
 use crate::corruption;
 use crate::disk_delay::DiskDelay;
+use crate::name_service::NameService;
 use crate::net::SimNet;
 use crate::plan::Plan;
 use crate::settings::Settings;
 use crate::workload::SQL;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
-use trandb_cluster::{InstanceId, NodeId};
+use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_memory::Usage;
 use trandb_runtime::config::{Config, Secret};
 use trandb_runtime::datadir::Identity;
@@ -141,8 +141,9 @@ pub struct Host {
     settings: Vec<Settings>,
     clock: SimClock,
     seed: u64,
-    /// See [`NodeOptions::park`].
-    park: SocketAddr,
+    name_service: NameService,
+    /// The seeds that replace the founders' addresses, if any.
+    seeds: Mutex<Option<Vec<String>>>,
     boots: AtomicU64,
     /// Always replaced as a whole.
     media: Mutex<Media>,
@@ -175,7 +176,7 @@ impl Host {
         index: usize,
         peer_ports: PeerPorts,
         background_faults: &BackgroundFaults,
-        park: SocketAddr,
+        name_service: &NameService,
     ) -> Self {
         let seed = plan.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(index as u32 * 8)
             ^ (index as u64 / 8) << 32;
@@ -204,7 +205,8 @@ impl Host {
             settings: plan.settings.clone(),
             clock: SimClock::ahead(plan.clocks_ms[index]),
             seed,
-            park,
+            name_service: name_service.clone(),
+            seeds: Mutex::default(),
             boots: AtomicU64::new(0),
             keeps_seeds: plan.keeps_seeds,
             may_move: plan.may_move(index),
@@ -252,6 +254,17 @@ impl Host {
     /// The node's ID, if it is a member.
     pub fn member(&self) -> Option<NodeId> {
         self.media().identity().node
+    }
+
+    /// The node's cluster, if it is a member.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.media().identity().cluster
+    }
+
+    /// From its next boot on, the node's only seed is this name, with the initial peer port.
+    pub fn set_seed(&self, name: &str) {
+        *self.seeds.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(vec![format!("{name}:{PEER_PORT}")]);
     }
 
     /// Replaces the disk of the machine, which is off, with an empty one. If `repaired`, the new disk records the node's former cluster, as
@@ -428,7 +441,7 @@ impl Host {
         let Media { disk, engine, identity, .. } = self.media().clone();
         NodeOptions {
             config: self.config(boot),
-            net: Arc::new(SimNet { background_faults: self.background_faults.clone() }),
+            net: self.name_service.resolve_for(SimNet { background_faults: self.background_faults.clone() }),
             clock: Arc::new(self.clock.clone()),
             random: Random::seeded(self.seed.wrapping_add(boot)),
             meter: Arc::new(self.memory.clone()),
@@ -440,7 +453,6 @@ impl Host {
                 work: self.work.clone(),
             },
             conversion: Arc::new(|_| ()),
-            park: self.park,
             status: Arc::default(),
             process: ProcessInfo {
                 machine: String::new(),
@@ -457,7 +469,8 @@ impl Host {
         let seed = |index| {
             if self.keeps_seeds { self.peer_ports.first_of(index) } else { self.peer_ports.of(index) }
         };
-        config.node.seeds = self.founders.clone().map(seed).collect();
+        let seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        config.node.seeds = seeds.unwrap_or_else(|| self.founders.clone().map(seed).collect());
         if self.invited.load(Ordering::Relaxed) {
             config.node.join = Secret::new(JOIN_TOKEN);
         }

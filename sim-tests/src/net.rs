@@ -26,7 +26,7 @@ pub struct SimNet {
 }
 
 impl Net for SimNet {
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         Box::pin(async move { Ok(Box::new(connect(addr, &self.background_faults).await?) as BoxedStream) })
     }
 

@@ -21,6 +21,8 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::PeersForgotten, "crash_after_join"),
     (Planted::MovingForgotten, "crash_after_join"),
     (Planted::StartingIsFresh, "blackout_with_disk_loss"),
+    (Planted::MajorityFounds, "second_cluster"),
+    (Planted::FirstAddressOnly, "second_cluster"),
     (Planted::MovedUnsaid, "address_changes"),
     (Planted::LogOverlooked, "overlapping_address_changes"),
     (Planted::LeaseOfOwn, "mixed_election_timeouts"),

@@ -13,7 +13,6 @@ use crate::workload::Board;
 use futures_util::future::try_join_all;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -46,19 +45,13 @@ pub struct Observers {
 ///
 /// # Panics
 /// When called a second time.
-pub fn run(
-    scenario: Scenario,
-    plan: &Plan,
-    park: SocketAddr,
-    trace: &Trace,
-    witnesses: &Observers,
-) -> Outcome {
+pub fn run(scenario: Scenario, plan: &Plan, trace: &Trace, witnesses: &Observers) -> Outcome {
     invariant::watch_panics();
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(plan.seed));
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
     crate::history::reset_time();
     let board = Board::new(witnesses.entries.clone(), witnesses.observer.clone(), witnesses.coverage.clone());
-    let (mut sim, cluster, crew) = Cluster::new(plan, park);
+    let (mut sim, cluster, crew) = Cluster::new(plan);
     let workloads: Vec<_> = plan.kinds().map(|kind| (kind.make)(board.clone())).collect();
     for node in 0..plan.clients {
         // A node's clients share one host, because the cost of simulation grows with the number of hosts.

@@ -277,6 +277,27 @@ fn a_sweep_fails_if_a_required_counter_stays_at_zero() {
     assert!(code == Some(1) && report.contains("\nuncovered  SQL transfers\n"), "{report}");
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+fn name_lookups_and_a_damaged_entry_do_not_stop_a_cluster() {
+    for scenario in ["name_lookups", "damaged_entry"] {
+        let (ok, report) = simulate(&["--scenario", scenario, "--seed", "1"]);
+        assert!(ok, "{scenario}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn a_second_cluster_is_founded_only_if_planted() {
+    let (ok, report) = simulate(&["--scenario", "second_cluster", "--seed", "1"]);
+    assert!(ok, "{report}");
+    for fault in ["majority-founds", "first-address-only"] {
+        let (code, report) = exit_of(&["--scenario", "second_cluster", "--seed", "1", "--plant", fault]);
+        assert!(code == Some(1) && report.contains("is in a second cluster"), "{fault}: {report}");
+    }
+}
+
 /// The scenarios of bugs that the simulation found, one seed of each: `just simulate --scenario NAME --seeds 1..31` runs more.
 #[test]
 #[ignore = "long/searches"]

@@ -166,7 +166,7 @@ fn a_node_that_replaces_a_lost_one_is_ready_only_when_it_votes() {
 fn founders_answer_probes_while_they_wait_and_are_recognized_under_another_spelling() {
     let (folder, ports) = (tempfile::tempdir().expect("a folder"), Ports::free(3));
     let seeds: Vec<String> = ports.iter().map(|ports| ports.peer.replace("127.0.0.1", "localhost")).collect();
-    let arguments = ["--seeds".to_owned(), seeds.join(",")];
+    let arguments = ["--seeds", &seeds.join(","), "--bootstrap", "majority"].map(str::to_owned);
     let mut ports = ports.into_iter();
     let mut start = |name| Node::start(&folder.path().join(name), ports.next().expect("three"), &arguments);
 

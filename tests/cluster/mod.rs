@@ -6,6 +6,7 @@ mod divergence;
 mod elastic;
 mod evicted_expiry;
 mod failures;
+mod formation;
 mod health;
 mod hung_disk;
 mod idle;

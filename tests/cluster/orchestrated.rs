@@ -30,7 +30,7 @@ fn a_secured_cluster_is_probed_and_two_lost_volumes_found_no_second_one() {
     let seeds = ports.iter().map(|it| it.peer.as_str()).collect::<Vec<_>>().join(",");
     let start = |nth: usize| {
         let line = format!(
-            "--seeds {seeds} --join {KEY} --bootstrap all --tls-dir {certs} --admin-password-file {password} --probe {}",
+            "--seeds {seeds} --join {KEY} --tls-dir {certs} --admin-password-file {password} --probe {}",
             probes[nth]
         );
         Node::start(&folder.path().join(nth.to_string()), ports[nth].clone(), &words(&line))

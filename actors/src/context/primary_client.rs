@@ -35,6 +35,12 @@ impl Dialer for NodeDialer {
             })
         })
     }
+
+    fn resolve<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(
+            async move { self.net.resolve(&parse_address(addr).map_err(io::Error::other)?).await.map(drop) },
+        )
+    }
 }
 
 impl NodeContext {

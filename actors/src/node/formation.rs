@@ -8,13 +8,15 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::Startup;
-use trandb_cluster::formation::{Bootstrap, Decision, SeedState, decide, decide_again, normalize};
+use trandb_cluster::formation::{
+    Answers, Bootstrap, Candidate, Decision, SeedState, decide, decide_again, normalize,
+};
 use trandb_cluster::system::{JoinCredentials, NodeAddresses, NodeInfo};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{
-    BootstrapRequest, BootstrapResponse, HandshakeError, PeerError, PeerHub, Refusal, Token,
+    BootstrapRequest, BootstrapResponse, Discovery, HandshakeError, PeerError, PeerHub, Refusal, Token,
 };
 
 const LOG_TARGET: &str = "trandb_actors::node::forming";
@@ -78,14 +80,19 @@ enum Delay {
 pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], startup: &Startup) -> Formed {
     let Newcomer { instance, belongs_to, addresses, .. } = newcomer;
     let seeds = normalize(seeds);
+    let candidate = Candidate {
+        instance: *instance,
+        advertised: &addresses.peer,
+        bootstrap: newcomer.bootstrap,
+        has_token: newcomer.token.is_some(),
+    };
     let mut logged_at: Option<Instant> = None;
     loop {
-        let replies =
-            join_all(seeds.iter().map(|seed| hub.bootstrap_call(seed, BootstrapRequest::Discover))).await;
-        let answers: Vec<SeedState> = replies.iter().map(seed_state).collect();
+        let replies = join_all(seeds.iter().map(|seed| hub.discover(seed))).await;
+        let answers: Vec<Answers> = replies.iter().map(|found| answers_of(found)).collect();
         let decision = match belongs_to {
-            Some(cluster) => decide_again(*cluster, &seeds, &answers),
-            None => decide(*instance, &seeds, &answers, newcomer.bootstrap),
+            Some(cluster) => decide_again(*cluster, &answers),
+            None => decide(candidate, &seeds, &answers),
         };
         let waits = match decision {
             Decision::Found { me, founders } => {
@@ -107,7 +114,8 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
                 Err(waits) => waits,
             },
             Decision::Wait(why) => {
-                let failures = replies.iter().filter_map(|reply| reply.as_ref().err()).map(explain);
+                let failures =
+                    replies.iter().flatten().filter_map(|found| found.reply.as_ref().err()).map(explain);
                 Delay::Soon(std::iter::once(why).chain(failures).collect::<Vec<_>>().join("; "))
             }
         };
@@ -165,8 +173,8 @@ pub(super) async fn check_seeds(
     }
 }
 
-/// The kind of node found at a seed's address.
-#[derive(PartialEq)]
+/// The kind of node found at a seed's address, from the most conclusive to the least.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Seen {
     SameCluster,
     OtherCluster,
@@ -177,21 +185,28 @@ enum Seen {
 async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
     /// How long a restart may be held up by seeds that do not answer.
     const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
-    match tokio::time::timeout(RESPONSE_TIMEOUT, hub.bootstrap_call(seed, BootstrapRequest::Discover)).await {
-        Ok(Err(PeerError::Handshake {
+    let found = tokio::time::timeout(RESPONSE_TIMEOUT, hub.discover(seed)).await.unwrap_or_default();
+    let seen = found.into_iter().map(|found| match found.reply {
+        Err(PeerError::Handshake {
             reason:
                 HandshakeError::Refused(Refusal::OtherCluster)
                 | HandshakeError::RefusedByPeer(Refusal::OtherCluster),
             ..
-        })) => Seen::OtherCluster,
+        }) => Seen::OtherCluster,
         // A member of another cluster would have refused the handshake.
-        Ok(Ok(BootstrapResponse::Discovered { instance, cluster, rejoins, .. }))
+        Ok(BootstrapResponse::Discovered { instance, cluster, rejoins, .. })
             if instance != me && cluster.or(rejoins).is_some() =>
         {
             Seen::SameCluster
         }
         _ => Seen::Nothing,
-    }
+    });
+    seen.min().unwrap_or(Seen::Nothing)
+}
+
+fn answers_of(found: &[Discovery]) -> Answers {
+    let addresses = if is_planted(Planted::FirstAddressOnly) { 1 } else { found.len() };
+    found.iter().take(addresses).map(|found| (found.address.clone(), seed_state(&found.reply))).collect()
 }
 
 fn seed_state(reply: &Result<BootstrapResponse, PeerError>) -> SeedState {
@@ -234,10 +249,19 @@ async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Resul
         return Ok(None);
     }
 
-    let replies =
-        join_all(listed.iter().map(|address| hub.bootstrap_call(address, BootstrapRequest::Discover))).await;
-    let is_this_node = |reply: &Result<BootstrapResponse, PeerError>| matches!(reply, Ok(BootstrapResponse::Discovered { instance, .. }) if *instance == newcomer.instance);
-    Ok(listed.into_iter().zip(&replies).find(|(_, reply)| is_this_node(reply)).map(|(address, _)| address))
+    let replies = join_all(listed.iter().map(|address| hub.discover(address))).await;
+    let is_only_this_node = |found: &[Discovery]| {
+        let mut instances = found.iter().filter_map(|found| match found.reply {
+            Ok(BootstrapResponse::Discovered { instance, .. }) => Some(instance),
+            _ => None,
+        });
+        instances.next() == Some(newcomer.instance) && instances.all(|other| other == newcomer.instance)
+    };
+    Ok(listed
+        .into_iter()
+        .zip(&replies)
+        .find(|(_, found)| is_only_this_node(found))
+        .map(|(address, _)| address))
 }
 
 /// Requests admission, following redirects until the system group's leader answers.

@@ -207,7 +207,6 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
             instance: identity.instance,
             durable: storage.durable(),
             secret: config.peer.secret.expose().as_bytes().to_vec(),
-            park: options.park,
             places: addresses.places(&config),
             lease_ms: config.raft.election_max_ms,
             heartbeat_ms: config.peer.heartbeat_ms,

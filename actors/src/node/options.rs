@@ -1,7 +1,6 @@
 //! A node's startup options: its configuration, and its network, clock and storage.
 
 use super::status::NodeStatus;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_runtime::clock::{Clock, SystemClock};
@@ -31,8 +30,6 @@ pub struct NodeOptions {
     pub storage: StorageSource,
     /// Receives the progress of converting checkpoints to another storage engine, if that is needed.
     pub conversion: ProgressCallback,
-    /// The address of the unused listener that ractor_cluster requires; port 0 picks any.
-    pub park: SocketAddr,
     /// The host name, version and metrics that the HTTP listener reports.
     pub process: ProcessInfo,
     /// Where the node publishes its state for probes.
@@ -103,7 +100,6 @@ impl NodeOptions {
             memory_bytes: available(),
             storage: StorageSource::Configured,
             conversion: Arc::new(|_| ()),
-            park: (Ipv4Addr::LOCALHOST, 0).into(),
             process,
             status: Arc::default(),
         }

@@ -116,8 +116,7 @@ impl Recovery {
 
     async fn recover(mut self) -> Result<ClusterId, RecoveryError> {
         for (&node, peer) in &self.survivor.others {
-            let dialed = tokio::time::timeout(REACH_MAX, self.options.net.dial(peer)).await;
-            if matches!(dialed, Ok(Ok(_))) {
+            if self.options.net.dial_within(peer, REACH_MAX).await.is_ok() {
                 return Err(RecoveryError::Reachable(node, peer.clone()));
             }
         }

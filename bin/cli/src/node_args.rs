@@ -25,7 +25,7 @@ pub struct NodeArgs {
     /// File containing the invitation token
     #[arg(long, value_name = "FILE")]
     join_file: Option<String>,
-    /// When an empty node may found a cluster: with a majority of the seeds, with all, or never (join only) [default: majority]
+    /// When an empty node may found a cluster: with a majority of the seeds, with all, or never (join only) [default: all]
     #[arg(long, value_name = "majority|all|never")]
     bootstrap: Option<String>,
     /// File containing the password of the user admin, who is created if the cluster has no users

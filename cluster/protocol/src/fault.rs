@@ -60,6 +60,10 @@ pub enum Planted {
     MovingForgotten,
     /// A starting member reports that it belongs to no cluster.
     StartingIsFresh,
+    /// A majority of empty seeds founds a cluster, whatever `node.bootstrap` and the join token say.
+    MajorityFounds,
+    /// A new node considers only the first address of each seed.
+    FirstAddressOnly,
     /// A member whose address has changed and that has no link does not announce the address.
     MovedUnsaid,
     /// A starting member uses the peer addresses in its last checkpoint and ignores its log.
@@ -239,6 +243,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("peers-forgotten", Planted::PeersForgotten),
     ("moving-forgotten", Planted::MovingForgotten),
     ("starting-is-fresh", Planted::StartingIsFresh),
+    ("majority-founds", Planted::MajorityFounds),
+    ("first-address-only", Planted::FirstAddressOnly),
     ("moved-unsaid", Planted::MovedUnsaid),
     ("log-overlooked", Planted::LogOverlooked),
     ("older-copy-unnoticed", Planted::OlderCopyUnnoticed),

@@ -258,7 +258,9 @@ async fn reach(
     // A peer that has refused this node would do so through a relay, too.
     let is_network = matches!(
         error,
-        PeerError::Dial { .. } | PeerError::Handshake { reason: Closed | Io(_) | Timeout, .. }
+        PeerError::Lookup(_)
+            | PeerError::Dial { .. }
+            | PeerError::Handshake { reason: Closed | Io(_) | Timeout, .. }
     );
     if !is_network || outage.since.get_or_insert(began).elapsed() < relay::RELAY_AFTER {
         return None;

@@ -9,12 +9,14 @@ use super::metrics::handshake_failed;
 use super::options::PeerError;
 use crate::monitoring::traffic::for_peers;
 use crate::net::BoxedStream;
+use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use trandb_cluster::ids::NodeId;
+use trandb_dial::connect_any;
 
 /// Timeout for connecting, and again for the handshake on a fast network. It is well below the kernel's timeout, so that a peer is reached
-/// soon after a period of packet loss.
+/// soon after a period of packet loss. It excludes the name lookup.
 pub(super) const DIAL_MAX: Duration = Duration::from_secs(2);
 
 /// Round trips added to the handshake timeout.
@@ -31,6 +33,15 @@ pub(super) struct Dialed {
     pub(super) round_trip: Duration,
 }
 
+/// The reply of one address to a discovery request.
+#[derive(Debug)]
+pub struct Discovery {
+    /// The address, or the name if it cannot be resolved.
+    pub address: String,
+    /// The reply.
+    pub reply: Result<BootstrapResponse, PeerError>,
+}
+
 /// Connects to `addr` and performs the handshake.
 pub(super) async fn dial(
     hub: &Hub,
@@ -38,9 +49,24 @@ pub(super) async fn dial(
     to: Option<NodeId>,
     purpose: Purpose,
 ) -> Result<Dialed, PeerError> {
+    dial_resolved(hub, addr, &resolve(hub, addr).await?, to, purpose).await
+}
+
+async fn resolve(hub: &Hub, addr: &str) -> Result<Vec<String>, PeerError> {
+    hub.net.resolve(addr).await.map_err(|error| PeerError::Lookup(error.to_string()))
+}
+
+/// Connects to any of the addresses and performs the handshake. Errors name `addr`.
+async fn dial_resolved(
+    hub: &Hub,
+    addr: &str,
+    addresses: &[String],
+    to: Option<NodeId>,
+    purpose: Purpose,
+) -> Result<Dialed, PeerError> {
     let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
     let began = Instant::now();
-    let stream = timeout(DIAL_MAX, for_peers(hub.net.dial(addr)))
+    let stream = timeout(DIAL_MAX, for_peers(connect_any(addresses, |address| hub.net.connect(address))))
         .await
         .map_err(|_| failed(std::io::ErrorKind::TimedOut))?
         .map_err(|error| failed(error.kind()))?;
@@ -86,7 +112,30 @@ pub(super) async fn bootstrap_call(
     addr: &str,
     request: &BootstrapRequest,
 ) -> Result<BootstrapResponse, PeerError> {
-    let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
+    ask(hub, addr, &resolve(hub, addr).await?, request).await
+}
+
+/// Sends a discovery request to every address of `addr`.
+pub(super) async fn discover(hub: &Hub, addr: &str) -> Vec<Discovery> {
+    let addresses = match resolve(hub, addr).await {
+        Ok(addresses) => addresses,
+        Err(error) => return vec![Discovery { address: addr.to_owned(), reply: Err(error) }],
+    };
+    let query = |address: String| async move {
+        let label = if address == addr { address.clone() } else { format!("{addr} ({address})") };
+        let reply = ask(hub, &label, std::slice::from_ref(&address), &BootstrapRequest::Discover).await;
+        Discovery { address, reply }
+    };
+    join_all(addresses.into_iter().map(query)).await
+}
+
+async fn ask(
+    hub: &Hub,
+    addr: &str,
+    addresses: &[String],
+    request: &BootstrapRequest,
+) -> Result<BootstrapResponse, PeerError> {
+    let mut stream = dial_resolved(hub, addr, addresses, None, Purpose::Ask).await?.stream;
     let asked = timeout(HANDSHAKE_MAX, async {
         frame::write(&mut stream, &frame::encode(request)).await?;
         Ok(frame::decode(&frame::read(&mut stream, BOOTSTRAP_BYTES_MAX).await?)?)

@@ -20,7 +20,6 @@ use futures_util::FutureExt;
 use ractor::ActorRef;
 use ractor_cluster::NodeServerMessage;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -82,7 +81,6 @@ pub(super) struct Hub {
     pub(super) oldest_version: AtomicU16,
     pub(super) instance: InstanceId,
     pub(super) boot: u64,
-    pub(super) park: SocketAddr,
     pub(super) calls_in_flight: usize,
     pub(super) bytes_in_flight: usize,
     pub(super) transport: Transport,

@@ -79,6 +79,7 @@ mod token;
 
 pub use bootstrap::{BootstrapHandler, BootstrapRequest, BootstrapResponse};
 pub use calls::CALLS;
+pub use dial::Discovery;
 pub use handshake::{FRAME_BYTES_MAX, HANDSHAKE_MAX, HandshakeError, Refusal, VERSION};
 pub use heartbeats::GOSSIP_BYTES_MAX;
 pub use options::{PeerError, PeerOptions, PeerState, Reverted};
@@ -113,14 +114,14 @@ pub struct PeerHub {
 impl PeerHub {
     /// Starts accepting connections. Links are established once the node has an ID and peers.
     ///
-    /// Errors: the parking port is taken.
+    /// Errors: an actor does not start.
     pub fn start(options: PeerOptions) -> BoxFuture<'static, Result<Self, PeerError>> {
         Box::pin(async move { Ok(Self { hub: Hub::start(options).await? }) })
     }
 
     /// Sets the node's ID, which a new node learns when it joins. Setting the same ID again has no effect.
     ///
-    /// Errors: the node has a different ID; the parking port is taken.
+    /// Errors: the node has a different ID; an actor does not start.
     pub fn identify(&self, node: NodeId) -> BoxFuture<'_, Result<(), PeerError>> {
         Box::pin(self.hub.identify(node))
     }
@@ -266,7 +267,7 @@ impl PeerHub {
         failed.wait_for(Option::is_some).await.ok().and_then(|name| *name).unwrap_or_default()
     }
 
-    /// Sends a request to the node at `addr` over a dedicated connection. Takes at most 12 s.
+    /// Sends a request to the node at `addr` over a dedicated connection. Takes at most 12 s after the name lookup.
     ///
     /// Errors: the node is unreachable, has a different secret or cluster, or times out.
     pub fn bootstrap_call<'a>(
@@ -275,6 +276,11 @@ impl PeerHub {
         request: BootstrapRequest,
     ) -> BoxFuture<'a, Result<BootstrapResponse, PeerError>> {
         Box::pin(async move { dial::bootstrap_call(&self.hub, addr, &request).await })
+    }
+
+    /// Sends a discovery request to every address of `addr`, since they may be different nodes.
+    pub fn discover<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, Vec<Discovery>> {
+        Box::pin(dial::discover(&self.hub, addr))
     }
 
     /// The gossip that peers receive with the next heartbeat, and again on every new link: at most [`GOSSIP_BYTES_MAX`].

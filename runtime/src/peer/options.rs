@@ -9,7 +9,6 @@ use crate::net::{Listener, Net};
 use crate::random::Random;
 use crate::wal::Durable;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId};
@@ -37,9 +36,6 @@ pub struct PeerOptions {
     pub durable: Durable,
     /// The peer secret; the same on all nodes.
     pub secret: Vec<u8>,
-    /// The parking address: ractor_cluster always opens a listener of its own, which is unused and so belongs on a loopback address. Port 0
-    /// picks any port; a simulation needs a fixed one to be deterministic.
-    pub park: SocketAddr,
     /// How long this node refuses to vote for another candidate after hearing from a leader, in milliseconds. It bounds leaders' leases.
     pub lease_ms: u64,
     /// Time between two heartbeats, in each direction of each link.
@@ -106,6 +102,9 @@ pub struct Reverted {
 /// An error from starting a hub, setting its ID, or sending a discovery or join request.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
+    /// The name cannot be resolved, and never has been.
+    #[error("{0}")]
+    Lookup(String),
     /// The address cannot be connected to.
     #[error("cannot connect to {addr}: {kind}")]
     Dial {
@@ -122,7 +121,7 @@ pub enum PeerError {
         /// The cause.
         reason: HandshakeError,
     },
-    /// An actor did not start, for example because the parking port is taken.
+    /// An actor did not start.
     #[error("cannot start the peer actors: {0}")]
     Start(String),
     /// The node has another id already, which it cannot change while it runs.

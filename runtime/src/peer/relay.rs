@@ -127,7 +127,7 @@ pub(super) async fn forward(hub: &Hub, stream: BoxedStream, [dialer, target]: [A
 
 async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
     if target.dialer {
-        return timeout(DIAL_MAX, for_peers(hub.net.dial(&target.peer.addr()))).await.ok()?.ok();
+        return for_peers(hub.net.dial_within(&target.peer.addr(), DIAL_MAX)).await.ok();
     }
 
     let (token, (sender, called)) = (hub.random.next_u64(), oneshot::channel());

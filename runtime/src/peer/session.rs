@@ -14,6 +14,7 @@ use crate::net::BoxedStream;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, ActorStatus};
 use ractor_cluster::node::{NodeConnectionMode, NodeServerSessionInformation};
 use ractor_cluster::{NodeEventSubscription, NodeServer, NodeServerMessage};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -40,14 +41,14 @@ impl Hub {
         let (port, port_ended) =
             Actor::spawn(Some(name), Port { hub: self.clone() }, ()).await.map_err(failed)?;
         let server = NodeServer::new(
-            self.park.port(),
+            0,
             session_cookie(&self.secret),
             node.to_string(),
             node.to_string(),
             None,
             Some(NodeConnectionMode::Isolated),
         )
-        .with_listen_addr(self.park.ip())
+        .with_listen_addr(Ipv4Addr::LOCALHOST.into())
         .with_max_inbound_frame_size(SESSION_FRAME_BYTES_MAX);
         let (server, server_ended) = match Actor::spawn(None, server, ()).await {
             Ok(started) => started,
@@ -56,6 +57,7 @@ impl Hub {
                 return Err(failed(error));
             }
         };
+        close_listener(&server).map_err(PeerError::Start)?;
         let events = Box::new(SessionEvents { hub: self.clone() });
         let subscribe = NodeServerMessage::SubscribeToEvents { id: "hub".into(), subscription: events };
         server.cast(subscribe).map_err(|error| PeerError::Start(error.to_string()))?;
@@ -166,6 +168,17 @@ impl Hub {
             let _ = member.port.stop_and_wait(None, Some(SESSION_STEP_MAX)).await;
         }
     }
+}
+
+/// Closes the TCP listener that ractor_cluster always opens. Every session runs on a stream of the hub's own, authenticated listener.
+fn close_listener(server: &ActorRef<NodeServerMessage>) -> Result<(), String> {
+    for listener in server.get_children() {
+        // The server would restart a child that it still supervises.
+        listener.unlink(server.get_cell());
+        listener.kill();
+    }
+    // Sessions announce the port, and a random one would make the simulation nondeterministic.
+    server.cast(NodeServerMessage::PortChanged { port: 0 }).map_err(|error| error.to_string())
 }
 
 /// Cuts a link whose session does not become ready in time, and cleans up a cut link whose session does not end.

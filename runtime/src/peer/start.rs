@@ -47,7 +47,6 @@ impl Hub {
             version: options.version,
             oldest_version: AtomicU16::new(VERSION_MIN),
             instance: options.instance,
-            park: options.park,
             calls_in_flight: options.calls_in_flight,
             bytes_in_flight: options.bytes_in_flight,
             transport: options.transport,

@@ -13,13 +13,13 @@ use trandb_sim::entries::Entries;
 use trandb_sim::fault::{self, FAULTS};
 use trandb_sim::listen::Listeners;
 use trandb_sim::observe::Observer;
-use trandb_sim::plan::{NODES_MAX, Part, Plan};
+use trandb_sim::plan::{Part, Plan};
 use trandb_sim::run::{Observers, run};
 use trandb_sim::scenario::{SCENARIOS, STORM, Scenario, file, find, scale};
 use trandb_sim::sweep::{COVERED, Sweep, USAGE, VIOLATED};
 use trandb_sim::trace::Trace;
 use trandb_sim::workload::{WORKLOADS, places};
-use trandb_sim::{draw, park, planted_search, watchdog};
+use trandb_sim::{draw, planted_search, watchdog};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
@@ -228,7 +228,6 @@ fn one(arguments: &Arguments, sweep: &Sweep, scenario: Scenario, plan: &Plan) ->
     // The allocator requests huge pages, and zeroing them costs as much as the allocator saves. If they cannot be disabled, the run is only
     // slower.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    let park = park::address().ok_or(format!("no {NODES_MAX} free ports in a row on the loopback"))?;
     let witnesses = Observers {
         observer: Observer::default(),
         entries: Entries::default(),
@@ -244,7 +243,7 @@ fn one(arguments: &Arguments, sweep: &Sweep, scenario: Scenario, plan: &Plan) ->
     println!("scenario   {}", scenario.name);
     println!("{plan}");
     watchdog::watch(witnesses.observer.clone(), plan.nodes);
-    let outcome = run(scenario, plan, park, &trace, &witnesses);
+    let outcome = run(scenario, plan, &trace, &witnesses);
     if let Err(error) = trace.flush() {
         eprintln!("warning: the trace is incomplete: {error}");
     }

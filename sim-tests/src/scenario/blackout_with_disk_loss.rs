@@ -1,7 +1,7 @@
 //! All machines lose power, and one also loses its disk. Then all restart at about the same time.
 //!
 //! Finds `starting-is-fresh`, where a member that has not yet read its log reports that it has no cluster. The node with the empty disk
-//! counts it as a new node and, with two of three, founds a second cluster under its former ID. It could then vote twice, but the other
+//! counts the others as new nodes, and founds a second cluster under its former ID. It could then vote twice, but the other
 //! nodes check its data directory's instance and refuse it, so the bug shows as a node that waits forever.
 
 use super::{Scenario, Script};

@@ -6,6 +6,7 @@ mod broken_link;
 mod busy_rows;
 mod crash_after_join;
 mod crash_during_demotion;
+mod damaged_entry;
 mod deadlocks;
 mod default;
 mod elastic;
@@ -26,6 +27,7 @@ mod load;
 mod lost_locks;
 mod mixed_election_timeouts;
 mod models;
+mod name_lookups;
 mod old_disk_image;
 mod old_map;
 mod overlapping_address_changes;
@@ -41,6 +43,7 @@ mod role_commits;
 mod rollback;
 mod round_trips;
 pub mod scale;
+mod second_cluster;
 mod sick_disks;
 mod sleeping_groups;
 mod slow_links;
@@ -129,6 +132,9 @@ pub const SCENARIOS: &[Scenario] = &[
     old_disk_image::SCENARIO,
     flapping_link::SCENARIO,
     uninvited_nodes::SCENARIO,
+    second_cluster::SCENARIO,
+    name_lookups::SCENARIO,
+    damaged_entry::SCENARIO,
     old_map::SCENARIO,
     unstamped_steps::SCENARIO,
     wrong_clock::SCENARIO,

@@ -18,7 +18,7 @@ struct Firewall {
 }
 
 impl Net for Firewall {
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         self.net.dial(if addr == "b" && self.refuses.load(Ordering::Relaxed) { "nowhere" } else { addr })
     }
 

@@ -40,7 +40,7 @@ impl MemNet {
 }
 
 impl Net for MemNet {
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         Box::pin(async move {
             self.dialed.fetch_add(1, Ordering::Relaxed);
             let frozen = self.frozen.lock().expect("no test panics in here").clone();

@@ -21,7 +21,6 @@ use memnet::MemNet;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -189,7 +188,6 @@ fn options(id: Option<NodeId>, listener: Box<dyn Listener>, setup: &Setup) -> Pe
         version: setup.version,
         instance: InstanceId(id.map_or(0, |id| id.0)),
         secret: setup.secret.into(),
-        park: (Ipv4Addr::LOCALHOST, 0).into(),
         durable: setup.durable.clone(),
         lease_ms: setup.lease_ms,
         heartbeat_ms: 50,

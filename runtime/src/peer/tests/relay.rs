@@ -13,7 +13,7 @@ struct Split {
 }
 
 impl Net for Split {
-    fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         if addr == "b" { self.to_b.dial(addr) } else { self.rest.dial(addr) }
     }
 
