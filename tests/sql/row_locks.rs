@@ -355,3 +355,15 @@ fn do_nothing_commits_after_waiting_for_a_delete_at_every_level() {
         assert_eq!(ask_blocked(&mut b, &insert, &mut a, "COMMIT"), ["1", ""], "{level}");
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_serializable_insert_of_a_concurrently_committed_key_has_the_usual_message() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut b, "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM t WHERE id = 4");
+    run(&mut a, "INSERT INTO t VALUES (4, 40)");
+    let error = b.batch_execute("INSERT INTO t VALUES (4, 41)").expect_err("the key exists");
+    let error = error.as_db_error().expect("is the server's");
+    assert_eq!(error.code().code(), "40001");
+    assert!(error.message().starts_with("could not serialize access due to concurrent update"), "{error}");
+}

@@ -57,7 +57,10 @@ impl Coordinator {
     ) -> Result<bool, Error> {
         match (keep, version) {
             (Keep::Absent, Some(version)) if self.checks_reads() && version > self.read_at => {
-                Err(Error::conflict(Conflict::Changed { key: key.clone(), version }.to_string()))
+                Err(Error::conflict_in(
+                    Conflict::Changed { key: key.clone(), version },
+                    &key.keyspace().to_string(),
+                ))
             }
             (Keep::Absent, Some(_)) | (Keep::Present, None) => self.record_read(key, at).map(|()| false),
             _ => self.locked(key, mode, at).map(|()| true),
