@@ -8,7 +8,8 @@ use super::member::{Member, locate};
 use super::part::Part;
 use super::recheck::{is_touched, lock_newest, newest_versions, recheck_target};
 use super::source::has_node;
-use super::writer::Locked;
+use super::write::own_version;
+use super::writer::{Locked, already_modified};
 use crate::operators::fetch::rows_of;
 use crate::operators::pushdown::is_long;
 use crate::operators::queue::{Queue, Queued};
@@ -20,11 +21,11 @@ use std::sync::Arc;
 use trandb_api::boxed;
 use trandb_sql_catalog::definitions::TriggerTiming;
 use trandb_sql_catalog::encoding::has_pointers;
-use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
+use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
-use trandb_sql_expr::plan::{Change, Expr, LockWait, Plan, Scan, TargetKind};
+use trandb_sql_expr::plan::{Change, ChangeKind, Expr, LockWait, Plan, Scan, TargetKind};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::{Row, Value};
+use trandb_sql_types::value::{Row, Value, equal};
 
 /// A batch ends once it has so many rows. They are locked together.
 pub(super) const LOCK_BATCH_ROWS: usize = 4096;
@@ -51,6 +52,29 @@ impl Candidate {
         let (table, key) = locate(&change.table, change.target, &found, &exec.environment.catalog)?;
         let member = part.writer.members.get(table, exec.environment)?;
         Ok(Self { member, key, found, alternatives: Vec::new(), newest: None })
+    }
+
+    /// Fails if a trigger or function of the statement has changed or deleted the row before it was locked.
+    pub(super) async fn require_unchanged(&self, action: &str, exec: &mut Exec<'_>) -> Result<()> {
+        let table = self.member.table();
+        let is_changed = match &self.newest {
+            Some(row) => {
+                let values = self.member.layout.in_target(&row.values);
+                row.version.xmin() == own_version(exec).xmin() && !equal(&values, &self.found[..values.len()])
+            }
+            None => {
+                let (keyspace, end) =
+                    (table.rows.keyspace.clone(), Some([&self.key[..], &[0]].concat().into()));
+                let range =
+                    Range { keyspace, start: self.key.clone(), end, limit: 1, read_mode: ReadMode::Snapshot };
+                !exec.store.written(range).await?.entries.is_empty()
+            }
+        };
+        if is_changed && !exec.has_touched(table, &self.key).await? {
+            Err(already_modified(action))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -198,6 +222,8 @@ pub(super) struct ToChange<'p> {
     locked: std::vec::IntoIter<Candidate>,
     /// See [`Locked::rewrites`].
     rewrites: u64,
+    /// [`Exec::nested_rewrites`] before the first batch.
+    first_rewrites: u64,
 }
 
 impl<'p> ToChange<'p> {
@@ -209,7 +235,7 @@ impl<'p> ToChange<'p> {
     ) -> Result<Self> {
         let lock = (part.change.target != TargetKind::View).then_some(mode);
         let (locked, rewrites) = (Vec::new().into_iter(), exec.nested_rewrites());
-        let mut rows = Self { plan, lock, source: Source::Ended, locked, rewrites };
+        let mut rows = Self { plan, lock, source: Source::Ended, locked, rewrites, first_rewrites: rewrites };
         if let Plan::Scan(scan) = plan
             && part.change.target == TargetKind::Table
             && part.is_whole_statement
@@ -308,6 +334,13 @@ impl<'p> ToChange<'p> {
         let has_moved = |row: &Candidate| row.newest.as_ref().is_some_and(|newest| newest.key != row.key);
         if self.source.is_reading() && batch.iter().any(has_moved) {
             boxed(|| self.source.gather(exec)).await?;
+        }
+        if self.lock.is_some() && exec.nested_rewrites() != self.first_rewrites {
+            let action =
+                if matches!(part.change.kind, ChangeKind::Delete { .. }) { "deleted" } else { "updated" };
+            for row in &batch {
+                row.require_unchanged(action, exec).await?;
+            }
         }
         (self.locked, self.rewrites) = (batch.into_iter(), exec.nested_rewrites());
         Ok(())

@@ -32,6 +32,8 @@ struct Decided {
     matched: BTreeSet<(ObjectId, Bytes)>,
     /// A volatile function sees the earlier changes, so each is made at once.
     is_observed: bool,
+    /// [`Exec::nested_rewrites`] at the start of the statement.
+    first_rewrites: u64,
 }
 
 /// A row of the plan.
@@ -49,7 +51,7 @@ pub(super) async fn merge(
     clauses: &[MergeClause],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    let is_row_by_row = is_row_by_row(found);
+    let (is_row_by_row, first_rewrites) = (is_row_by_row(found), exec.nested_rewrites());
     // Subqueries and stable functions must not find the changes.
     if is_row_by_row || part.change.exprs().into_iter().any(may_read_tables) {
         exec.hide_own_writes();
@@ -58,7 +60,7 @@ pub(super) async fn merge(
         exec.pending().touched.get_or_insert_default();
         let mut source = begin_row_by_row(part.change, found, exec);
         while let Some(rows) = source.next(exec).await? {
-            merge_rows(part, rows, (condition, clauses), exec).await?;
+            merge_rows(part, rows, (condition, clauses), first_rewrites, exec).await?;
         }
         return Ok(());
     }
@@ -77,7 +79,7 @@ pub(super) async fn merge(
         if !queue.is_empty() {
             exec.pending().touched.get_or_insert_default();
         }
-        merge_rows(part, rows, (condition, clauses), exec).await?;
+        merge_rows(part, rows, (condition, clauses), first_rewrites, exec).await?;
     }
     Ok(())
 }
@@ -87,6 +89,7 @@ async fn merge_rows(
     part: &mut Part<'_>,
     rows: Vec<Row>,
     (condition, clauses): (&Expr, &[MergeClause]),
+    first_rewrites: u64,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     // The conditions of a batch are evaluated before its actions.
@@ -96,7 +99,8 @@ async fn merge_rows(
         exec.pending().touched.get_or_insert_default();
     }
 
-    let (mut rows, mut decided) = (rows.into_iter(), Decided { is_observed, ..Decided::default() });
+    let (mut rows, mut decided) =
+        (rows.into_iter(), Decided { is_observed, first_rewrites, ..Decided::default() });
     while rows.len() > 0 {
         let batch = rows.by_ref().take(if is_singly { 1 } else { usize::MAX }).collect();
         decide_batch(part, batch, (condition, clauses), &mut decided, exec).await?;
@@ -137,6 +141,11 @@ async fn decide_batch(
         }
     }
     lock_candidates(matched, LockMode::Update, exec).await?;
+    for pair in pairs.iter().filter(|_| rewrites != decided.first_rewrites) {
+        if let Pair::Matched(candidate, _) = pair {
+            candidate.require_unchanged("updated or deleted", exec).await?;
+        }
+    }
 
     for pair in pairs {
         let (mut found, mut chosen) = match pair {

@@ -313,13 +313,16 @@ impl<'a> Writer<'a> {
             old.row.large = now.large;
             return Ok(());
         }
-        let message = format!(
-            "tuple to be {action} was already modified by an operation triggered by the current command"
-        );
-        Err(SqlError::new(state::TRIGGERED_DATA_CHANGE_VIOLATION, message).hint(
-            "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
-        ))
+        Err(already_modified(action))
     }
+}
+
+pub(super) fn already_modified(action: &str) -> SqlError {
+    let message =
+        format!("tuple to be {action} was already modified by an operation triggered by the current command");
+    SqlError::new(state::TRIGGERED_DATA_CHANGE_VIOLATION, message).hint(
+        "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+    )
 }
 
 fn touch(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
