@@ -8,20 +8,23 @@ use crate::errors::concurrent_change;
 use crate::replication::external::DatabaseCopy;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{
-    AccessData, AccessRecord, Catalog, DatabaseAccess, Object, ObjectId, Sequence, Table,
+    AccessData, AccessRecord, Catalog, DatabaseAccess, Object, ObjectId, Sequence, TEMPORARY,
 };
 use trandb_sql_catalog::legacy_record::RECORDS;
 use trandb_sql_catalog::store::{
     Begin, CATALOG, Isolation, KeyspaceHome, Mutation, Placement, Range, ReadMode,
 };
-use trandb_sql_ddl::{NEXT_ID, ROWS_PER_BATCH};
+use trandb_sql_catalog::stored::{read_row, row_key};
+use trandb_sql_ddl::{NEXT_ID, ROWS_PER_BATCH, rows_from};
+use trandb_sql_exec::kv::rows::scan_columns;
 use trandb_sql_exec::kv::{self, SortedLoad, SqlTransaction};
 use trandb_sql_exec::sequences;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::Value;
 
 /// The requests that are in flight at once.
 const CONCURRENCY: usize = 128;
@@ -94,7 +97,7 @@ async fn copy_snapshot(
     }
     let mut copy = plan_copy(session, &source, &read_counters(snapshot, &source).await?, name).await?;
 
-    warn_of_plain_oids(session, &source);
+    refuse_stale_oids(session, snapshot, &source, &copy).await?;
     create_keyspaces(session, &copy).await?;
     copy_rows(session, snapshot, &copy).await?;
     if !copy.rewritten.is_empty() {
@@ -110,18 +113,57 @@ async fn copy_snapshot(
     Ok(copy.objects)
 }
 
-/// A value of type `oid` may as well name a large object, which keeps its OID. So it is not renumbered.
-fn warn_of_plain_oids(session: &mut Session, source: &Catalog) {
-    let has_oids = |table: &&Arc<Table>| {
-        table.columns.iter().any(|column| !column.is_dropped && column.ty().contains(&|ty| ty == Type::Oid))
-    };
-    if let Some(table) = source.tables().find(has_oids) {
-        let message = format!(
-            "the copied objects have new OIDs, but columns of type oid, as in table \"{}\", keep their values",
-            table.name
-        );
-        session.notices.push(("WARNING", message));
+/// A value of type `oid` may be mere data, so it cannot be renumbered. One that names an object of the template would name none of the
+/// copy, unless it is also that of a large object, which keeps its OID.
+async fn refuse_stale_oids(
+    session: &Session,
+    snapshot: &mut SqlTransaction,
+    source: &Catalog,
+    copy: &DatabaseCopy,
+) -> Result<()> {
+    let large_objects = source.large_objects().map(|store| store.metadata_table());
+    for table in source.tables().filter(|table| !table.is_partitioned() && table.schema != TEMPORARY) {
+        let has_oids = |id: u32| {
+            table
+                .column(id)
+                .is_some_and(|column| column.is_visible() && column.ty().contains(&|ty| ty == Type::Oid))
+        };
+        let mut next = table.columns.iter().any(|column| has_oids(column.id)).then(Bytes::new);
+        while let Some(start) = next {
+            session.check_cancelled()?;
+            let page =
+                scan_columns(snapshot, table, rows_from(table, start, ROWS_PER_BATCH), &has_oids).await?;
+            let mut found = BTreeSet::new();
+            for (key, value) in page.entries {
+                let row = read_row(table, key, value)?;
+                for (value, column) in
+                    row.values.iter().zip(&table.columns).filter(|(_, column)| has_oids(column.id))
+                {
+                    copy.find_stale_oids(value, column.ty(), &mut found);
+                }
+            }
+
+            let mut is_stale = !found.is_empty();
+            if let Some(metadata) = large_objects.as_ref().filter(|_| is_stale) {
+                let keys = found.iter().map(|id| row_key(metadata, &[Value::Int((*id).into())])).collect();
+                is_stale = snapshot
+                    .get_all(&metadata.rows.keyspace, keys, ReadMode::Snapshot)
+                    .await?
+                    .contains(&None);
+            }
+            if is_stale {
+                let message = format!(
+                    "table \"{}\" has values of type oid that name objects of the template",
+                    table.name
+                );
+                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message)
+                    .detail("The copied objects get new OIDs.")
+                    .hint("Change the column to regclass or another OID alias type, whose values follow."));
+            }
+            next = page.next;
+        }
     }
+    Ok(())
 }
 
 /// The entries of the catalog's keyspace that hold the state of a database's sequences.

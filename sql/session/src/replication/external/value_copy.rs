@@ -1,6 +1,7 @@
 //! Gives the values of `regclass` and the other OID alias types their OIDs in a copy of a database. A plain `oid` is data, and stays.
 
 use super::DatabaseCopy;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Column, FIRST_ID, Name, OBJECT_ID_END, ObjectId, Table};
 use trandb_sql_planner::bind::function_ids;
@@ -45,6 +46,22 @@ impl DatabaseCopy {
             Type::Regrole => self.role_values.get(&old).copied(),
             _ if plain < FIRST_ID && ty != Type::Regnamespace => None,
             _ => self.ids.get(&plain).map(|new| old - plain + new),
+        }
+    }
+
+    /// Adds the plain OIDs within a value that name an object of the original.
+    pub(crate) fn find_stale_oids(&self, value: &Value, ty: Type, found: &mut BTreeSet<ObjectId>) {
+        match (value, ty) {
+            (Value::Int(old), Type::Oid) => {
+                found.extend(self.object_value(*old as ObjectId, ty).map(|_| *old as ObjectId))
+            }
+            (Value::Array(array), Type::Array(element)) => {
+                array.elements.iter().for_each(|value| self.find_stale_oids(value, *element, found))
+            }
+            (Value::Record(fields), _) => {
+                typed_fields(fields, ty).for_each(|(value, ty)| self.find_stale_oids(value, ty, found))
+            }
+            _ => {}
         }
     }
 
