@@ -1,6 +1,7 @@
 //! Foreign keys in schema changes: existing rows must have their parents, and the parent must keep its unique index.
 
 use super::Schema;
+use super::index::duplicate_row;
 use super::validation::{PAGE_ROWS, reader_of};
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -216,12 +217,11 @@ impl Schema<'_> {
         let (mut seen, mut next) = (vec![BTreeSet::new(); table.indexes.len()], Some(Bytes::new()));
         while let Some(rows) = self.next_rows(table, &mut next, read_mode).await? {
             for (index, seen) in table.indexes.iter().zip(&mut seen) {
-                for key in rows.iter().filter_map(|row| deferrable_key(table, index, &row.values)) {
-                    if !remember(seen, key)? {
-                        let message = format!("could not create unique index \"{}\"", index.name);
-                        return Err(SqlError::new(state::UNIQUE_VIOLATION, message)
-                            .table(&table.name)
-                            .constraint(&index.name));
+                for row in &rows {
+                    if let Some(key) = deferrable_key(table, index, &row.values)
+                        && !remember(seen, key)?
+                    {
+                        return Err(duplicate_row(table, index, &row.values));
                     }
                 }
             }

@@ -68,8 +68,9 @@ pub use database::template_of;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
 pub use index::{
-    Backfill, Computed, ROWS_PER_BATCH, computed_columns, duplicate, fill_next, has_expressions,
-    indexed_columns, limit_rows, new_index_keyspace, push_entries, rows_from, scan_indexed, write_entries,
+    Backfill, Computed, ROWS_PER_BATCH, computed_columns, duplicate, duplicate_entry, fill_next,
+    has_expressions, indexed_columns, limit_rows, new_index_keyspace, push_entries, rows_from, scan_indexed,
+    write_entries,
 };
 pub use oids::OidAllocator;
 pub use overloads::Overloads;

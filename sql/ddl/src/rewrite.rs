@@ -2,7 +2,7 @@
 
 use super::Schema;
 use super::errors::{missing_schema, wrong_object};
-use super::index::{BULK_PAGE_ROWS, duplicate, rows_from};
+use super::index::{BULK_PAGE_ROWS, duplicate, duplicate_stored_row, rows_from};
 use super::names::Target;
 use super::validation::contains_nulls;
 use bytes::Bytes;
@@ -129,11 +129,11 @@ impl Schema<'_> {
         let (environment, mut rewriter) =
             (self.environment_for(table), rewriter(before, table, new, &generated)?);
         let (keyspace, has_new_key) = (&table.rows.keyspace, before.rows.columns != table.rows.columns);
-        let duplicate = Arc::new(duplicate(table, &table.rows));
+        let shared = Arc::new(table.clone());
 
         let (mut page, mut load) = (self.old_rows(before, Bytes::new()).await?, None);
         if self.is_bulk(&page) {
-            load = self.store.begin_load(keyspace, &duplicate);
+            load = self.store.begin_load(keyspace, &duplicate(table, &table.rows));
             if load.is_none() {
                 self.store.expect_bulk();
             }
@@ -162,28 +162,33 @@ impl Schema<'_> {
                             Some(self.database.random().into())
                         })?;
                         let key = Bytes::copy_from_slice(key);
-                        self.put_row(keyspace, (key, encoded), &duplicate, load.as_mut()).await?;
+                        self.put_row(&shared, (key, encoded), load.as_mut()).await?;
                     }
                 }
                 // New values may be far larger than the page that they come from.
                 if let Some(load) = load.as_mut().filter(|_| value.len() >= LARGE_ROW_BYTES) {
-                    self.advance_load(load, false).await?;
+                    self.advance_rows(table, load, false).await?;
                 }
             }
             if let Some(load) = &mut load {
-                self.advance_load(load, page.next.is_none()).await?;
+                self.advance_rows(table, load, page.next.is_none()).await?;
             }
             let Some(start) = page.next else { return self.store.flush().await };
             page = self.old_rows(before, start).await?;
         }
     }
 
+    /// Advances the load of a table's rows. The error for a duplicate names its key.
+    async fn advance_rows(&mut self, table: &Table, load: &mut SortedLoad, is_last: bool) -> Result<()> {
+        let result = self.advance_load(load, is_last).await;
+        load.take_duplicate().map_or(result, |row| Err(duplicate_stored_row(table, &table.rows, row)))
+    }
+
     /// Adds a row and its large values to the load, if there is one, or else to the transaction.
     async fn put_row(
         &mut self,
-        keyspace: &Arc<str>,
+        table: &Arc<Table>,
         (key, Encoded { row, writes }): (Bytes, Encoded),
-        duplicate: &Arc<SqlError>,
         load: Option<&mut SortedLoad>,
     ) -> Result<()> {
         if let Some(load) = load {
@@ -194,8 +199,9 @@ impl Schema<'_> {
             return Ok(());
         }
 
-        let duplicate = duplicate.clone();
-        let taken: DuplicateError = Box::new(move || SqlError::clone(&duplicate));
+        let (keyspace, shared, stored) = (&table.rows.keyspace, table.clone(), (key.clone(), row.clone()));
+        let taken: DuplicateError =
+            Box::new(move || duplicate_stored_row(&shared, &shared.rows, stored.clone()));
         self.store.put(keyspace, key, Some(row), Some(taken)).await?;
         for (key, value) in writes {
             self.store.put(keyspace, key, value, None).await?;

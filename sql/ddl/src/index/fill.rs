@@ -1,5 +1,6 @@
 //! Fills an index with the existing rows of its table.
 
+use super::duplicates::{duplicate, duplicate_entry};
 use crate::{Schema, SchemaHost};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::computed;
 use trandb_sql_types::budget::reserve;
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::LockMode;
 
 /// The rows that one transaction indexes.
@@ -31,15 +32,6 @@ pub(crate) const BULK_PAGE_ROWS: usize = 4096;
 /// A batch of entries for an index that the transaction fills itself. Either size starts bulk ingest.
 const BATCH_ENTRIES: usize = 4096;
 const BATCH_BYTES: usize = 2 << 20;
-
-pub fn duplicate(table: &Table, index: &Index) -> SqlError {
-    let message = format!("could not create unique index \"{}\"", index.name);
-    SqlError::new(state::UNIQUE_VIOLATION, message)
-        .detail("A key is duplicated.")
-        .table(&table.name)
-        .in_schema(table.schema)
-        .constraint(&index.name)
-}
 
 /// The session that runs the user-defined functions of index expressions, if there are any.
 pub(super) type Functions<'a> = Option<&'a mut dyn SchemaHost>;
@@ -135,8 +127,10 @@ pub async fn write_entries(
         rest.extend(
             entries.into_iter().zip(found).filter(|(put, found)| put.value != *found).map(|(put, _)| put),
         );
-        if rest.len() > store.write_all(rest).await? {
-            return Err(duplicate(table, index));
+        let done = store.write_all(rest.clone()).await?;
+        if let Some(Mutation { key, value, .. }) = rest.into_iter().nth(done) {
+            let entry = (key, value.unwrap_or_default());
+            return Err(duplicate_entry(store, (table, index), entry, ReadMode::Current).await);
         }
     }
     Ok(())
@@ -222,9 +216,13 @@ impl Schema<'_> {
         let mut page = scan_stored(&mut self.store, range(Bytes::new()), &is_wanted).await?;
         if self.is_bulk(&page)
             && !has_expressions(table, index)
-            && let Some(load) = self.store.begin_load(&index.keyspace, &duplicate(table, index))
+            && let Some(mut load) = self.store.begin_load(&index.keyspace, &duplicate(table, index))
         {
-            return self.load_in_transaction(table, index, (page, read_mode), load).await;
+            let result = self.load_in_transaction(table, index, (page, read_mode), &mut load).await;
+            return match load.take_duplicate() {
+                Some(entry) => Err(duplicate_entry(&mut self.store, (table, index), entry, read_mode).await),
+                None => result,
+            };
         }
 
         let (mut puts, mut bytes) = (Vec::new(), 0);
@@ -254,12 +252,12 @@ impl Schema<'_> {
         table: &Table,
         index: &Index,
         (mut page, read_mode): (Page, ReadMode),
-        mut load: SortedLoad,
+        load: &mut SortedLoad,
     ) -> Result<()> {
         let mut row = indexed_columns(table, index)?;
         loop {
-            push_entries(&page.entries, &mut row, (table, index), &mut load)?;
-            self.advance_load(&mut load, page.next.is_none()).await?;
+            push_entries(&page.entries, &mut row, (table, index), load)?;
+            self.advance_load(load, page.next.is_none()).await?;
             let Some(start) = page.next else { return Ok(()) };
             page = scan_indexed(&mut self.store, table, index, (start, read_mode)).await?;
         }

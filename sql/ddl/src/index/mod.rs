@@ -4,16 +4,19 @@
 
 mod automatic;
 mod backfill;
+mod duplicates;
 mod exclusion;
 mod fill;
 mod options;
 mod placement;
 
 pub use backfill::{Backfill, fill_next, limit_rows};
+pub use duplicates::{duplicate, duplicate_entry};
+pub(crate) use duplicates::{duplicate_row, duplicate_stored_row};
 pub(crate) use fill::BULK_PAGE_ROWS;
 pub use fill::{
-    Computed, ROWS_PER_BATCH, computed_columns, duplicate, has_expressions, indexed_columns, push_entries,
-    rows_from, scan_indexed, write_entries,
+    Computed, ROWS_PER_BATCH, computed_columns, has_expressions, indexed_columns, push_entries, rows_from,
+    scan_indexed, write_entries,
 };
 pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 

@@ -20,8 +20,8 @@ use std::time::Duration;
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Table};
 use trandb_sql_catalog::store::{Begin, Isolation, Lock, LockMode, ReadMode};
 use trandb_sql_ddl::{
-    Backfill, duplicate, has_expressions, indexed_columns, keyspace_of_table, limit_rows, new_index_keyspace,
-    push_entries, rows_from, scan_indexed,
+    Backfill, duplicate, duplicate_entry, has_expressions, indexed_columns, keyspace_of_table, limit_rows,
+    new_index_keyspace, push_entries, rows_from, scan_indexed,
 };
 use trandb_sql_exec::kv::{Database, Fault, SortedLoad, SqlTransaction, large};
 use trandb_sql_expr::functions::Environment;
@@ -174,7 +174,20 @@ async fn ingest_entries(session: &Session, attempt: &mut Attempt<'_>, build: Bui
         if next.is_none() {
             load.flush();
         }
-        while load.advance().await? {
+        loop {
+            let has_more = load.advance().await;
+            if let Some(entry) = load.take_duplicate() {
+                return Err(duplicate_entry(
+                    &mut attempt.snapshot,
+                    (table, index),
+                    entry,
+                    ReadMode::Snapshot,
+                )
+                .await);
+            }
+            if !has_more? {
+                break;
+            }
             continue_load(session, attempt, build).await?;
         }
     }

@@ -10,6 +10,7 @@ mod runs;
 mod stream;
 
 use super::Database;
+use bytes::Bytes;
 use std::sync::Arc;
 use stream::Stream;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
@@ -57,6 +58,11 @@ impl SortedLoad {
     pub fn shrink(&mut self) {
         self.rows.shrink();
         self.large_values.shrink();
+    }
+
+    /// After the error for a duplicate: the key and value of the put that has caused it, if that is known.
+    pub fn take_duplicate(&mut self) -> Option<(Bytes, Bytes)> {
+        self.rows.duplicate_put.take()
     }
 
     /// Does a part of the work that is due. Returns whether there may be more.

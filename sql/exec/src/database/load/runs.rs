@@ -1,6 +1,7 @@
 //! The external sort of a load: sorted runs in memory or in a temporary file, and their merge.
 
 use crate::database::Scratch;
+use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use trandb_sql_catalog::store::{PackedPut, PackedPuts};
@@ -83,8 +84,8 @@ pub(super) struct Runs {
     last_key: Option<Vec<u8>>,
     /// The size of its last batch.
     batch_bytes: usize,
-    /// A put that had to be new has the key of another one.
-    pub(super) has_duplicates: bool,
+    /// The key and value of a put that had to be new, and has the key of another one.
+    pub(super) duplicate: Option<(Bytes, Bytes)>,
 }
 
 impl Runs {
@@ -145,7 +146,10 @@ impl Runs {
             let run = &mut self.runs[position];
             let put: PackedPut<'_> = run.current.at(run.offset).ok_or_else(damaged)?;
             if self.last_key.as_deref() == Some(put.key) {
-                self.has_duplicates |= put.is_new;
+                if put.is_new && self.duplicate.is_none() {
+                    self.duplicate =
+                        Some((Bytes::copy_from_slice(put.key), Bytes::copy_from_slice(put.value)));
+                }
             } else {
                 put.key.clone_into(self.last_key.get_or_insert_default());
                 batch.push(put);

@@ -5,9 +5,10 @@
 
 use super::runs::{Runs, SLOT_BYTES};
 use crate::database::{BatchInFlight, Database};
+use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{PackedPut, PackedPuts};
+use trandb_sql_catalog::store::{PackedPut, PackedPuts, ReadScope};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// A batch ends at this size, or at so many times [`crate::database::Transactions::bulk_rows`] puts.
@@ -36,8 +37,12 @@ pub(super) struct Stream {
     runs: Runs,
     is_merging: bool,
     is_flushing: bool,
-    /// Each with its size. Their keys are distinct.
-    in_flight: VecDeque<(BatchInFlight, usize)>,
+    /// Each with its size, and with a copy of its puts if they may repeat stored keys. Their keys are distinct.
+    in_flight: VecDeque<(BatchInFlight, usize, PackedPuts)>,
+    /// Keys have been out of order.
+    has_sorted: bool,
+    /// After the error for a duplicate: the key and value of the put that has caused it.
+    pub(super) duplicate_put: Option<(Bytes, Bytes)>,
 }
 
 impl Stream {
@@ -59,6 +64,8 @@ impl Stream {
             is_merging: false,
             is_flushing: false,
             in_flight: VecDeque::new(),
+            has_sorted: false,
+            duplicate_put: None,
         }
     }
 
@@ -76,7 +83,9 @@ impl Stream {
     /// The memory that it holds between two rounds of [`Self::advance`].
     pub(super) fn bytes(&self) -> usize {
         let unused = self.gathered.0.capacity() - self.gathered.0.len();
-        self.gathered_bytes() + unused + self.in_flight.iter().map(|(_, bytes)| bytes).sum::<usize>()
+        self.gathered_bytes()
+            + unused
+            + self.in_flight.iter().map(|(_, bytes, copy)| bytes + copy.0.len()).sum::<usize>()
     }
 
     fn gathered_bytes(&self) -> usize {
@@ -147,6 +156,7 @@ impl Stream {
         self.wait_until(0).await?;
         let (count, gathered) = (self.gathered_count, self.take_gathered());
         self.runs.add(&gathered, count)?;
+        self.has_sorted = true;
         drop(gathered);
 
         let database = self.database.clone();
@@ -160,7 +170,8 @@ impl Stream {
 
     async fn merge(&mut self, count_max: usize) -> Result<()> {
         let batch = self.runs.next(count_max, BATCH_BYTES).await?;
-        if self.runs.has_duplicates {
+        if self.runs.duplicate.is_some() {
+            self.duplicate_put = self.runs.duplicate.take();
             return Err(self.duplicate.clone());
         }
         if !batch.0.is_empty() {
@@ -173,20 +184,36 @@ impl Stream {
 
     async fn send(&mut self, batch: PackedPuts) -> Result<()> {
         self.wait_until(IN_FLIGHT_MAX - 1).await?;
-        let bytes = batch.0.len();
-        self.in_flight.push_back((self.database.ingest_sorted(&self.keyspace, batch), bytes));
+        let may_repeat = self.has_sorted && batch.iter().any(|(_, put)| put.is_new);
+        let (bytes, copy) =
+            (batch.0.len(), PackedPuts(if may_repeat { batch.0.clone() } else { Vec::new() }));
+        self.in_flight.push_back((self.database.ingest_sorted(&self.keyspace, batch), bytes, copy));
         Ok(())
     }
 
     /// Waits until at most so many batches are in flight.
     async fn wait_until(&mut self, count: usize) -> Result<()> {
         while self.in_flight.len() > count
-            && let Some((oldest, _)) = self.in_flight.pop_front()
+            && let Some((oldest, _, puts)) = self.in_flight.pop_front()
         {
             if oldest.await? {
+                self.duplicate_put = self.refused_put(&puts).await.ok().flatten();
                 return Err(self.duplicate.clone());
             }
         }
         Ok(())
+    }
+
+    /// Finds the put of a refused batch whose key is stored with another value. Some partitions may have stored their part of it.
+    async fn refused_put(&mut self, batch: &PackedPuts) -> Result<Option<(Bytes, Bytes)>> {
+        let puts: Vec<PackedPut<'_>> = batch.iter().map(|(_, put)| put).filter(|put| put.is_new).collect();
+        let keys: Vec<Bytes> = puts.iter().map(|put| Bytes::copy_from_slice(put.key)).collect();
+        let mut reader = self.database.reader(ReadScope::Key, None)?;
+        let stored = reader.get_all(&self.keyspace, &keys).await?;
+        let found = puts
+            .iter()
+            .zip(stored)
+            .find(|(put, stored)| stored.as_ref().is_some_and(|value| value[..] != *put.value));
+        Ok(found.map(|(put, _)| (Bytes::copy_from_slice(put.key), Bytes::copy_from_slice(put.value))))
     }
 }

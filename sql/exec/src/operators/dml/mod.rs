@@ -67,3 +67,4 @@ pub use statement::Written;
 pub use triggers::{fire_deferred_triggers, fire_truncate_triggers};
 pub use unique::deferrable_key;
 pub use violations::missing;
+pub use write::key_values_text;

@@ -99,7 +99,7 @@ fn shown(table: &Table, row: &[Value]) -> String {
 }
 
 /// Shows the key columns of an index with these values.
-pub(super) fn key_values_text(table: &Table, index: &Index, values: &[Value]) -> String {
+pub fn key_values_text(table: &Table, index: &Index, values: &[Value]) -> String {
     let (names, values): (Vec<String>, Vec<String>) = index
         .columns
         .iter()
