@@ -9,6 +9,7 @@
 //! | `DIFFERENTIAL_INTERLEAVINGS` | how many interleavings of concurrent sessions to run in each placement | 30 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
 //! | `DIFFERENTIAL_LITERALS` | how many literals of a statement become its only parameter in turn | 1 |
+//! | `DIFFERENTIAL_SLIPS` | how many statements with a dropped, doubled or swapped token to try | 2,000 |
 //! | `DIFFERENTIAL_PLANT` | a fault to plant in debug nodes, which the test should find | |
 //! | `TRANDB_TEST_PLACEMENT` | `colocated` or `spread` | some tests use each |
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
@@ -22,6 +23,7 @@ mod models;
 mod pair;
 mod parameters;
 pub(crate) mod reference;
+mod slips;
 mod states;
 mod templates;
 mod wire;

@@ -47,6 +47,12 @@ impl Schema<'_> {
             }
             query.fields
         };
+        if create.columns.len() > fields.len() {
+            return Err(SqlError::new(
+                state::SYNTAX_ERROR,
+                "CREATE VIEW specifies more column names than columns",
+            ));
+        }
         let names = create.columns.iter().map(|column| column.name.clone()).collect();
         let (query, needs) = kept_query(&create.query, &name.name, names, self.environment)?;
         let reads_temporary =

@@ -55,8 +55,6 @@ SELECT 'abc' COLLATE "C" < 'abd';
 SELECT E'a\nb', E'\x41', U&'\0041', $$it's$$, $x$a$x$;
 SELECT 12345678901234567890, 1234567890123;
 SELECT 1 WHERE false;
--- differs: PostgreSQL refuses comparisons in a row.
--- trandb: t|t
 SELECT 3 > 2 AND 2 > 1, 1 < 2 = true;
 SELECT concat('a', 1, NULL, true), concat_ws('-', 1, NULL, 2), format('%s %I %L', 'a', 'b c', 'd''e');
 SELECT current_user IS NOT NULL, current_date = now()::date, current_timestamp = now();

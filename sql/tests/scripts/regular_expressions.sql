@@ -26,8 +26,6 @@ select 'a' ~ '[z-a]';
 select 'a' ~ 'a{2,1}';
 select 'a' ~ '(a)\2';
 select regexp_like('a', 'a', 'z');
--- differs: earlier releases accept this syntax
--- trandb: t|t
 select 'é' ~ '^\p{L}\z', repeat('a', 300) ~ '^a{300}$';
 -- The prefilter takes over after many searches, and the automaton discards its states when they have become too many.
 select count(*) filter (where t ~ '\m1\d?7\M'), count(*) filter (where t ~ '(?i)É.*99$'), sum(length(substring(t from '(\d)\1|\d+5|\d+5\d')))

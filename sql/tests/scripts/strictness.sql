@@ -1,9 +1,7 @@
 -- Statements that must not be accepted and then ignored, and names that must keep their case.
 CREATE TABLE t (a int, b int GENERATED ALWAYS AS (a + 1) STORED);
 CREATE VIEW v AS SELECT a FROM t;
--- differs: release 7e9e899 accepted this.
 CREATE TABLE required (a int NOT NULL NULL);
--- differs: release 7e9e899 accepted this.
 CREATE TABLE last_default (a int DEFAULT 1 DEFAULT 2);
 CREATE TABLE bad (a int) WITH (fillfactor = 5);
 CREATE TABLE good (a int NOT NULL NOT NULL) WITH (fillfactor = 70);
@@ -12,7 +10,6 @@ ALTER SEQUENCE v SET SCHEMA public;
 ALTER MATERIALIZED VIEW t SET SCHEMA public;
 ALTER TABLE v RENAME TO w;
 VACUUM missing;
--- differs: release 7e9e899 accepted this.
 VACUUM (bogus) t;
 VACUUM (FULL, VERBOSE false, ANALYZE) t (a);
 ANALYZE t (missing);

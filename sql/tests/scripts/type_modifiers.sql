@@ -4,20 +4,11 @@ CREATE TABLE source (v varchar(4), c char(4), n numeric(4, 1), t timestamp(0), d
 CREATE TABLE target (LIKE source);
 INSERT INTO source VALUES ('a', 'a', 1.5, '2020-01-01', 'a', '{a}', '(a,1.5)');
 -- A recursive term may leave the modifier of the first one.
--- differs: PostgreSQL refuses the query itself.
--- trandb: ERROR:  22001
 INSERT INTO target (v) WITH RECURSIVE r (v) AS (SELECT v FROM source UNION ALL SELECT (v || '/b')::varchar FROM r WHERE length(v) < 9) TABLE r;
--- differs: the same.
--- trandb: 1.50|1.5|1.5
--- trandb: 1.575|1.6|1.5
--- trandb: 1.65375|1.7|1.6
 WITH RECURSIVE r (n, before, i) AS (SELECT n, n, 1 FROM source UNION ALL SELECT n * 1.05, n::numeric(4, 1), i + 1 FROM r WHERE i < 3)
 SELECT CASE i WHEN 1 THEN n + 0.00 ELSE n END, n::numeric(4, 1), before FROM r;
--- differs: the same.
--- trandb: 2020-01-01 00:00:00
--- trandb: 2020-01-01 00:00:01
 INSERT INTO target (t) WITH RECURSIVE r (t) AS (SELECT t FROM source UNION SELECT t + '0.7 s' FROM r WHERE t = '2020-01-01') TABLE r RETURNING t;
--- differs: the same.
+-- differs: PostgreSQL refuses the query, because a domain is a type of its own there.
 -- trandb: a/b
 -- trandb: a/b/b
 WITH RECURSIVE r (d) AS (SELECT d FROM source UNION ALL SELECT (d || '/b')::varchar FROM r WHERE length(d) < 5) SELECT d FROM r WHERE d <> 'a';

@@ -38,6 +38,4 @@ WITH jobs AS (SELECT 99 AS id) INSERT INTO done (id) SELECT id FROM ids WHERE id
 WITH gone AS (WITH jobs AS (SELECT 3 AS id) DELETE FROM done USING jobs WHERE done.id = jobs.id RETURNING done.id) SELECT * FROM gone;
 INSERT INTO done VALUES (50) RETURNING (SELECT count(*) FROM done);
 INSERT INTO done VALUES (51) RETURNING (SELECT count(*) FROM jobs WHERE id < 0);
--- differs: the query of an INSERT may have a data-modifying CTE too.
--- trandb:
 INSERT INTO done WITH d AS (DELETE FROM jobs RETURNING id) SELECT 60 + count(*) FROM jobs;

@@ -226,7 +226,7 @@ fn statements_without_effect_are_refused_and_privileges_can_be_reviewed() {
             ("REVOKE missing FROM bob", "42704"),
             // As `pg_dump` writes it.
             ("SET check_function_bodies = false", ""),
-            ("ALTER TABLE pay OWNER TO nobody", ""),
+            ("ALTER TABLE pay OWNER TO nobody", "42704"),
             (acl, "{ada=arwdDxt/ada,sales=rd/ada,bob=rd/ada}"),
         ],
     );

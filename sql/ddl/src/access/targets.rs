@@ -35,6 +35,11 @@ pub struct Requested<'a> {
     pub is_all: bool,
 }
 
+fn named(keyword: &str) -> Result<Privileges> {
+    let message = || format!("unrecognized privilege type \"{}\"", keyword.to_lowercase());
+    Privileges::named(keyword).ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, message()))
+}
+
 impl<'a> Requested<'a> {
     /// For an object of the kind `actual`. `ON TABLE` may name a sequence, and then lists privileges that do not apply.
     pub fn of(grant: &'a Grant, written: GrantKind, actual: AclKind) -> Result<Self> {
@@ -43,12 +48,7 @@ impl<'a> Requested<'a> {
             let named = match privilege.keyword.as_str() {
                 "ALL" if privilege.columns.is_empty() => actual.privileges(),
                 "ALL" => Privileges::OF_COLUMN,
-                keyword => Privileges::named(keyword).ok_or_else(|| {
-                    SqlError::new(
-                        state::SYNTAX_ERROR,
-                        format!("unrecognized privilege type \"{}\"", keyword.to_lowercase()),
-                    )
-                })?,
+                keyword => named(keyword)?,
             };
             requested.is_all |= privilege.keyword == "ALL";
             if privilege.columns.is_empty() {
@@ -139,6 +139,10 @@ pub fn targets(
     objects: &GrantObjects,
     environment: &Environment,
 ) -> Result<Vec<(ObjectId, AclKind)>> {
+    // A schema may have no objects to check the privileges against.
+    for privilege in grant.privileges.iter().filter(|privilege| privilege.keyword != "ALL") {
+        named(&privilege.keyword)?;
+    }
     if objects.kind == GrantKind::Sequences {
         Requested::of(grant, objects.kind, AclKind::Sequence)?;
     }

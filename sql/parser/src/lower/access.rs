@@ -2,7 +2,7 @@
 
 use super::function::routine_kind;
 use super::name::{integer, string, words};
-use super::{Lowering, unsupported_in};
+use super::{Lowering, redundant, set_option, unsupported_in};
 use crate::ast::{Access, Grant, GrantKind, GrantObjects, Ident, LargeObjectChange, Privilege, RoleOptions};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -78,8 +78,18 @@ impl Lowering<'_> {
     }
 
     fn role_options(&mut self, statement: Node<'_>) -> Result<RoleOptions> {
-        let mut options = RoleOptions::default();
+        let (mut options, mut seen) = (RoleOptions::default(), Vec::new());
         for node in statement.items(ROLE_OPTION_LIST) {
+            let kind = match node.kind() {
+                ROLE_OPTION_ENCRYPTED_PASSWORD => ROLE_OPTION_PASSWORD,
+                ROLE_OPTION_IN_GROUP => ROLE_OPTION_IN_ROLE,
+                ROLE_OPTION_USER => ROLE_OPTION_ROLE,
+                kind => kind,
+            };
+            if kind != ROLE_OPTION_GENERIC && seen.contains(&kind) {
+                return Err(redundant(node));
+            }
+            seen.push(kind);
             match node.kind() {
                 ROLE_OPTION_PASSWORD if node.has(NULL_KW) => options.clears_password = true,
                 ROLE_OPTION_PASSWORD | ROLE_OPTION_ENCRYPTED_PASSWORD => {
@@ -195,8 +205,7 @@ fn role_attribute(node: Node<'_>, options: &mut RoleOptions) -> Result<()> {
         "bypassrls" => &mut options.bypass_rls,
         _ => return Err(ParseError::syntax(format!("unrecognized role option \"{word}\""), node.offset())),
     };
-    *slot = Some(!word.starts_with("no"));
-    Ok(())
+    set_option(slot, !word.starts_with("no"), node)
 }
 
 /// Whether a statement has `WITH … OPTION` or `… OPTION FOR`. Any option but `name` is refused.

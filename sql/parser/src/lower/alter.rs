@@ -1,9 +1,11 @@
 //! `ALTER`, `DROP` and the other statements that change existing objects.
 
 use super::function::routine_kind;
-use super::name::string;
+use super::name::{require_boolean, string, words};
 use super::{Lowering, operands, unsupported_in};
-use crate::ast::{AlterDatabase, AlterTable, CommentObject, Ddl, DropObjects, ObjectKind, Truncate};
+use crate::ast::{
+    AlterDatabase, AlterTable, CommentObject, Ddl, DropObjects, NamedOption, ObjectKind, Truncate,
+};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
@@ -64,8 +66,7 @@ impl Lowering<'_> {
                 Ddl::AlterDatabase { name: name.last, action: self.database_action(action)? }
             }
             (ObjectKind::Sequence, first) if !matches!(first, SET_LOGGED | SET_UNLOGGED) => {
-                let options = actions.into_iter().map(|option| self.sequence_option(option));
-                Ddl::AlterSequence { name, if_exists, options: options.collect::<Result<_>>()? }
+                Ddl::AlterSequence { name, if_exists, options: self.sequence_options(actions.into_iter())? }
             }
             _ => {
                 let actions = self.table_actions(&actions)?;
@@ -84,10 +85,14 @@ impl Lowering<'_> {
     }
 
     pub(super) fn reindex(&mut self, node: Node<'_>) -> Result<Ddl> {
-        for option in
-            node.items(REINDEX_OPTION_LIST).filter(|option| option.kind() == REINDEX_OPTION_TABLESPACE)
-        {
-            self.tablespace(option)?;
+        for option in node.items(REINDEX_OPTION_LIST) {
+            if option.kind() == REINDEX_OPTION_TABLESPACE {
+                self.tablespace(option)?;
+                continue;
+            }
+            let name = words(option.required(option.tokens().next())?);
+            let value = option.tokens().nth(1).map(|value| value.text().trim_matches('\'').to_owned());
+            require_boolean(&NamedOption { name, value }, option)?;
         }
         let target = node.required(node.nodes().last())?;
         let kind = object_kind(target).map_err(|_| unsupported_in("REINDEX", target))?;

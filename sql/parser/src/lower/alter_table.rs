@@ -128,10 +128,10 @@ impl Lowering<'_> {
         for part in node.nodes() {
             match part.kind() {
                 SET_GENERATED => set_option(&mut is_always, part.has(GENERATED_ALWAYS), part)?,
-                SET_SEQUENCE_OPTION => options.push(self.sequence_option(part.single()?)?),
-                _ => options.push(self.sequence_option(part)?),
+                SET_SEQUENCE_OPTION => options.push(part.single()?),
+                _ => options.push(part),
             }
         }
-        Ok(AlterColumn::AlterIdentity { is_always, options })
+        Ok(AlterColumn::AlterIdentity { is_always, options: self.sequence_options(options.into_iter())? })
     }
 }

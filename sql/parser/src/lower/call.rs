@@ -1,5 +1,6 @@
 //! Calls, sort keys and windows.
 
+use super::expr::is_keyword_function;
 use super::json::constructor_name;
 use super::name::implied;
 use super::operator::operator_name;
@@ -31,6 +32,16 @@ impl Lowering<'_> {
         let mut call = Box::new(Call::new(name, CallSyntax::Plain, Vec::new()));
         for part in parts {
             self.call_clause(part, &mut call)?;
+        }
+        let takes_precision = [CURRENT_TIME_KW, CURRENT_TIMESTAMP_KW, LOCALTIME_KW, LOCALTIMESTAMP_KW]
+            .into_iter()
+            .any(|keyword| first.starts_with(keyword));
+        if self.is_strict()
+            && is_keyword_function(first)
+            && !first.starts_with(CURRENT_SCHEMA_KW)
+            && !(takes_precision && matches!(call.args[..], [Expr::Literal(Literal::Number(_), _)]))
+        {
+            return Err(first.syntax_error_after());
         }
         if first.starts_with(NORMALIZE_KW)
             && let [_, form] = &mut call.args[..]

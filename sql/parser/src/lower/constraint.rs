@@ -13,6 +13,11 @@ use squawk_parser::SyntaxKind::*;
 /// Returns whether a constraint is deferrable, and whether it is initially deferred.
 pub(super) fn deferral(node: Node<'_>) -> Result<(bool, bool)> {
     let is_deferred = node.has(INITIALLY_DEFERRED_CONSTRAINT_OPTION);
+    if is_deferred && node.has(INITIALLY_IMMEDIATE_CONSTRAINT_OPTION)
+        || node.has(DEFERRABLE_CONSTRAINT_OPTION) && node.has(NOT_DEFERRABLE_CONSTRAINT_OPTION)
+    {
+        return Err(ParseError::syntax("conflicting constraint properties", node.offset()));
+    }
     match node.child(NOT_DEFERRABLE_CONSTRAINT_OPTION).filter(|_| is_deferred) {
         Some(option) => Err(ParseError::syntax(
             "constraint declared INITIALLY DEFERRED must be DEFERRABLE",
@@ -37,6 +42,16 @@ impl Lowering<'_> {
     pub(super) fn constraint(&mut self, node: Node<'_>, column: Option<&Ident>) -> Result<Constraint> {
         let (mut name, mut columns, mut rest) = (None, Vec::from_iter(column.cloned()), Vec::new());
         let (is_deferrable, is_initially_deferred) = deferral(node)?;
+        let is_repeated =
+            |part: &Node<'_>| node.nodes().filter(|other| other.kind() == part.kind()).count() > 1;
+        if let Some(part) =
+            node.nodes().filter(|part| column.is_some() && is_deferral(*part)).find(is_repeated)
+        {
+            return Err(ParseError::syntax(
+                format!("multiple {} clauses not allowed", part.feature()),
+                part.offset(),
+            ));
+        }
         let mut options = ConstraintOptions { is_deferrable, is_initially_deferred, ..Default::default() };
         for part in node.nodes().chain(node.items(INDEX_PARAMETERS)).filter(|&part| !is_deferral(part)) {
             match part.kind() {

@@ -1,7 +1,7 @@
 //! `CREATE` of indexes, views, sequences, schemas, databases and extensions.
 
 use super::name::{integer, words};
-use super::{Lowering, unsupported_in};
+use super::{Lowering, redundant, unsupported_in};
 use crate::ast::{
     Alias, CreateIndex, CreateView, Cte, CteBody, Ddl, Ident, IndexKey, NamedOption, Query, SequenceOption,
     Statement, With,
@@ -9,6 +9,7 @@ use crate::ast::{
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
+use std::mem::discriminant;
 
 impl Lowering<'_> {
     pub(super) fn create_index(&mut self, node: Node<'_>) -> Result<Ddl> {
@@ -108,7 +109,7 @@ impl Lowering<'_> {
     pub(super) fn create_sequence(&mut self, node: Node<'_>) -> Result<Ddl> {
         let mut parts = node.nodes().filter(|part| !matches!(part.kind(), IF_NOT_EXISTS | TEMP | UNLOGGED));
         let name = self.name(node.required(parts.next())?)?;
-        let options = parts.map(|option| self.sequence_option(option)).collect::<Result<_>>()?;
+        let options = self.sequence_options(parts)?;
         Ok(Ddl::CreateSequence {
             name,
             if_not_exists: node.has(IF_NOT_EXISTS),
@@ -116,6 +117,21 @@ impl Lowering<'_> {
             is_unlogged: node.has(UNLOGGED),
             options,
         })
+    }
+
+    pub(super) fn sequence_options<'n>(
+        &mut self,
+        nodes: impl Iterator<Item = Node<'n>>,
+    ) -> Result<Vec<SequenceOption>> {
+        let mut options = Vec::new();
+        for node in nodes {
+            let option = self.sequence_option(node)?;
+            if options.iter().any(|earlier| discriminant(earlier) == discriminant(&option)) {
+                return Err(redundant(node));
+            }
+            options.push(option);
+        }
+        Ok(options)
     }
 
     pub(super) fn sequence_option(&mut self, node: Node<'_>) -> Result<SequenceOption> {

@@ -11,7 +11,7 @@ use crate::precedence::Dialect;
 use squawk_parser::SyntaxKind::*;
 
 /// Whether a name is a function that is written without parentheses.
-fn is_keyword_function(name: Node<'_>) -> bool {
+pub(super) fn is_keyword_function(name: Node<'_>) -> bool {
     name.tokens().next().is_some_and(|token| {
         matches!(
             token.kind(),

@@ -8,7 +8,13 @@ use crate::ast::{
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
+use crate::token::{Token, significant};
 use squawk_parser::SyntaxKind::*;
+
+/// The keywords that can name a column, but no function or parameter.
+const COLUMN_KEYWORDS: &str = "between bigint bit boolean char character coalesce dec decimal exists extract float greatest \
+    grouping inout int integer interval least national nchar none normalize nullif numeric out overlay position precision \
+    real row setof smallint substring time timestamp treat trim values varchar";
 
 /// Returns the kind of routine that the keywords of a node name.
 pub(super) fn routine_kind(node: Node<'_>) -> RoutineKind {
@@ -29,6 +35,13 @@ fn invalid_definition(message: &str, node: Node<'_>) -> ParseError {
 fn inline_body(node: Node<'_>) -> Result<FunctionBody> {
     if node.kind() == RETURN_STMT {
         return Ok(FunctionBody::Return(node.single()?.text().to_owned()));
+    }
+    let words: Vec<Token<'_>> = significant(node.text()).collect();
+    if let [.., last, end] = &words[..]
+        && end.is_any(&["end"])
+        && !last.is_any(&[";", "atomic"])
+    {
+        return Err(ParseError::near(end.text, node.offset() + end.start));
     }
     let text = |statement: Node<'_>| match statement.kind() {
         RETURN_STMT => Ok(format!("SELECT {}", statement.single()?.text())),
@@ -101,7 +114,7 @@ impl Lowering<'_> {
         function.returns_set = true;
         for column in node.nodes() {
             let [name, ty] = column.exactly()?;
-            let (name, ty) = (Some(self.ident(name)?), self.parameter_type(ty)?);
+            let (name, ty) = (Some(self.parameter_name(name)?), self.parameter_type(ty)?);
             function.parameters.push(Parameter { mode: ParameterMode::Table, name, ty, default: None });
         }
         Ok(())
@@ -158,7 +171,7 @@ impl Lowering<'_> {
                 PARAM_OUT => mode = ParameterMode::Out,
                 PARAM_IN_OUT => mode = ParameterMode::InOut,
                 PARAM_VARIADIC => mode = ParameterMode::Variadic,
-                PARAM_NAME => name = Some(self.ident(part)?),
+                PARAM_NAME => name = Some(self.parameter_name(part)?),
                 PARAM_DEFAULT => default = Some(self.inner_expr(part)?),
                 _ if part.starts_with(SETOF_KW) => {
                     return Err(invalid_definition("functions cannot accept set arguments", part));
@@ -167,6 +180,13 @@ impl Lowering<'_> {
             }
         }
         Ok(Parameter { mode, name, ty: node.required(ty)?, default })
+    }
+
+    fn parameter_name(&mut self, node: Node<'_>) -> Result<Ident> {
+        if self.is_strict() && COLUMN_KEYWORDS.split(' ').any(|word| node.text().eq_ignore_ascii_case(word)) {
+            return Err(node.syntax_error());
+        }
+        self.ident(node)
     }
 
     fn parameter_type(&mut self, node: Node<'_>) -> Result<ParameterType> {

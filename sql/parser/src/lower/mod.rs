@@ -208,8 +208,11 @@ fn set_once<T>(slot: &mut Option<T>, value: T, clause: Node<'_>) -> Result<()> {
 
 /// Stores an option that may be given only once.
 fn set_option<T>(slot: &mut Option<T>, value: T, option: Node<'_>) -> Result<()> {
-    slot.replace(value)
-        .map_or(Ok(()), |_| Err(ParseError::syntax("conflicting or redundant options", option.offset())))
+    slot.replace(value).map_or(Ok(()), |_| Err(redundant(option)))
+}
+
+fn redundant(option: Node<'_>) -> ParseError {
+    ParseError::syntax("conflicting or redundant options", option.offset())
 }
 
 /// Returns the child nodes other than `IF EXISTS`, `CASCADE` and `RESTRICT`.

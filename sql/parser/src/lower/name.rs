@@ -85,6 +85,11 @@ pub(super) fn words(node: Node<'_>) -> String {
     node.tokens().map(|token| token.text().to_lowercase()).collect::<Vec<_>>().join(" ")
 }
 
+pub(super) fn require_boolean(option: &NamedOption, node: Node<'_>) -> Result<()> {
+    let invalid = || ParseError::syntax(format!("{} requires a Boolean value", option.name), node.offset());
+    option.is_on().map(drop).ok_or_else(invalid)
+}
+
 /// Returns a name that the text does not contain.
 pub(super) fn implied(name: &str, span: Span) -> QualifiedName {
     Ident { name: name.to_owned(), is_quoted: false, span }.into()
@@ -159,6 +164,12 @@ impl Lowering<'_> {
     /// Lowers a type. The caller reads `SETOF`.
     pub(super) fn type_after_setof(&mut self, node: Node<'_>) -> Result<TypeName> {
         if node.kind() == ARRAY_TYPE {
+            if self.is_strict()
+                && node.tokens().last().is_some_and(|last| last.kind() == ARRAY_KW)
+                && node.text().ends_with(']')
+            {
+                return Err(ParseError::near("]", node.span().range().end - 1));
+            }
             let mut parts = node.nodes().filter(|part| part.kind() != ARRAY_BOUND);
             return Ok(TypeName { is_array: true, ..self.type_after_setof(node.required(parts.next())?)? });
         }

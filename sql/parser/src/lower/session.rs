@@ -1,6 +1,6 @@
 //! Transaction control, cursors, `COPY` and the other statements that change no definition.
 
-use super::name::{integer, string, words};
+use super::name::{integer, require_boolean, string, words};
 use super::query::is_query;
 use super::setting::setting_name;
 use super::{Lowering, unsupported_in};
@@ -155,6 +155,16 @@ impl Lowering<'_> {
 
     /// Every cursor is insensitive.
     fn declare(&mut self, node: Node<'_>) -> Result<Declare> {
+        let query = self.query(node.required(node.nodes().last())?)?;
+        let is_excluded = |part: &Node<'_>| matches!(part.kind(), SCROLL | WITH_HOLD | INSENSITIVE);
+        if let Some(option) = node.nodes().find(is_excluded)
+            && self.is_strict()
+            && !query.locks.is_empty()
+        {
+            let state = if option.kind() == INSENSITIVE { "42P11" } else { "0A000" };
+            let message = format!("a cursor with {} cannot lock rows", option.text().to_uppercase());
+            return Err(ParseError::new(state, message, option.offset()));
+        }
         Ok(Declare {
             name: self.ident(node.required(node.child(CURSOR))?)?,
             scroll: match (node.has(NO_SCROLL), node.has(SCROLL) || node.has(SCROLL_KW)) {
@@ -164,7 +174,7 @@ impl Lowering<'_> {
             },
             with_hold: node.has(WITH_HOLD),
             is_binary: node.has(BINARY_KW),
-            query: self.query(node.required(node.nodes().last())?)?,
+            query,
         })
     }
 
@@ -240,11 +250,23 @@ impl Lowering<'_> {
     fn maintain(&mut self, node: Node<'_>) -> Result<Statement> {
         let options =
             node.child(VACUUM_OPTION_LIST).map(|list| self.options(list)).transpose()?.unwrap_or_default();
-        if let Some(option) = options.iter().find(|option| !VACUUM_OPTIONS.contains(&&*option.name)) {
-            return Err(ParseError::syntax(
-                format!("unrecognized option \"{}\"", option.name),
-                node.offset(),
-            ));
+        let known = if node.kind() == VACUUM { &VACUUM_OPTIONS[..] } else { &["skip_locked", "verbose"][..] };
+        for option in &options {
+            let value = option.value.as_deref();
+            match &*option.name {
+                name if !known.contains(&name) => {
+                    return Err(ParseError::syntax(format!("unrecognized option \"{name}\""), node.offset()));
+                }
+                "index_cleanup" if value.is_some_and(|value| value.eq_ignore_ascii_case("auto")) => {}
+                "parallel" if value.is_some_and(|value| matches!(value.parse::<u16>(), Ok(0..=1024))) => {}
+                "parallel" => {
+                    return Err(ParseError::syntax(
+                        "parallel requires a value between 0 and 1024",
+                        node.offset(),
+                    ));
+                }
+                _ => require_boolean(option, node)?,
+            }
         }
         let asks = |option: &NamedOption| {
             matches!(&*option.name, "analyze" | "analyse") && option.is_on() != Some(false)
@@ -255,6 +277,10 @@ impl Lowering<'_> {
         for table in tables {
             names.push(self.name(table.required(table.nodes().next())?)?);
             columns.push(table.nodes().nth(1).map(|list| self.idents(list)).transpose()?.unwrap_or_default());
+        }
+        if node.kind() == VACUUM && !analyzes && columns.iter().any(|list: &Vec<_>| !list.is_empty()) {
+            let message = "ANALYZE option must be specified when a column list is provided";
+            return Err(ParseError::new("0A000", message, node.offset()));
         }
         Ok(Statement::Maintain { is_vacuum: node.kind() == VACUUM, analyzes, tables: names, columns })
     }

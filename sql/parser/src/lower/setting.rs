@@ -35,7 +35,7 @@ impl Lowering<'_> {
                 [name, values] if values.has(EQ) || values.has(TO_KW) => (setting_name(name), values),
                 [name, values] => match words(name).as_str() {
                     "names" => ("client_encoding".to_owned(), values),
-                    "timezone" => ("TimeZone".to_owned(), values),
+                    "timezone" if !self.is_strict() => ("TimeZone".to_owned(), values),
                     _ => return Err(values.syntax_error()),
                 },
             },
@@ -97,9 +97,13 @@ impl Lowering<'_> {
             return Ok(SettingChange::Reset(node.nodes().next().map(setting_name)));
         }
         let [name, values] = node.exactly()?;
+        let has_own_syntax = matches!(&*words(name), "time zone" | "names" | "schema" | "role");
         let name = setting_name(name);
         if values.kind() == FROM_CURRENT {
             return Ok(SettingChange::FromCurrent(name));
+        }
+        if values.kind() == TO_CONFIG_VALUE && !values.has(EQ) && !values.has(TO_KW) && !has_own_syntax {
+            return Err(values.syntax_error());
         }
         Ok(match self.setting_value(&name, values)? {
             Some(value) => SettingChange::Set { name, value },

@@ -39,6 +39,26 @@ fn take_last_collation(expr: &mut Expr) -> Option<QualifiedName> {
     }
 }
 
+/// Whether a default has an operator that could be taken for the next clause of its column, as in `DEFAULT NOT NULL`.
+fn needs_parentheses(expr: &Expr) -> bool {
+    match expr {
+        Expr::Binary { left, right, .. } | Expr::IsDistinctFrom { left, right, .. } => {
+            needs_parentheses(left) || needs_parentheses(right)
+        }
+        Expr::Prefix { operand, .. } | Expr::Collate { operand, .. } => needs_parentheses(operand),
+        Expr::And(_)
+        | Expr::Or(_)
+        | Expr::Not(_)
+        | Expr::Is { .. }
+        | Expr::Between { .. }
+        | Expr::InList { .. }
+        | Expr::Like { .. }
+        | Expr::Quantified { .. }
+        | Expr::AtTimeZone { .. } => true,
+        _ => false,
+    }
+}
+
 impl Lowering<'_> {
     /// Also lowers `CREATE TABLE AS` and `CREATE MATERIALIZED VIEW`.
     pub(super) fn create_table(&mut self, node: Node<'_>) -> Result<Ddl> {
@@ -167,6 +187,12 @@ impl Lowering<'_> {
                 DEFAULT_CONSTRAINT => {
                     let written = part.required(details.next())?;
                     let mut value = self.expr(written)?;
+                    if self.is_strict() && needs_parentheses(&value) {
+                        return Err(ParseError::syntax(
+                            "this DEFAULT expression must be in parentheses",
+                            written.offset(),
+                        ));
+                    }
                     // Outside parentheses, the clause belongs to the column.
                     if !written.text().trim_end().ends_with(')')
                         && let Some(collation) = take_last_collation(&mut value)
@@ -211,7 +237,7 @@ impl Lowering<'_> {
 
     pub(super) fn identity(&mut self, node: Node<'_>) -> Result<Identity> {
         let options = node.child(SEQUENCE_OPTION_LIST).into_iter().flat_map(Node::nodes);
-        let options = options.map(|option| self.sequence_option(option)).collect::<Result<_>>()?;
+        let options = self.sequence_options(options)?;
         Ok(Identity { is_always: node.has(GENERATED_ALWAYS), options })
     }
 }

@@ -39,6 +39,9 @@ impl Lowering<'_> {
                 {
                     return Err(part.syntax_error());
                 }
+                FOR_EACH_ROW if trigger.is_constraint && !part.has(EACH_KW) => {
+                    return Err(part.syntax_error());
+                }
                 FROM_TABLE | DEFERRABLE_CONSTRAINT_OPTION | INITIALLY_DEFERRED_CONSTRAINT_OPTION
                     if !trigger.is_constraint =>
                 {
@@ -51,6 +54,9 @@ impl Lowering<'_> {
                 REFERENCING => self.transition_tables(part, &mut trigger)?,
                 _ => {}
             }
+        }
+        if trigger.is_constraint && !trigger.for_each_row {
+            return Err(function.syntax_error());
         }
         Ok(Ddl::CreateTrigger(trigger))
     }

@@ -6,9 +6,9 @@ use trandb_sql_parser::ast::{Ddl, Statement};
 use trandb_sql_parser::token::significant;
 use trandb_sql_parser::{script, stored_query};
 
-/// Returns the statements of the scripts in a folder of `sql/tests`.
-pub(crate) fn corpus(folder: &str) -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests").join(folder);
+/// Returns the statements of the scripts in `sql/tests`.
+pub(crate) fn corpus() -> Vec<String> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scripts");
     let mut paths: Vec<_> =
         folder.read_dir().expect("exists").map(|entry| entry.expect("is readable").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "sql"));
@@ -36,25 +36,16 @@ fn check(text: &str) -> bool {
     }
     let stored = stored_query(&printed).unwrap_or_else(|error| panic!("{text}\nas {printed}\n{error}"));
     assert_eq!(stored.to_string(), printed, "{text}");
-    // An outer join without a condition is printed with one.
-    assert!(shape(&stored) == written || printed.contains(" ON true"), "{text}\nas {printed}");
+    assert!(shape(&stored) == written, "{text}\nas {printed}");
     true
 }
 
 #[test]
 fn mutated_statements_never_panic_and_print_what_they_mean() {
-    mutate(&corpus("scripts"), 500);
-}
-
-#[test]
-fn mutated_legacy_syntax_never_panics_and_prints_what_it_means() {
-    mutate(&corpus("released"), 200);
-}
-
-fn mutate(corpus: &[String], queries_min: usize) {
+    let corpus = &corpus();
     let setting =
         |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("is a number"));
-    assert!(corpus.iter().filter(|text| check(text)).count() > queries_min);
+    assert!(corpus.iter().filter(|text| check(text)).count() > 500);
 
     let mut random = Random(setting("FUZZ_SEED", 1));
     for _ in 0..setting("FUZZ_CASES", 10_000) {

@@ -22,6 +22,11 @@ fn every_pair_of_operators_groups_as_in_postgresql() {
                 _ if matches!((first, *second), ("x AND ", " AND z") | ("x OR ", " OR z")) => continue,
                 'L' => format!("({first}y){second}"),
                 'R' => format!("{first}(y{second})"),
+                'E' => {
+                    let text = format!("SELECT {first}y{second} AS e");
+                    assert!(crate::statement(&text).is_err(), "{text}");
+                    continue;
+                }
                 _ => continue,
             };
             assert_eq!(

@@ -26,7 +26,9 @@ impl Binder<'_> {
                 return Some((ty, Modifier::NONE));
             }
             let anywhere = || self.is_stored.get().then(|| catalog.type_in_any_schema(&name.name)).flatten();
-            catalog.declared_type(catalog.type_oid_named(&name, path).or_else(anywhere)?)
+            let double =
+                || (written.keyword() == Some("double") && !self.is_strict()).then(|| Type::Float8.oid());
+            catalog.declared_type(catalog.type_oid_named(&name, path).or_else(anywhere).or_else(double)?)
         })
     }
 

@@ -119,6 +119,10 @@ pub(super) fn stored_name(expr: &Expr) -> String {
 }
 
 fn name_of_type(written: &TypeName) -> String {
+    // A stored text may have this spelling of `double precision`.
+    if written.keyword() == Some("double") && !written.is_array {
+        return Type::Float8.catalog_name();
+    }
     let found =
         resolve(written, &Catalog::default(), &|name| Some((Type::named(name.name())?, Modifier::NONE)));
     found.map_or_else(|_| written.name.name().to_owned(), |(ty, _)| ty.catalog_name())

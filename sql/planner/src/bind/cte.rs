@@ -6,7 +6,7 @@ use super::scope::columns;
 use super::search_cycle::with_carried_columns;
 use super::{Binder, Field, NamedQuery, Query, Scope, settle};
 use std::rc::Rc;
-use trandb_sql_expr::plan::{Plan, SetOperation};
+use trandb_sql_expr::plan::{Kind, Plan, SetOperation};
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::{self, CteBody, DmlKind, QueryBody, SetOperator};
@@ -136,7 +136,7 @@ impl Binder<'_> {
             let is_same =
                 (step.fields[column].ty, step.fields[column].modifier) == (field.ty, field.modifier);
             if !is_same && working_column(&step.plan, column, id) != Some(column) {
-                self.check_recursive_modifier(name, column, (field, &step.fields[column]))?;
+                self.check_recursive_modifier(name, column, field, &step)?;
                 field.modifier = Modifier::NONE;
             }
         }
@@ -153,17 +153,21 @@ impl Binder<'_> {
         })
     }
 
-    /// Refuses a recursive term whose length or precision differs from that of the other term. One that has none may have lost it in
-    /// `CASE` or in a subquery, where PostgreSQL keeps it.
+    /// Refuses a recursive term whose length or precision differs from that of the other term. Unless it is computed, one that has
+    /// none may have lost it in `CASE` or in a subquery, where PostgreSQL keeps it.
     fn check_recursive_modifier(
         &self,
         name: &str,
         column: usize,
-        (start, step): (&Field, &Field),
+        start: &Field,
+        step: &Query,
     ) -> Result<()> {
         let is_limited =
             |field: &Field| field.modifier != Modifier::NONE && field.modifier.domain().is_none();
-        if !is_limited(start) || step.ty == start.ty && !is_limited(step) {
+        let is_computed = matches!(&step.plan, Plan::Project { exprs, .. }
+            if matches!(exprs[column].kind, Kind::Call { .. } | Kind::Cast { .. } | Kind::Const(_)));
+        let step = &step.fields[column];
+        if !is_limited(start) || step.ty == start.ty && !is_limited(step) && !is_computed {
             return Ok(());
         }
         let message = format!(

@@ -272,6 +272,9 @@ impl Binder<'_> {
         let value = self.expr(operand, scope)?;
         match operator {
             "+" if untyped_parameter(&value).is_some() => self.implicit(value, Type::Float8),
+            "+" if self.is_strict() && !value.ty.is_number() && value.ty != Type::Unknown => Err(
+                SqlError::new(state::UNDEFINED_FUNCTION, format!("operator does not exist: + {}", value.ty)),
+            ),
             "+" => Ok(value),
             "@" => self.call_bound("abs", vec![value]),
             "|/" => self.call_bound("sqrt", vec![self.implicit(value, Type::Float8)?]),

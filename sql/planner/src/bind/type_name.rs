@@ -72,7 +72,6 @@ fn named(written: &TypeName, look_up: LookUp<'_>) -> Result<(Type, Modifier)> {
     let found = match written.keyword() {
         None if name.name() == "char" => plain(Type::OneChar),
         Some("dec") => plain(Type::Numeric),
-        Some("double") => look_up(name).or(plain(Type::Float8)),
         // A user's enum can hide a type of a later release.
         keyword => {
             keyword.and_then(Type::named).filter(|ty| !ty.is_extended()).map_or_else(|| look_up(name), plain)

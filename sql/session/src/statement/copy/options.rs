@@ -100,7 +100,8 @@ impl Format {
                 })
             };
             match name {
-                "format" | "freeze" => {}
+                "format" => _ = text()?,
+                "freeze" => _ = option.is_on().ok_or_else(|| required("a Boolean value"))?,
                 "delimiter" => format.delimiter = character()?,
                 "null" => text()?.clone_into(&mut format.null),
                 "header" if option.value.as_deref() == Some("match") => {
