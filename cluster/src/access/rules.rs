@@ -392,7 +392,7 @@ impl Rules {
         };
         self.check(user, &Permission::Key(rights, op.key()))?;
         match op {
-            KeyOp::Get { key, at: Some(at) } | KeyOp::Exists { key, at: Some(at) } => {
+            KeyOp::Get { key, at: Some(at) } => {
                 self.check_since(user, (Right::Read, key.keyspace(), &key.user_key()), *at)
             }
             _ => Ok(()),

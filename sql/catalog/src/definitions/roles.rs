@@ -129,6 +129,7 @@ impl Roles {
     }
 
     fn rename(&mut self, name: &str, to: &str) {
+        let is_built_in = self.built_in(name).is_some();
         let mut move_acl = |grantee: fn(String) -> Grantee| {
             let acl = self.acls.remove(&grantee(name.to_owned()));
             self.acls.extend(acl.map(|acl| (grantee(to.to_owned()), acl)));
@@ -137,7 +138,7 @@ impl Roles {
             self.users.insert(to.to_owned(), user);
             move_acl(Grantee::User);
         }
-        if self.built_in(name).is_none()
+        if !is_built_in
             && let Some(grants) = self.roles.remove(name)
         {
             self.roles.insert(to.to_owned(), grants);
