@@ -35,7 +35,7 @@ pub struct Requested<'a> {
     pub is_all: bool,
 }
 
-fn named(keyword: &str) -> Result<Privileges> {
+fn privilege_named(keyword: &str) -> Result<Privileges> {
     let message = || format!("unrecognized privilege type \"{}\"", keyword.to_lowercase());
     Privileges::named(keyword).ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, message()))
 }
@@ -48,7 +48,7 @@ impl<'a> Requested<'a> {
             let named = match privilege.keyword.as_str() {
                 "ALL" if privilege.columns.is_empty() => actual.privileges(),
                 "ALL" => Privileges::OF_COLUMN,
-                keyword => named(keyword)?,
+                keyword => privilege_named(keyword)?,
             };
             requested.is_all |= privilege.keyword == "ALL";
             if privilege.columns.is_empty() {
@@ -141,7 +141,7 @@ pub fn targets(
 ) -> Result<Vec<(ObjectId, AclKind)>> {
     // A schema may have no objects to check the privileges against.
     for privilege in grant.privileges.iter().filter(|privilege| privilege.keyword != "ALL") {
-        named(&privilege.keyword)?;
+        privilege_named(&privilege.keyword)?;
     }
     if objects.kind == GrantKind::Sequences {
         Requested::of(grant, objects.kind, AclKind::Sequence)?;
