@@ -27,7 +27,7 @@ fn is_address_list(text: &str) -> bool {
 fn with_invalid_target(request: &JobRequest) -> Option<&'static str> {
     match request {
         JobRequest::Submit { spec, .. } | JobRequest::SubmitWith { spec, .. } => {
-            let is_valid = match spec {
+            let is_valid = match &**spec {
                 JobSpec::Standby(primary) => is_address_list(&primary.addresses),
                 _ => spec.destinations().iter().all(|destination| normalize_url(&destination.url).is_ok()),
             };
