@@ -1,5 +1,6 @@
 //! A series ends with its subject. `cluster/removal.rs` checks those of a member.
 
+use crate::backups::cli;
 use crate::harness::{Cluster, Node, eventually};
 use crate::sql::row_locks::run;
 use crate::sql::statements::connect;
@@ -42,4 +43,16 @@ fn tables_do_not_displace_keyspaces_and_dropped_ones_leave_no_series() {
         ..10 => Ok(()),
         count => Err(count),
     });
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_deleted_replica_leaves_no_series() {
+    let cluster = Cluster::single(&["--partitions", "1"]);
+    let node = &cluster.nodes[0];
+    cli(&cluster, "keyspace create brief --placement range");
+    wait_series(node, "trandb_partition_keys{partition=\"2\"}", 1);
+    cli(&cluster, "keyspace drop brief -y");
+    wait_series(node, "partition=\"2\"", 0);
+    wait_series(node, "trandb_partition_keys{", 1);
 }
