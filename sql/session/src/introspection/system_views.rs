@@ -10,12 +10,30 @@ use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Row, Value};
 
-pub(crate) const NATIVES: &[Native] = &[Native {
-    name: "pg_stat_reset",
-    inputs: &[],
-    returns: Returns::Value(Type::Void),
-    body: |call| Box::pin(reset_statistics(call)),
-}];
+pub(crate) const NATIVES: &[Native] = &[
+    Native {
+        name: "pg_stat_reset",
+        inputs: &[],
+        returns: Returns::Value(Type::Void),
+        body: |call| Box::pin(reset_statistics(call)),
+    },
+    Native {
+        name: "pg_stat_statements_reset",
+        inputs: &[],
+        returns: Returns::Value(Type::Void),
+        body: |call| Box::pin(reset_statements(call)),
+    },
+];
+
+/// Clears the statement statistics of the client's node. A native routine is never forwarded to another one.
+async fn reset_statements(call: Call<'_>) -> Result<Value> {
+    let environment = call.session.current_environment();
+    if !environment.rights().owns_everything {
+        return Err(environment.authority.refusal("permission denied for function pg_stat_statements_reset"));
+    }
+    environment.statements.clear();
+    Ok(Value::text(""))
+}
 
 /// Zeroes the counters of the current database on all nodes.
 async fn reset_statistics(call: Call<'_>) -> Result<Value> {

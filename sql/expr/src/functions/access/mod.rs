@@ -86,14 +86,6 @@ pub(super) const FUNCTIONS: &[Function] = with_inquiries! {
         f("pg_get_userbyid", &[Oid], Name, |args, environment| {
             Ok(Value::text(role_name(int_at(args, 0), environment)))
         }),
-        f("pg_stat_statements_reset", &[], Type::Void, |_, environment| {
-            if !environment.rights().owns_everything {
-                let message = "permission denied for function pg_stat_statements_reset";
-                return Err(environment.authority.refusal(message));
-            }
-            environment.statements.clear();
-            Ok(Value::text(""))
-        }),
     ]
     "has_table_privilege" [Text] inquiry::on_table;
     "has_sequence_privilege" [Text] inquiry::on_sequence;
