@@ -48,8 +48,7 @@ fn a_silent_destination_does_not_delay_another_one() {
 fn pruning_does_not_delay_backups() {
     let (store, cluster) = (MockStore::start(), node_with_s3_keys());
     store.fail(|request| {
-        let deletes_backup =
-            request.method == "POST" && !String::from_utf8_lossy(&request.body).contains("probe");
+        let deletes_backup = request.method == "DELETE" && !request.target.contains("probe");
         deletes_backup.then_some(Fault::Respond(500, ""))
     });
     cli(&cluster, &format!("backup schedule {} --continuous=1s --full-every 1s --keep 1s", store.url()));

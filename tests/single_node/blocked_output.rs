@@ -39,9 +39,10 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
     }
     let mut client = connect(&node.ports.postgres);
     run(&mut client, "SET log_min_duration_statement = 0");
+    let long = format!("SELECT {}", vec![format!("1 AS {}", "x".repeat(60)); 32].join(", "));
     let dropped = || node.metric("trandb_log_records_dropped_total", &["log=\"node\""]);
     eventually("dropped records", || {
-        (0..200).for_each(|_| run(&mut client, &format!("SELECT '{}'", "x".repeat(16 << 10))));
+        (0..1000).for_each(|_| run(&mut client, &long));
         if dropped() > 0.0 { Ok(()) } else { Err("none") }
     });
     drop(client);
