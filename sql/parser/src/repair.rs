@@ -92,6 +92,16 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked<'_>) {
         if stands(at, &["for", "read", "only"]) {
             masked.mask(word.start..words[at + 2].range().end, "", " ");
         }
+        // The grammar has keywords of later versions, which PostgreSQL 15 allows as an alias or as the name of a function or parameter.
+        let is_new_keyword = word.is_any(&["json", "json_exists", "json_query", "json_table", "json_value"]);
+        let before = at.wrapping_sub(1);
+        let is_parameter = is(before, &["(", ",", "in", "out", "inout"])
+            && words.get(at + 1).is_some_and(|ty| ty.kind == Kind::Word && !ty.is_any(&["array", "default"]));
+        if is(at, &["ignore", "respect"]) && !is(at + 1, &["nulls"])
+            || is_new_keyword && is(0, &["create", "alter", "drop"]) && (is_parameter || is(before, &["function"]))
+        {
+            masked.mask(word.range(), "", "_");
+        }
         // The grammar reads `IS DISTINCT FROM` after `BETWEEN`, but not its negation.
         if stands(at, &["is", "not", "distinct"]) {
             masked.mask(words[at + 1].range(), "", " ");
@@ -124,6 +134,9 @@ fn mask_clauses(statement: &[Token<'_>], masked: &mut Masked<'_>) {
     let [first, second, ..] = statement else { return };
     let mask = match [first, second].map(|word| word.text.to_ascii_lowercase()).each_ref().map(String::as_str)
     {
+        ["set", "session" | "local"] if statement.get(2).is_some_and(|third| third.is_any(&["transaction", "session"])) => {
+            find(&["transaction"]).map(|_| (second.range(), "", " "))
+        }
         ["set", _] => find(&["role", "="]).and(find(&["role"])).map(|role| (role, "", "_")),
         ["alter", "role" | "user" | "database"] => {
             find(&["set", "time", "zone"]).and(find(&["time", "zone"])).map(|name| (name, "", "_"))

@@ -24,6 +24,7 @@ WITH d AS (DELETE FROM prices) SELECT count(*) FROM d;
 INSERT INTO changes WITH d AS (DELETE FROM prices RETURNING id) SELECT id + 10 FROM d;
 INSERT INTO prices VALUES (3, 30, 'a') ON CONFLICT (name) DO NOTHING;
 INSERT INTO prices VALUES (3, 30, 'a') ON CONFLICT (name) WHERE cents > 0 DO NOTHING;
+INSERT INTO prices VALUES (1, 30) ON CONFLICT (id) DO UPDATE SET cents = cents + 1;
 SELECT * FROM prices ORDER BY id;
 
 SELECT 1 == 1;
@@ -45,6 +46,11 @@ SELECT id FROM prices ORDER BY 'id';
 SELECT CASE WHEN true THEN generate_series(1, 2) END;
 SELECT string_agg(DISTINCT id::text, ',' ORDER BY id) FROM prices;
 SELECT string_agg(DISTINCT prices.name, ',' ORDER BY name DESC), array_agg(DISTINCT id + 1 ORDER BY (prices.id + 1)) FROM prices;
+SELECT id FROM prices ORDER BY -1;
+SELECT string_to_array('a,b', ',')[2];
+SELECT coalesce(generate_series(1, 2), 0);
+WITH x AS (SELECT 1), x AS (SELECT 2) TABLE x;
+SELECT count(*) OVER (ORDER BY id ROWS 1 FOLLOWING) FROM prices;
 SELECT count() OVER () FROM prices;
 SELECT count(*) OVER (GROUPS 1 PRECEDING) FROM prices;
 SELECT count(*) OVER (ORDER BY id RANGE 0.5 PRECEDING) FROM prices;
@@ -57,6 +63,9 @@ SELECT regexp_match('a', 'a', 'g');
 SELECT regexp_split_to_table('a', 'a', 'g');
 
 CREATE TABLE t (a bool DEFAULT NOT NULL);
+CREATE TABLE t (a int CHECK (a > (SELECT 1)));
+CREATE TABLE t (a int DEFAULT (SELECT 1));
+CREATE SCHEMA from;
 CREATE TABLE t (a int, UNIQUE (a, a));
 CREATE TABLE t (a int COLLATE "C");
 CREATE TABLE t (a serial GENERATED ALWAYS AS IDENTITY);
@@ -78,3 +87,11 @@ COPY prices TO STDOUT (FORMAT csv, FORMAT text);
 SET check_function_bodies = false;
 CREATE FUNCTION report() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1';
 ALTER FUNCTION report() OWNER TO missing_role;
+
+-- Valid statements for which the grammar needs a repair.
+SELECT json('{}'), 1 ignore;
+CREATE FUNCTION json_value(json json) RETURNS text RETURN json::text;
+BEGIN;
+SET LOCAL TRANSACTION ISOLATION LEVEL SERIALIZABLE;
+SHOW transaction_isolation;
+COMMIT;

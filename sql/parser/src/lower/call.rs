@@ -126,6 +126,7 @@ impl Lowering<'_> {
             JSON_OBJECT_FN if node.nodes().all(|arg| !format!("{:?}", arg.kind()).starts_with("JSON_")) => {
                 ("json_object", CallSyntax::Plain, self.exprs(node)?)
             }
+            JSON_FN if node.nodes().count() == 1 => ("json", CallSyntax::Plain, self.exprs(node)?),
             COLLATION_FOR_FN => ("pg_collation_for", CallSyntax::Plain, self.exprs(node)?),
             POSITION_FN => ("position", CallSyntax::Position, self.exprs(node)?),
             OVERLAY_FN => {
@@ -249,6 +250,9 @@ impl Lowering<'_> {
         let message = match (&frame.start, &frame.end) {
             (FrameBound::UnboundedFollowing, _) => "frame start cannot be UNBOUNDED FOLLOWING",
             (_, FrameBound::UnboundedPreceding) => "frame end cannot be UNBOUNDED PRECEDING",
+            _ if !self.is_strict() => return Ok(frame),
+            (FrameBound::CurrentRow | FrameBound::Following(_), FrameBound::Preceding(_))
+            | (FrameBound::Following(_), FrameBound::CurrentRow) => "frame cannot end before it starts",
             _ => return Ok(frame),
         };
         Err(ParseError::new("42P20", message, node.offset()))

@@ -6,7 +6,7 @@ use super::operator::is_operator;
 use super::query::is_query;
 use crate::ast::{Accessor, Call, CallSyntax, Expr, Ident, Literal, QualifiedName, TypeName, TypedLiteral};
 use crate::cst::Node;
-use crate::error::Result;
+use crate::error::{ParseError, Result};
 use crate::precedence::Dialect;
 use squawk_parser::SyntaxKind::*;
 
@@ -50,6 +50,16 @@ impl Lowering<'_> {
     /// Lowers the only child node.
     pub(super) fn inner_expr(&mut self, clause: Node<'_>) -> Result<Expr> {
         self.expr(clause.single()?)
+    }
+
+    /// Lowers the expression of a clause that may read no other rows.
+    pub(super) fn without_subquery(&mut self, node: Node<'_>, clause: &str) -> Result<Expr> {
+        match node.descendants().find(|part| matches!(part.kind(), SELECT | VALUES | TABLE)) {
+            Some(query) if self.is_strict() => {
+                Err(ParseError::new("0A000", format!("cannot use subquery in {clause}"), query.offset()))
+            }
+            _ => self.expr(node),
+        }
     }
 
     /// Lowers the content of parentheses.
@@ -171,6 +181,10 @@ impl Lowering<'_> {
         while matches!(base.kind(), FIELD_EXPR | INDEX_EXPR | SLICE_EXPR) {
             steps.push(base);
             base = base.required(base.nodes().next())?;
+        }
+        let needs_parentheses = matches!(base.kind(), CALL_EXPR | ARRAY_EXPR | CASE_EXPR) || base.has(CAST_KW);
+        if needs_parentheses && self.is_strict() {
+            return Err(base.syntax_error_after());
         }
         let base = if base.kind() == NAME_REF {
             let mut name = QualifiedName::from(self.ident(base)?);

@@ -8,7 +8,7 @@ use crate::ast::{
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
-use crate::token::{Token, significant};
+use crate::token::significant;
 use squawk_parser::SyntaxKind::*;
 
 /// The keywords that can name a column, but no function or parameter.
@@ -36,12 +36,12 @@ fn inline_body(node: Node<'_>) -> Result<FunctionBody> {
     if node.kind() == RETURN_STMT {
         return Ok(FunctionBody::Return(node.single()?.text().to_owned()));
     }
-    let words: Vec<Token<'_>> = significant(node.text()).collect();
-    if let [.., last, end] = &words[..]
-        && end.is_any(&["end"])
-        && !last.is_any(&[";", "atomic"])
-    {
-        return Err(ParseError::near(end.text, node.offset() + end.start));
+    // The grammar needs no semicolon after a statement.
+    for statement in node.nodes().filter(|part| !part.text().ends_with(';')) {
+        let rest = node.text().get(statement.span().range().end - node.offset()..).unwrap_or_default();
+        if significant(rest).next().is_some_and(|next| next.text != ";") {
+            return Err(statement.syntax_error_after());
+        }
     }
     let text = |statement: Node<'_>| match statement.kind() {
         RETURN_STMT => Ok(format!("SELECT {}", statement.single()?.text())),

@@ -7,6 +7,13 @@ use crate::error::{ParseError, Result};
 use crate::{literal, truncated};
 use squawk_parser::SyntaxKind::*;
 
+/// The reserved keywords of PostgreSQL 15, apart from those that name the current role.
+const RESERVED: &str = "all analyse analyze and any array as asc asymmetric both case cast check collate column constraint create \
+    current_catalog current_date current_time current_timestamp default deferrable desc distinct do else end except false fetch \
+    for foreign from grant group having in initially intersect into lateral leading limit localtime localtimestamp not null \
+    offset on only or order placing primary references returning select some symmetric table then to trailing true union \
+    unique user using variadic when where window with";
+
 pub(super) fn is_string(token: Node<'_>) -> bool {
     matches!(token.kind(), STRING | ESC_STRING | UNICODE_ESC_STRING | DOLLAR_QUOTED_STRING | NATIONAL_STRING)
 }
@@ -102,6 +109,17 @@ impl Lowering<'_> {
         let is_quoted = token.text().ends_with('"');
         let escape = if is_quoted { escape(node)? } else { None };
         if token.kind() != IDENT && !token.kind().is_keyword() {
+            return Err(token.syntax_error());
+        }
+        // The grammar takes any keyword for these names.
+        if matches!(
+            node.kind(),
+            CHANNEL | CHANNEL_REF | CTE_NAME | CURSOR | CURSOR_REF | DATABASE | DATABASE_REF | POLICY | PREPARED_STATEMENT
+                | PUBLICATION | SAVEPOINT | SAVEPOINT_REF | SCHEMA | SUBSCRIPTION | TRIGGER
+        ) && token.kind() != IDENT
+            && self.is_strict()
+            && RESERVED.split(' ').any(|word| token.text().eq_ignore_ascii_case(word))
+        {
             return Err(token.syntax_error());
         }
         if let Some(extra) = node.tokens().nth(1).filter(|_| escape.is_none()) {

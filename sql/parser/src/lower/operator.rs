@@ -189,6 +189,11 @@ fn qualified_operator(node: Node<'_>) -> Result<(Option<String>, String)> {
         let name = |path: Node<'_>| {
             Vec::from_iter(significant(path.text()).filter_map(|word| word.name())).join(".")
         };
+        if let Some(path) = parts.child(PATH_REF).filter(|path| !name(*path).is_empty())
+            && !parts.tokens().any(|token| token.kind() == DOT)
+        {
+            return Err(path.syntax_error_after());
+        }
         schema = parts.child(PATH_REF).map(name).filter(|schema| schema != "pg_catalog");
         operator = node.required(parts.children().last())?;
     }

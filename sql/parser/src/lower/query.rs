@@ -11,6 +11,7 @@ use crate::literal::{is_interval_unit, is_plain_number};
 use crate::precedence::Dialect;
 use crate::token::{Token, significant};
 use squawk_parser::SyntaxKind::*;
+use std::collections::BTreeSet;
 
 /// Whether a node is a query, in any number of parentheses.
 pub(super) fn is_query(node: Node<'_>) -> bool {
@@ -193,10 +194,15 @@ impl Lowering<'_> {
 
     pub(super) fn with(&mut self, node: Node<'_>) -> Result<With> {
         let is_recursive = node.has(RECURSIVE_KW);
-        Ok(With {
-            is_recursive,
-            ctes: node.nodes().map(|cte| self.cte(cte, is_recursive)).collect::<Result<_>>()?,
-        })
+        let ctes: Vec<Cte> = node.nodes().map(|cte| self.cte(cte, is_recursive)).collect::<Result<_>>()?;
+        let mut seen = BTreeSet::new();
+        if let Some(name) = ctes.iter().map(|cte| &cte.alias.name).find(|name| !seen.insert(name.name.clone()))
+            && self.is_strict()
+        {
+            let message = format!("WITH query name \"{}\" specified more than once", name.name);
+            return Err(ParseError::new("42712", message, name.span.range().start));
+        }
+        Ok(With { is_recursive, ctes })
     }
 
     fn cte(&mut self, node: Node<'_>, is_recursive: bool) -> Result<Cte> {
@@ -319,6 +325,10 @@ impl Lowering<'_> {
         let alias = parts.next().map(|alias| self.ident(alias.single()?)).transpose()?;
         if alias.is_some() && self.is_strict() {
             refuse_unit_as_alias(target)?;
+            // After an operator, PostgreSQL expects a collation.
+            if matches!(value.kind(), BIN_EXPR | PREFIX_EXPR) && target.nodes().last().is_some_and(|label| label.starts_with(COLLATE_KW)) {
+                return Err(target.syntax_error_after());
+            }
         }
         if value.kind() == STAR {
             return if alias.is_some() {

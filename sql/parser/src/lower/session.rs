@@ -65,7 +65,10 @@ impl Lowering<'_> {
             EXECUTE => {
                 let args =
                     node.child(ARG_LIST).into_iter().flat_map(Node::children).map(|arg| self.inner_expr(arg));
-                let args = args.collect::<Result<_>>()?;
+                let args: Vec<_> = args.collect::<Result<_>>()?;
+                if let Some(list) = node.child(ARG_LIST).filter(|_| args.is_empty()) {
+                    return Err(list.syntax_error());
+                }
                 Statement::Execute { name: self.ident(node.required(node.nodes().next())?)?, args }
             }
             DECLARE => Statement::Declare(self.declare(node)?),

@@ -186,7 +186,7 @@ impl Lowering<'_> {
                 NOT_NULL_CONSTRAINT => column.not_null = true,
                 DEFAULT_CONSTRAINT => {
                     let written = part.required(details.next())?;
-                    let mut value = self.expr(written)?;
+                    let mut value = self.without_subquery(written, "DEFAULT expression")?;
                     if self.is_strict() && needs_parentheses(&value) {
                         return Err(ParseError::syntax(
                             "this DEFAULT expression must be in parentheses",

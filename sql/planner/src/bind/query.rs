@@ -179,6 +179,12 @@ impl Binder<'_> {
                 }
                 Ok(Some(first))
             }
+            ast::Expr::Prefix { operator, operand }
+                if operator == "-" && matches!(**operand, ast::Expr::Literal(Literal::Number(_), _)) =>
+            {
+                let message = format!("{clause} position {expr} is not in select list");
+                self.refuse_if_strict(state::INVALID_COLUMN_REFERENCE, message).map(|()| None)
+            }
             ast::Expr::Literal(Literal::String(_) | Literal::Null | Literal::Bool(_), _) => self
                 .refuse_if_strict(state::SYNTAX_ERROR, format!("non-integer constant in {clause}"))
                 .map(|()| None),

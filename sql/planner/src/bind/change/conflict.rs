@@ -84,10 +84,10 @@ impl Binder<'_> {
             );
         }
 
-        // An unqualified name means the existing row.
+        // In a stored text, an unqualified name means the existing row.
         let mut scope = scope.clone();
         scope.fields.extend(target.fields("excluded").into_iter().map(|field| Field {
-            is_merged: true,
+            is_merged: !self.is_strict() || field.is_hidden,
             origin: Origin::Other,
             ..field
         }));
