@@ -40,11 +40,12 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
     let mut client = connect(&node.ports.postgres);
     run(&mut client, "SET log_min_duration_statement = 0");
     let long = format!("SELECT {}", vec![format!("1 AS {}", "x".repeat(60)); 32].join(", "));
-    let dropped = || node.metric("trandb_log_records_dropped_total", &["log=\"node\""]);
-    eventually("dropped records", || {
-        (0..1000).for_each(|_| run(&mut client, &long));
-        if dropped() > 0.0 { Ok(()) } else { Err("none") }
+    let long = client.prepare(&long).expect("is valid");
+    let has_dropped = (0..40).any(|_| {
+        (0..500).for_each(|_| _ = client.execute(&long, &[]).expect("runs"));
+        node.metric("trandb_log_records_dropped_total", &["log=\"node\""]) > 0.0
     });
+    assert!(has_dropped);
     drop(client);
     assert_eq!(node.http("PUT", "/keys/k", &[], b"v").status, 200);
 
