@@ -34,7 +34,10 @@ const CALM: Duration = Duration::from_millis(500);
 /// How long the power is off.
 const OFF: Duration = Duration::from_millis(200);
 
-/// Disks are slow, so that members have not yet read their logs when they are asked for their cluster.
+/// The duration of a name lookup. A starting member waits half as long for its seeds before it loads its replicas.
+const LOOKUP: Duration = Duration::from_secs(1);
+
+/// Disks and lookups are slow, so that members have not yet read their logs when they are asked for their cluster.
 fn plan(seed: u64) -> Plan {
     Plan {
         sync_max: Duration::from_millis(20),
@@ -48,6 +51,9 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board)?;
     let mut random = StdRng::seed_from_u64(!plan.seed);
     liveness.whole("after forming").await?;
+    for name in cluster.names() {
+        cluster.name_service().set(name, LOOKUP, vec![turmoil::lookup(name.as_str())]);
+    }
     for _ in 0..ROUNDS {
         sleep(CALM).await;
         let lost = random.random_range(0..NODES);
@@ -59,9 +65,9 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             }
         }
         sleep(OFF).await;
-        let mut order: Vec<usize> = (0..NODES).collect();
-        order.rotate_left(random.random_range(0..NODES));
-        for node in order {
+        cluster.bounce(lost).await;
+        sleep(LOOKUP * random.random_range(0..10_u32) / 10).await;
+        for node in (0..NODES).filter(|&node| node != lost) {
             cluster.bounce(node).await;
             sleep(Duration::from_millis(random.random_range(0..60))).await;
         }
