@@ -121,7 +121,7 @@ fn the_expressions_of_a_table_keep_their_meaning() {
         "CREATE TRIGGER skip BEFORE INSERT ON u FOR EACH ROW WHEN (NEW.name = '@when') EXECUTE FUNCTION skip()",
     ];
     let texts = [
-        ("@check", r"name ~ '^\p{L}{1,256}$'"),
+        ("@check", r"name ~ '^\p{L}+$'"),
         ("@default", "CAST(INTERVAL '1' WEEK AS text)"),
         ("@generated", r"substring(name, '\p{Lu}')"),
         ("@index", r"regexp_replace(name, '\p{Ll}', '', 'g')"),
