@@ -16,7 +16,7 @@ fn listen(node: &Node) -> Raw {
 fn notify(sender: &mut Raw, channel: &str, count: usize, width: usize) {
     sender.query(
         format!(
-            "SELECT count(pg_notify('{channel}', lpad(n::text, {width}))) FROM generate_series(1, {count}) n"
+            "SELECT count(pg_notify('{channel}', repeat(' ', {width}) || n)) FROM generate_series(1, {count}) n"
         ),
         &format!("D {count}, C SELECT 1, Z I"),
     );
