@@ -527,7 +527,6 @@ fn the_audit_log_omits_secrets_in_unusual_places() {
     for (event, count) in [
         ("with an invalid target", 4),
         ("ALTER ROLE ada SET app.key", 2),
-        ("in a function", 1),
         ("sign in", 1),
     ] {
         assert_eq!(text.matches(event).count(), count, "{event}: {text}");

@@ -155,10 +155,11 @@ fn key_value_reads_need_the_rights_of_both_moments() {
     let node = &cluster.nodes[0];
     run(&mut superuser(node), "CREATE USER bob PASSWORD 'example' IN ROLE pg_trandb_reader");
     let change = |path: &str, body: Value| assert_eq!(http(node, "ada", "PUT", path, &body.to_string()), 204);
-    let grant = |prefix: &str| {
-        change("/admin/roles/staff", json!({ "grants": [{ "rights": ["read", "scan"], "prefix": prefix }] }))
+    let grant = |prefixes: &[&str]| {
+        let grants = prefixes.iter().map(|prefix| json!({ "rights": ["read", "scan"], "prefix": prefix }));
+        change("/admin/roles/staff", json!({ "grants": Vec::from_iter(grants) }));
     };
-    grant("a/");
+    grant(&["a/"]);
     change("/admin/users/eve", json!({ "password": PASSWORD, "roles": ["staff"] }));
     change("/admin/users/rita", json!({ "password": PASSWORD }));
 
@@ -167,7 +168,7 @@ fn key_value_reads_need_the_rights_of_both_moments() {
         serde_json::from_str(&request(node, "ada", "GET", "/keys?prefix=b/&limit=1", "").1).expect("is JSON");
     let cursor = page["cursor"].as_str().expect("there is another page");
     put(node, "b/1", "new");
-    grant("");
+    grant(&["a/", ""]);
     change("/admin/users/rita", json!({ "roles": ["reader"] }));
     change("/admin/users/root", json!({ "password": PASSWORD, "roles": ["admin"] }));
     let after = put(node, "later", "");

@@ -64,11 +64,7 @@ impl AccessControl for Source {
     }
 
     fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
-        // A function's message may contain values.
-        let refusal = refusal.map(|error| match error.fields().context {
-            Some(_) => Error::denied("permission denied in a function"),
-            None => Error::denied(error.fields().message.clone()),
-        });
+        let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
         self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
     }
 }
