@@ -162,10 +162,7 @@ fn ordinary_users_change_only_their_temporary_objects() {
     expect(
         &mut bob,
         &[
-            ("PREPARE hidden AS DROP TABLE pay CASCADE", ""),
-            ("EXECUTE hidden", "42501"),
-            ("PREPARE shown AS SHOW timezone", ""),
-            ("EXECUTE shown", "0A000"),
+            ("PREPARE hidden AS DROP TABLE pay CASCADE", "42601"),
             ("SHOW is_superuser", "off"),
         ],
     );

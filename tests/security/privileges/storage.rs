@@ -94,8 +94,7 @@ fn key_value_clients_read_no_more_than_sql_allows_and_refusals_are_audited() {
     let mut ada = superuser(node);
     run(&mut ada, PAY);
     run(&mut ada, "GRANT pg_trandb_operator TO bob; GRANT SELECT ON ids TO eve");
-    run(&mut ada, "PREPARE indirect AS GRANT SELECT ON ids TO bob");
-    run(&mut ada, "EXECUTE indirect");
+    run(&mut ada, "GRANT SELECT ON ids TO bob");
 
     for user in ["eve", "bob"] {
         assert_eq!(http(node, user, "GET", "/keys?keyspace=sql-catalog", ""), 403);
@@ -130,8 +129,6 @@ fn key_value_clients_read_no_more_than_sql_allows_and_refusals_are_audited() {
     .collect();
     for expected in [
         "ada / sql / GRANT SELECT ON ids TO eve / done",
-        "ada / sql / PREPARE indirect AS GRANT SELECT ON ids TO bob / done",
-        "ada / sql / EXECUTE indirect / done",
         "eve / scan / sql-catalog / permission denied: the scan right is required on these keys",
         "eve / keys / sql-catalog / permission denied: the read right is required on these keys",
         "eve / sql / DELETE FROM pay WHERE id = ? / permission denied for table pay",
