@@ -32,7 +32,7 @@ CREATE MATERIALIZED VIEW totals AS SELECT sum(total) FROM invoices;
 ALTER TABLE totals RESET (regions, replicas);
 CREATE MATERIALIZED VIEW codes WITH (placement = 'reference', leader_region = 'eu') AS SELECT code FROM rates;
 
-CREATE TABLE visits (id int, country text, seconds int, PRIMARY KEY (id, country)) PARTITION BY LIST (country) WITH (replicas = 1);
+CREATE TABLE visits (id int, country text, seconds int) PARTITION BY LIST (country) WITH (replicas = 1);
 CREATE TABLE visits_no PARTITION OF visits FOR VALUES IN ('no') WITH (leader_region = 'eu');
 CREATE TABLE visits_other PARTITION OF visits DEFAULT;
 CREATE INDEX by_seconds ON visits (seconds) WITH (placement = 'local');
