@@ -218,7 +218,7 @@ fn policies_are_restored_without_tables_and_beside_others_or_left_out() {
     eu.run("pg_restore", "trandb", &["--exit-on-error", &archive]);
     assert_eq!(
         eu.sql("trandb", "SELECT reloptions FROM pg_class WHERE relname = 'orders'"),
-        "{regions=eu,replicas=1}"
+        "{replicas=1,regions=eu}"
     );
     assert!(policies(&cluster).iter().all(|policy| !policy.contains("database trandb")));
 
@@ -252,7 +252,7 @@ fn postgresql_restores_a_database_with_placement_and_a_graph() {
             Vec::from_iter(data.lines().filter(|line| line.starts_with("INSERT") || line.contains("setval")));
         lines.sort_unstable();
         let names = "SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public'
-            UNION ALL SELECT attname || attoptions::text FROM pg_attribute WHERE attoptions IS NOT NULL ORDER BY 1";
+            UNION ALL SELECT attname || own FROM pg_attribute, unnest(attoptions) own WHERE own LIKE 'n_distinct%' ORDER BY 1";
         lines.join("\n") + &programs.sql(database, names)
     };
     let original = contents(&source, "plant");

@@ -229,6 +229,10 @@ impl Dependencies<'_> {
         let constraints = Constraint::of(object).into_iter().map(|constraint| (CONSTRAINT, constraint.id, 0));
         let parts = Vec::from_iter(table.all_indexes().map(|index| (CLASS, index.id, 0)).chain(constraints));
 
+        // The default placement of an index depends on the primary key.
+        for index in table.all_indexes().filter(|index| table.has_primary_key() && !index.is_constraint) {
+            self.add((CLASS, index.id, 0), (CONSTRAINT, constraint_of(&table.rows), 0), Kind::Normal);
+        }
         // Indexes are built before their table is compressed, and after it has become an aggregate.
         if table.compression().is_some() {
             parts.iter().for_each(|part| self.add(settings, *part, Kind::Normal));
