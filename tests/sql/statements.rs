@@ -87,10 +87,15 @@ fn a_driver_uses_parameters_portals_savepoints_copy_and_cancellation() {
     assert_eq!(text, "9,2.25\n1000,\n");
 
     // A query can be cancelled, and the connection stays usable.
-    let stop = client.cancel_token();
+    let (stop, mut observer) = (client.cancel_token(), connect(&cluster.nodes[0].ports.postgres));
     std::thread::scope(|scope| {
         scope.spawn(move || {
-            std::thread::sleep(Duration::from_millis(300));
+            // A request that arrives before the statement has started has no effect.
+            let running = "SELECT FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT count%'";
+            eventually("the query to run", || match observer.execute(running, &[]).expect("is listed") {
+                0 => Err("not yet"),
+                _ => Ok(()),
+            });
             stop.cancel_query(NoTls).expect("is asked");
         });
         let endless = "SELECT count(*) FROM items a, items b, items c";
