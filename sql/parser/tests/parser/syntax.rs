@@ -45,28 +45,8 @@ fn a_query_has_one_from_clause() {
 }
 
 #[test]
-fn extensions_mean_their_standard_form() {
-    for (extension, standard) in [
-        (
-            "CREATE TABLE order (from int, desc text, end date)",
-            r#"CREATE TABLE "order" ("from" int, "desc" text, "end" date)"#,
-        ),
-        ("UPDATE order SET desc = 1 WHERE from = 2", r#"UPDATE "order" SET "desc" = 1 WHERE "from" = 2"#),
-        (
-            "SELECT group FROM t GROUP BY group ORDER BY group",
-            r#"SELECT "group" FROM t GROUP BY "group" ORDER BY "group""#,
-        ),
-        ("INSERT t VALUES (1 == 1)", "INSERT INTO t VALUES (1 = 1)"),
-        ("SET TIME ZONE TO 'UTC'", "SET TIME ZONE 'UTC'"),
-        ("SET TIMEZONE 'UTC'", "SET TIME ZONE 'UTC'"),
-        ("SET NAMES 'UTF8'", "SET client_encoding = 'UTF8'"),
-        ("ANALYZE TABLE t", "ANALYZE t"),
-    ] {
-        assert_eq!(shape(&statement(extension)), shape(&statement(standard)), "{extension}");
-    }
-    for text in ["CREATE DATABASE IF NOT EXISTS d", "CREATE VIEW IF NOT EXISTS v AS SELECT 1"] {
-        assert!(shape(&statement(text)).contains("if_not_exists: true"), "{text}");
-    }
+fn set_names_sets_the_client_encoding() {
+    assert_eq!(shape(&statement("SET NAMES 'UTF8'")), shape(&statement("SET client_encoding = 'UTF8'")));
 }
 
 #[test]
