@@ -194,7 +194,8 @@ pub(super) const OPERATIONS: &[Operation] = &[
     write("update", Work::Sql(&["UPDATE members SET motto = 'motto{n}' WHERE id = {k}"]), 3.4),
     write("update-trigger", Work::Sql(&["UPDATE prices SET price = {n} WHERE id = {k}"]), 6.7),
     write("upsert", Work::Sql(&[UPSERT]), 3.4),
-    Operation { uses_sequence: true, ..write("insert", Work::Sql(&[INSERT]), 5.7) },
+    // In a spread database too, the ID comes from the leader of its counter.
+    Operation { uses_sequence: true, ..write("insert", Work::Sql(&[INSERT]), 6.0) },
     write("insert-many-keys", Work::Sql(&[INSERT_WITH_KEYS]), 5.7),
     write("dequeue", Work::Sql(&[DEQUEUE]), 7.7),
     Operation {
