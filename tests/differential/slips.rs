@@ -61,12 +61,10 @@ fn slips(tokens: &[&str]) -> Vec<String> {
 /// Runs a request in a transaction that is rolled back, and returns its error. One that only needs a transaction of its own is accepted.
 fn rejection(client: &mut Client, text: &str) -> Option<String> {
     client.batch_execute("BEGIN").expect("begins");
-    let result = if !text.starts_with("COPY") {
-        client.batch_execute(text)
-    } else if text.contains("FROM STDIN") {
-        client.copy_in(text).and_then(|writer| writer.finish()).map(drop)
-    } else {
+    let result = if text.starts_with("COPY") {
         client.copy_out(text).map(|mut reader| drop(reader.read_to_end(&mut Vec::new())))
+    } else {
+        client.batch_execute(text)
     };
     client.batch_execute("ROLLBACK; DEALLOCATE ALL").expect("rolls back");
 
