@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """How schema changes wait: for the transactions that use their table, and for the sessions that use their database."""
 
+import os
 import signal
 import time
 
@@ -10,7 +11,7 @@ TABLE = "CREATE TABLE sales (id int PRIMARY KEY, cents int); INSERT INTO sales V
 ADD_COLUMN = "ALTER TABLE sales ADD note text"
 QUERY = "SELECT * FROM sales WHERE id = 1"
 
-REPORT_SECONDS = 8
+REPORT_SECONDS = int(os.environ.get("REPORT_SECONDS", "8"))
 # The longest that a waiting single statement may delay another.
 DELAY_MAX = 1.0
 # How long a change of a database waits for its sessions, and the allowance for a busy machine.

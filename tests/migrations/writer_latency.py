@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""No writer fails or waits for a second while single statements add indexes and constraints to a table of $ROWS rows, a million by default."""
+"""No client fails or waits for a second while single statements add indexes and constraints to a table of $ROWS rows, a million by default."""
 
 import concurrent.futures
 import itertools
@@ -39,6 +39,17 @@ def write(database, new_ids, is_over, in_blocks):
     return durations
 
 
+def read(database, is_over):
+    """Returns the duration of each query."""
+    draw, durations = random.Random(2), []
+    with database.connect() as connection:
+        while not is_over.wait(0.02):
+            began = time.monotonic()
+            assert connection.execute(f"SELECT count(*) FROM t WHERE id = {draw.randrange(1, ROWS)}").fetchone() == (1,)
+            durations.append(time.monotonic() - began)
+    return durations
+
+
 def writers_go_on(lab):
     cluster = lab.new_cluster(lab.size)
     database = cluster.create_database("large")
@@ -51,15 +62,16 @@ def writers_go_on(lab):
     for change in CHANGES:
         is_over, began = threading.Event(), time.monotonic()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            writers = [pool.submit(write, database.through(kind % lab.size), new_ids, is_over, kind) for kind in (0, 1)]
+            clients = [pool.submit(write, database.through(kind % lab.size), new_ids, is_over, kind) for kind in (0, 1)]
+            clients.append(pool.submit(read, database.through(2 % lab.size), is_over))
             try:
                 database.sql(change)
             finally:
                 is_over.set()
-        durations = [duration for writer in writers for duration in writer.result()]
+        durations = [duration for client in clients for duration in client.result()]
         print(f"{change}: {time.monotonic() - began:.1f} s, beside {len(durations)} transactions of at most {max(durations):.2f} s", flush=True)
         longest = max(longest, *durations)
-    assert longest < WAIT_MAX, f"a writer has waited for {longest:.2f} s"
+    assert longest < WAIT_MAX, f"a client has waited for {longest:.2f} s"
 
 
 if __name__ == "__main__":
