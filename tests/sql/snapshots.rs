@@ -114,4 +114,8 @@ fn a_serializable_writer_fails_at_the_statement_after_a_conflicting_commit() {
         run(&mut a, "COMMIT");
     }
     assert_eq!(ask(&mut b, "SELECT count(*) FROM log"), "2");
+
+    run(&mut a, "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM t FOR KEY SHARE");
+    run(&mut b, "UPDATE t SET n = n + 1");
+    assert_eq!(ask(&mut a, "COMMIT"), "", "it has seen only its snapshot");
 }

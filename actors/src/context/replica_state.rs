@@ -107,6 +107,11 @@ impl ReplicaState {
         self.core.write().ok()?.as_mut().map(visit)
     }
 
+    /// Reads the replica under a shared lock, after the running turn. None while its actor is starting.
+    pub(crate) fn read_core<T>(&self, visit: impl FnOnce(&Replica<WaitingCaller>) -> T) -> Option<T> {
+        self.core.read().ok()?.as_ref().map(visit)
+    }
+
     /// Reads the replica under a shared lock. Also None while a turn is running or waiting for the lock.
     pub(crate) fn core_now<T>(&self, visit: impl FnOnce(&Replica<WaitingCaller>) -> T) -> Option<T> {
         self.try_briefly(|| self.core.try_read().ok())?.as_ref().map(visit)

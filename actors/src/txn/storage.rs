@@ -63,7 +63,7 @@ impl ClusterStorage<'_> {
         let (context, table) = (&self.kv.context, self.kv.context.routing_table());
         let conflict = core.sample_reads().find_map(|read @ (start, end, _)| {
             let check =
-                |id| context.replicas.get(id)?.core_now(|replica| replica.state().first_change(read))?;
+                |id| context.replicas.get(id)?.read_core(|replica| replica.state().first_change(read))?;
             match end {
                 Some(end) => table.map().partitions_in(start, end).into_iter().find_map(check),
                 None => check(table.map().partition_of(start)?),

@@ -60,6 +60,13 @@ impl Coordinator {
                 Err(Error::conflict(Conflict::Changed { key: key.clone(), version }.to_string()))
             }
             (Keep::Absent, Some(_)) | (Keep::Present, None) => self.record_read(key, at).map(|()| false),
+            // The lock reveals only that the key exists, as it did at the snapshot.
+            (_, Some(version)) if mode == LockMode::KeyShare && version <= self.read_at => {
+                let before = self.has_read_past_snapshot;
+                self.locked(key, mode, at)?;
+                self.has_read_past_snapshot = before;
+                Ok(true)
+            }
             _ => self.locked(key, mode, at).map(|()| true),
         }
     }
