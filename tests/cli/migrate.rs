@@ -248,7 +248,7 @@ fn a_killed_runner_is_succeeded_by_the_next() {
 
     // While it builds an index online, beside a writer.
     project.write("2_index.up.sql", "ALTER TABLE t ADD CONSTRAINT t_n UNIQUE (n);");
-    run(&mut blocker, "BEGIN; SELECT FROM t FOR UPDATE");
+    run(&mut blocker, "BEGIN; UPDATE t SET n = n");
     let runner = project.spawn("up");
     wait_for_answer(&mut client, "SELECT count(*) FROM pg_stat_progress_create_index", "1");
     run(&mut client, "INSERT INTO t VALUES (3, 3)");

@@ -60,8 +60,8 @@ fn an_index_whose_build_crashed_is_discarded_without_clients() {
     run(&mut connect(&cluster.nodes[0].ports.postgres), "CREATE DATABASE shop");
     let [mut builder, mut blocker] = [0; 2].map(|_| sign_in(&cluster.nodes[0], "ada", "shop"));
     run(&mut builder, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 10), (2, 20)");
-    // The builder waits for this row, so it cannot finish before the crash.
-    run(&mut blocker, "BEGIN; SELECT FROM t WHERE id = 2 FOR UPDATE");
+    // The builder waits for this writer, so it cannot finish before the crash.
+    run(&mut blocker, "BEGIN; UPDATE t SET n = 20 WHERE id = 2");
     let building = std::thread::spawn(move || builder.batch_execute("CREATE UNIQUE INDEX t_n ON t (n)"));
     wait_for_job(&cluster, "index_build", |job| job["target"] == "shop");
     cluster.nodes[0].kill9();

@@ -357,10 +357,14 @@ fn a_hidden_index_makes_no_statement_skip_a_row() {
     let (cluster, mut a, mut b) = start();
     let mut writer = connect(&cluster.nodes[2].ports.postgres);
     run(&mut a, "INSERT INTO t VALUES (5, 30)");
-    run(&mut a, "BEGIN; SELECT FROM t WHERE id = 3 FOR UPDATE");
-    let (builder, holder) = (pid(&mut b), pid(&mut a));
+    let (builder, holder, earlier) = (pid(&mut b), pid(&mut a), pid(&mut writer));
+    run(&mut writer, "BEGIN; INSERT INTO t VALUES (4, 40)");
     std::thread::scope(|scope| {
         let build = scope.spawn(|| ask(&mut b, "CREATE UNIQUE INDEX ON t (n)"));
+        // The builder stops halfway at a row that is locked after it has begun.
+        wait_for_blockers(&mut a, &builder, &[&earlier]);
+        run(&mut a, "BEGIN; SELECT FROM t WHERE id = 3 FOR UPDATE");
+        run(&mut writer, "COMMIT");
         wait_for_blockers(&mut writer, &builder, &[&holder]);
         let inserted = ask(&mut writer, "INSERT INTO t VALUES (6, 10) ON CONFLICT DO NOTHING RETURNING id");
         run(&mut a, "COMMIT");
