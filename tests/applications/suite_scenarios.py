@@ -34,7 +34,8 @@ def django_suite(app):
 
 def asyncpg_suite(app):
     # The suite assumes a superuser, and some of its tests name the database.
-    app.variables = {"PGUSER": "admin", "PGDATABASE": "postgres"}
+    # A pool that is closed just before its SSLRequest leaves an exception unretrieved, which fails the test. The nodes have no TLS anyway.
+    app.variables = {"PGUSER": "admin", "PGDATABASE": "postgres", "PGSSLMODE": "disable"}
     run_suite(app, PROGRAMS / "asyncpg_suite.py", app.installed, *os.environ.get("ASYNCPG_MODULES", "").split())
 
 
