@@ -68,7 +68,9 @@ impl Feature {
     pub const fn since(self) -> ClusterVersion {
         match self {
             Self::WideKeyspaceIds | Self::SlotLineage => ClusterVersion::V12,
-            Self::Alterations | Self::PostgresAddresses | Self::ReservedRoleNames | Self::GrantTimes => ClusterVersion::V13,
+            Self::Alterations | Self::PostgresAddresses | Self::ReservedRoleNames | Self::GrantTimes => {
+                ClusterVersion::V13
+            }
         }
     }
 }

@@ -524,11 +524,7 @@ fn the_audit_log_omits_secrets_in_unusual_places() {
 
     let text = std::fs::read_to_string(&file).expect("a log");
     assert!(!text.contains("hush") && !text.contains(token), "{text}");
-    for (event, count) in [
-        ("with an invalid target", 4),
-        ("ALTER ROLE ada SET app.key", 2),
-        ("sign in", 1),
-    ] {
+    for (event, count) in [("with an invalid target", 4), ("ALTER ROLE ada SET app.key", 2), ("sign in", 1)] {
         assert_eq!(text.matches(event).count(), count, "{event}: {text}");
     }
 }

@@ -91,7 +91,8 @@ fn a_driver_uses_parameters_portals_savepoints_copy_and_cancellation() {
     std::thread::scope(|scope| {
         scope.spawn(move || {
             // A request that arrives before the statement has started has no effect.
-            let running = "SELECT FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT count%'";
+            let running =
+                "SELECT FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT count%'";
             eventually("the query to run", || match observer.execute(running, &[]).expect("is listed") {
                 0 => Err("not yet"),
                 _ => Ok(()),

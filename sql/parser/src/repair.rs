@@ -98,7 +98,9 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked<'_>) {
         let is_parameter = is(before, &["(", ",", "in", "out", "inout"])
             && words.get(at + 1).is_some_and(|ty| ty.kind == Kind::Word && !ty.is_any(&["array", "default"]));
         if is(at, &["ignore", "respect"]) && !is(at + 1, &["nulls"])
-            || is_new_keyword && is(0, &["create", "alter", "drop"]) && (is_parameter || is(before, &["function"]))
+            || is_new_keyword
+                && is(0, &["create", "alter", "drop"])
+                && (is_parameter || is(before, &["function"]))
         {
             masked.mask(word.range(), "", "_");
         }
@@ -134,7 +136,9 @@ fn mask_clauses(statement: &[Token<'_>], masked: &mut Masked<'_>) {
     let [first, second, ..] = statement else { return };
     let mask = match [first, second].map(|word| word.text.to_ascii_lowercase()).each_ref().map(String::as_str)
     {
-        ["set", "session" | "local"] if statement.get(2).is_some_and(|third| third.is_any(&["transaction", "session"])) => {
+        ["set", "session" | "local"]
+            if statement.get(2).is_some_and(|third| third.is_any(&["transaction", "session"])) =>
+        {
             find(&["transaction"]).map(|_| (second.range(), "", " "))
         }
         ["set", _] => find(&["role", "="]).and(find(&["role"])).map(|role| (role, "", "_")),

@@ -159,13 +159,7 @@ fn ordinary_users_change_only_their_temporary_objects() {
     ] {
         expect(&mut bob, &[(statement, "42501")]);
     }
-    expect(
-        &mut bob,
-        &[
-            ("PREPARE hidden AS DROP TABLE pay CASCADE", "42601"),
-            ("SHOW is_superuser", "off"),
-        ],
-    );
+    expect(&mut bob, &[("PREPARE hidden AS DROP TABLE pay CASCADE", "42601"), ("SHOW is_superuser", "off")]);
     expect(
         &mut ada,
         &[

@@ -140,8 +140,14 @@ fn the_effects_of_a_forwarded_statement_reach_its_session() {
 
     // Work that needs the session itself runs there, once, and without a gap in its sequences.
     run(&mut client, "SELECT 1 AS marker");
-    run(&mut client, "DO 'BEGIN UPDATE t SET code = 1 WHERE id = 1; PERFORM pg_stat_statements_reset(); END'");
-    assert_eq!(ask(&mut client, "SELECT count(*) FROM pg_stat_statements WHERE query LIKE '%AS marker'"), "0");
+    run(
+        &mut client,
+        "DO 'BEGIN UPDATE t SET code = 1 WHERE id = 1; PERFORM pg_stat_statements_reset(); END'",
+    );
+    assert_eq!(
+        ask(&mut client, "SELECT count(*) FROM pg_stat_statements WHERE query LIKE '%AS marker'"),
+        "0"
+    );
     run(&mut client, "CALL twice()");
     run(&mut client, "SELECT hold()");
     assert_eq!(ask(&mut client, "SELECT pg_advisory_unlock(9)"), "t");

@@ -138,9 +138,7 @@ impl Roles {
             self.users.insert(to.to_owned(), user);
             move_acl(Grantee::User);
         }
-        if !is_built_in
-            && let Some(grants) = self.roles.remove(name)
-        {
+        if !is_built_in && let Some(grants) = self.roles.remove(name) {
             self.roles.insert(to.to_owned(), grants);
             move_acl(Grantee::Role);
             for member in self.users.values_mut() {

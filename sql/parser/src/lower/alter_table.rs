@@ -98,7 +98,9 @@ impl Lowering<'_> {
 
     fn column_action(&mut self, node: Node<'_>) -> Result<AlterColumn> {
         Ok(match node.kind() {
-            SET_DEFAULT => AlterColumn::SetDefault(self.without_subquery(node.single()?, "DEFAULT expression")?),
+            SET_DEFAULT => {
+                AlterColumn::SetDefault(self.without_subquery(node.single()?, "DEFAULT expression")?)
+            }
             DROP_DEFAULT => AlterColumn::DropDefault,
             SET_NOT_NULL => AlterColumn::SetNotNull,
             DROP_NOT_NULL => AlterColumn::DropNotNull,

@@ -59,7 +59,9 @@ impl Lowering<'_> {
                 CONSTRAINT_COLUMN_REF_LIST | FOREIGN_KEY_COLUMN_LIST if columns.is_empty() => {
                     columns = self.idents(part)?
                 }
-                NULLS_DISTINCT | NULLS_NOT_DISTINCT if !part.has(DISTINCT_KW) => return Err(part.syntax_error_after()),
+                NULLS_DISTINCT | NULLS_NOT_DISTINCT if !part.has(DISTINCT_KW) => {
+                    return Err(part.syntax_error_after());
+                }
                 INDEX_PARAMETERS | NULLS_DISTINCT | ENFORCED | MATCH_SIMPLE => {}
                 NOT_VALID if column.is_some() => return Err(part.syntax_error()),
                 NOT_VALID => options.not_valid = true,
@@ -74,7 +76,9 @@ impl Lowering<'_> {
         }
 
         let kind = match (node.kind(), &rest[..]) {
-            (CHECK_CONSTRAINT, &[condition]) => ConstraintKind::Check(self.without_subquery(condition, "check constraint")?),
+            (CHECK_CONSTRAINT, &[condition]) => {
+                ConstraintKind::Check(self.without_subquery(condition, "check constraint")?)
+            }
             (EXCLUDE_CONSTRAINT, _) => ConstraintKind::Exclude(Box::new(self.exclusion(&rest)?)),
             (NOT_NULL_CONSTRAINT, _) => return Err(node.unsupported()),
             (_, []) if columns.is_empty() && options.using_index.is_none() => {

@@ -29,7 +29,9 @@ impl Lowering<'_> {
         };
         for part in node.nodes() {
             match part.kind() {
-                NULLS_DISTINCT | NULLS_NOT_DISTINCT if !part.has(DISTINCT_KW) => return Err(part.syntax_error_after()),
+                NULLS_DISTINCT | NULLS_NOT_DISTINCT if !part.has(DISTINCT_KW) => {
+                    return Err(part.syntax_error_after());
+                }
                 TABLE_RELATION_NAME | IF_NOT_EXISTS | NULLS_DISTINCT => {}
                 INDEX => index.name = Some(self.name(part)?),
                 USING_METHOD => index.method = Some(self.ident(part.single()?)?),

@@ -182,7 +182,8 @@ impl Lowering<'_> {
             steps.push(base);
             base = base.required(base.nodes().next())?;
         }
-        let needs_parentheses = matches!(base.kind(), CALL_EXPR | ARRAY_EXPR | CASE_EXPR) || base.has(CAST_KW);
+        let needs_parentheses =
+            matches!(base.kind(), CALL_EXPR | ARRAY_EXPR | CASE_EXPR) || base.has(CAST_KW);
         if needs_parentheses && self.is_strict() {
             return Err(base.syntax_error_after());
         }

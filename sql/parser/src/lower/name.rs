@@ -114,8 +114,21 @@ impl Lowering<'_> {
         // The grammar takes any keyword for these names.
         if matches!(
             node.kind(),
-            CHANNEL | CHANNEL_REF | CTE_NAME | CURSOR | CURSOR_REF | DATABASE | DATABASE_REF | POLICY | PREPARED_STATEMENT
-                | PUBLICATION | SAVEPOINT | SAVEPOINT_REF | SCHEMA | SUBSCRIPTION | TRIGGER
+            CHANNEL
+                | CHANNEL_REF
+                | CTE_NAME
+                | CURSOR
+                | CURSOR_REF
+                | DATABASE
+                | DATABASE_REF
+                | POLICY
+                | PREPARED_STATEMENT
+                | PUBLICATION
+                | SAVEPOINT
+                | SAVEPOINT_REF
+                | SCHEMA
+                | SUBSCRIPTION
+                | TRIGGER
         ) && token.kind() != IDENT
             && self.is_strict()
             && RESERVED.split(' ').any(|word| token.text().eq_ignore_ascii_case(word))

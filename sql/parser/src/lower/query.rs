@@ -196,7 +196,8 @@ impl Lowering<'_> {
         let is_recursive = node.has(RECURSIVE_KW);
         let ctes: Vec<Cte> = node.nodes().map(|cte| self.cte(cte, is_recursive)).collect::<Result<_>>()?;
         let mut seen = BTreeSet::new();
-        if let Some(name) = ctes.iter().map(|cte| &cte.alias.name).find(|name| !seen.insert(name.name.clone()))
+        if let Some(name) =
+            ctes.iter().map(|cte| &cte.alias.name).find(|name| !seen.insert(name.name.clone()))
             && self.is_strict()
         {
             let message = format!("WITH query name \"{}\" specified more than once", name.name);
@@ -326,7 +327,9 @@ impl Lowering<'_> {
         if alias.is_some() && self.is_strict() {
             refuse_unit_as_alias(target)?;
             // After an operator, PostgreSQL expects a collation.
-            if matches!(value.kind(), BIN_EXPR | PREFIX_EXPR) && target.nodes().last().is_some_and(|label| label.starts_with(COLLATE_KW)) {
+            if matches!(value.kind(), BIN_EXPR | PREFIX_EXPR)
+                && target.nodes().last().is_some_and(|label| label.starts_with(COLLATE_KW))
+            {
                 return Err(target.syntax_error_after());
             }
         }

@@ -107,7 +107,9 @@ impl Lowering<'_> {
 
     pub(super) fn domain_action(&mut self, node: Node<'_>) -> Result<AlterDomain> {
         Ok(match node.kind() {
-            SET_DEFAULT => AlterDomain::SetDefault(self.without_subquery(node.single()?, "DEFAULT expression")?),
+            SET_DEFAULT => {
+                AlterDomain::SetDefault(self.without_subquery(node.single()?, "DEFAULT expression")?)
+            }
             DROP_DEFAULT => AlterDomain::DropDefault,
             SET_NOT_NULL => AlterDomain::SetNotNull,
             DROP_NOT_NULL => AlterDomain::DropNotNull,

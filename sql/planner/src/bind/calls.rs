@@ -186,7 +186,10 @@ impl Binder<'_> {
         match (name, args.len()) {
             ("coalesce", 1..) => {
                 if args.iter().any(super::select::has_set) {
-                    self.refuse_if_strict(state::FEATURE_NOT_SUPPORTED, "set-returning functions are not allowed in COALESCE")?;
+                    self.refuse_if_strict(
+                        state::FEATURE_NOT_SUPPORTED,
+                        "set-returning functions are not allowed in COALESCE",
+                    )?;
                 }
                 let (args, ty) = self.unify(args, "COALESCE")?;
                 Ok(Expr::new(Kind::Coalesce(args), ty))

@@ -155,13 +155,7 @@ impl Binder<'_> {
 
     /// Refuses a recursive term whose length or precision differs from that of the other term. Unless it is computed, one that has
     /// none may have lost it in `CASE` or in a subquery, where PostgreSQL keeps it.
-    fn check_recursive_modifier(
-        &self,
-        name: &str,
-        column: usize,
-        start: &Field,
-        step: &Query,
-    ) -> Result<()> {
+    fn check_recursive_modifier(&self, name: &str, column: usize, start: &Field, step: &Query) -> Result<()> {
         let is_limited =
             |field: &Field| field.modifier != Modifier::NONE && field.modifier.domain().is_none();
         let is_computed = matches!(&step.plan, Plan::Project { exprs, .. }
