@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::jobs::Destination;
 use trandb_cluster::span::Territory;
-use trandb_cluster::{EncodedKey, PartitionId};
+use trandb_cluster::{EncodedKey, Error, PartitionId};
 use trandb_runtime::backup::Repository;
+use trandb_runtime::fault::{NOTIFICATIONS_RECEIVED, dies};
 
 /// The actor. See the module.
 pub(crate) struct NodeControl;
@@ -67,6 +68,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlR
             .map(ControlResponse::BaseProgress),
         ControlCall::CopyPage(page) => {
             Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlResponse::Copied)
+        }
+        ControlCall::Announce(_) if dies(context.node, NOTIFICATIONS_RECEIVED) => {
+            Err(Error::unavailable("a test has injected a fault"))
         }
         ControlCall::Announce(announcements) => {
             crate::notifications::deliver(context, &announcements);

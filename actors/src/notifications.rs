@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use trandb_backend::RETRY_PAUSE;
 use trandb_cluster::NodeId;
 use trandb_cluster::wire::Announcement;
+use trandb_runtime::fault::{NOTIFICATIONS_COMMITTED, Planted, is_planted, linger};
 
 /// The released name of this module in logs and `RUST_LOG`.
 const LOG_TARGET: &str = "trandb_actors::database::announce";
@@ -43,7 +44,7 @@ struct Unconfirmed<'a> {
 
 impl Drop for Unconfirmed<'_> {
     fn drop(&mut self) {
-        if let Some(gap) = self.gap.take() {
+        if let Some(gap) = self.gap.take().filter(|_| !is_planted(Planted::UnconfirmedHidesGap)) {
             self.context.unreported_gaps.send_if_modified(|gaps| gaps.insert(gap));
         }
     }
@@ -77,6 +78,7 @@ pub(crate) fn deliver(context: &NodeContext, announcements: &[Announcement]) {
 
 /// Delivers the notifications of one database to the listeners of all nodes, starting with this one.
 pub(crate) async fn announce(context: &NodeContext, announcements: &[Announcement], deadline: Instant) {
+    linger(NOTIFICATIONS_COMMITTED).await;
     deliver(context, announcements);
     join_all(context.other_nodes().map(|node| announce_to(context, node, announcements, deadline))).await;
 }
@@ -136,7 +138,8 @@ async fn detect_gaps(context: &NodeContext) {
     let mut linked = BTreeSet::new();
     loop {
         let before = std::mem::replace(&mut linked, linked_nodes(context));
-        if let Some(node) = before.symmetric_difference(&linked).next() {
+        if let Some(node) = before.symmetric_difference(&linked).next()
+&& !is_planted(Planted::LostLinkHidesGap) {
             context.listeners.interrupt(|_| true, &format!("The link to node {node} has been down."));
         }
         if routes.borrow_and_update().table.rules().check_writable().is_err() {

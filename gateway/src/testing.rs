@@ -238,6 +238,7 @@ impl Authorization for TestBackend {
 impl Audit for TestBackend {
     delegate! {
         fn report_refused_sign_in(user: &str, from: IpAddr, error: &Error);
+        fn check_audit() -> Result<(), Error>;
         fn audit_statement(statement: &str, refusal: Option<&Error>, context: RequestContext);
     }
 }

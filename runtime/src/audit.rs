@@ -2,7 +2,8 @@
 //!
 //! A full file is rotated: `audit.log.1` is the most recent old file, and the oldest is deleted. Lines contain no values or secrets.
 //!
-//! A request waits until its event is written. If the file stalls, events are queued without waiting, and dropped once the queue is full.
+//! A request waits until its event is written. A write that fails is repeated. While the log is stalled, callers refuse audited actions, and
+//! the events of refused requests are queued without waiting, until the queue is full.
 
 use crate::config::AuditConfig;
 use crate::line_queue::LineQueue;
@@ -11,9 +12,13 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The number of rotated files that are kept in addition to the current one.
 const ROTATED_FILES_MAX: u32 = 9;
+
+/// The pause before a write that has failed is repeated, with the file opened again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// An action that a user performed or attempted.
 #[derive(Debug, Serialize)]
@@ -63,13 +68,23 @@ impl AuditLog {
         let open = Some(append(&config.file)?);
         let mut file = AuditFile { path: config.file.clone(), bytes_max: config.bytes_max, open };
         Ok(Some(Self(LineQueue::start("audit", move |line| {
-            file.write(line).inspect_err(|error| {
-                tracing::error!(%error, file = %file.path.display(), "the audit log cannot be written");
-            })
+            let mut is_reported = false;
+            while let Err(error) = file.write(line) {
+                if !std::mem::replace(&mut is_reported, true) {
+                    tracing::error!(%error, file = %file.path.display(), "the audit log cannot be written");
+                }
+                std::thread::sleep(RETRY_PAUSE);
+            }
+            Ok(())
         }))))
     }
 
-    /// Appends an event. A failure is reported in the node's log, and the next event reopens the file.
+    /// Whether an earlier event is overdue.
+    pub fn is_stalled(&self) -> bool {
+        self.0.is_stalled()
+    }
+
+    /// Appends an event.
     pub fn note(&self, event: &Event<'_>) {
         let mut line = serde_json::to_vec(event).expect("plain data always encodes");
         line.push(b'\n');
@@ -80,18 +95,16 @@ impl AuditLog {
 
 impl AuditFile {
     fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        let (mut file, bytes) = match self.open.take() {
+        let (mut file, mut bytes) = match self.open.take() {
             Some(open) => open,
             None => append(&self.path)?,
         };
         if bytes > 0 && bytes + line.len() as u64 > self.bytes_max {
             self.rotate()?;
-            file = append(&self.path)?.0;
-            file.write_all(line)?;
-            self.open = Some((file, line.len() as u64));
-            return Ok(());
+            (file, bytes) = append(&self.path)?;
         }
-        file.write_all(line)?;
+        // A full disk may take a part of the line. A pipe cannot be truncated.
+        file.write_all(line).inspect_err(|_| _ = file.set_len(bytes))?;
         self.open = Some((file, bytes + line.len() as u64));
         Ok(())
     }

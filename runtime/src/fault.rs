@@ -42,6 +42,12 @@ pub const DEATHS: &[&str] = &["preparing", "prepared", "decided", "telling"];
 /// The point at which [`InjectedFault::Death`] makes other nodes believe that a running node has exited.
 pub const FALSE_EXIT: &str = "false-exit";
 
+/// The point between a commit and the sending of its notifications.
+pub const NOTIFICATIONS_COMMITTED: &str = "notifications-committed";
+
+/// The point at which [`InjectedFault::Death`] makes a node refuse the notifications of other nodes.
+pub const NOTIFICATIONS_RECEIVED: &str = "notifications-received";
+
 /// Points at steps of a node: as a coordinator; as a partition's leader that has accepted or applied a commit step; and as the oracle's
 /// leader that has received a timestamp request, has issued timestamps but not responded, or is before or after reserving more. At
 /// `snapshot-going` it has sent a part of a snapshot and is about to send the next. The others are the stages of a split or merge, and of a

@@ -97,10 +97,13 @@ impl LineQueue {
 
     /// The same for a thread that serves requests: it waits briefly, and not at all while the destination is stalled.
     pub(crate) fn flush_unless_stalled(&self) {
-        let is_stalled = self.shared.account().is_stalled;
-        if !is_stalled {
+        if !self.is_stalled() {
             self.flush(STALL);
         }
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.shared.account().is_stalled
     }
 }
 

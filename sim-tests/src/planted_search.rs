@@ -75,6 +75,8 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::PendingValuesUnchecked, "busy_rows"),
     (Planted::ReadsIgnorePredecessors, "busy_rows"),
     (Planted::RolesSkipInquiry, "role_commits"),
+    (Planted::LostLinkHidesGap, "notifications"),
+    (Planted::UnconfirmedHidesGap, "notifications"),
     (Planted::QueriesTakeNoLocks, "paused_statements"),
     (Planted::IndexBuildSkipsWait, "paused_statements"),
     (Planted::DefinitionsUnchecked, "paused_statements"),

@@ -548,6 +548,19 @@ fn a_paused_statement_keeps_definitions_that_fit_its_rows() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn listeners_receive_every_notification_or_are_disconnected() {
+    let flags = ["--scenario", "notifications", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    for (fault, trouble) in [("lost-link-hides-gap", "after Crash"), ("unconfirmed-hides-gap", "after Refusal")] {
+        let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
+        assert!(code == Some(1) && report.contains(trouble), "{fault}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn roles_commit_with_their_transaction_when_its_node_fails() {
     let flags = ["--scenario", "role_commits", "--seed", "1"];
     let (ok, report) = simulate(&flags);

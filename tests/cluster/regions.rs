@@ -71,6 +71,32 @@ pub(super) fn wait_stale(session: &mut Client, query: &str) {
 
 #[test]
 #[ignore = "ci"]
+fn a_restore_stores_no_row_outside_its_regions() {
+    let source = Cluster::start_in_regions(vec![(Ports::free(1).remove(0), "eu")], "127.0.0.1", &[]);
+    let folder = tempfile::tempdir().expect("a folder");
+    let url = folder.path().display();
+    cli(&source, "cluster policy set default --regions eu --replicas 1");
+    cli(&source, "put k restricted-value");
+    run(
+        &mut connect(&source.nodes[0].ports.postgres),
+        "CREATE TABLE t (v text, o regclass) WITH (regions = 'eu', replicas = 1); INSERT INTO t VALUES ('restricted-row', 't');
+         CREATE TABLE u (v text); INSERT INTO u VALUES ('ordinary-row')",
+    );
+    cli(&source, &format!("backup create {url}"));
+
+    let target = start(3);
+    for scope in ["", "--database trandb --as copy", "--keyspace default --as copy"] {
+        cli(&target, &format!("restore {url} {scope}"));
+        for (node, region) in target.nodes.iter().zip(REGIONS) {
+            let has = ["restricted-value", "restricted-row"].map(|text| has_on_disk(&node.data_dir, text));
+            assert_eq!(has, [region == "eu"; 2], "{region} after restore {scope}");
+        }
+    }
+    assert!(target.nodes.iter().filter(|node| has_on_disk(&node.data_dir, "ordinary-row")).count() >= 2);
+}
+
+#[test]
+#[ignore = "ci"]
 fn tables_and_keyspaces_move_between_regions_under_load() {
     let cluster = start(3);
     let [eu, us, asia] = &cluster.nodes[..] else { unreachable!() };

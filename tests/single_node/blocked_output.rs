@@ -33,11 +33,15 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
     let mut node = Node::start_by(wrapper, folder.path(), Ports::free(1).remove(0), &arguments, environment);
     node.wait_ready();
 
-    // More audited requests than the node has threads, and more text than the log's queue holds.
-    for number in 0..8 {
-        assert!(node.http("PUT", &format!("/admin/keyspaces/k{number}"), &[], b"").status < 300);
-    }
+    // The first event stalls the audit log. Later audited actions are refused, and others are served.
+    let create = |name: &str| node.http("PUT", &format!("/admin/keyspaces/{name}"), &[], b"").status;
+    assert!(create("first") < 300);
+    assert_eq!(create("second"), 503);
     let mut client = connect(&node.ports.postgres);
+    let refused = client.batch_execute("DO $$ BEGIN GRANT USAGE ON SCHEMA public TO PUBLIC; END $$").unwrap_err();
+    assert!(format!("{refused:?}").contains("audit log"), "{refused:?}");
+
+    // More text than the log's queue holds.
     run(&mut client, "SET log_min_duration_statement = 0");
     let long = format!("SELECT {}", vec![format!("1 AS {}", "x".repeat(60)); 32].join(", "));
     let long = client.prepare(&long).expect("is valid");
@@ -56,10 +60,13 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
         assert!(reader.join().expect("has not panicked"));
     };
     find(&output, "log records were dropped");
-    find(&audit, "k7");
+    find(&audit, "first");
+    eventually("an audited action", || (create("second") < 300).then_some(()).ok_or("refused"));
+    run(&mut connect(&node.ports.postgres), "DO $$ BEGIN GRANT USAGE ON SCHEMA public TO PUBLIC; END $$");
+    find(&audit, "GRANT USAGE");
 
     pipes.iter().for_each(fill);
-    assert!(node.http("PUT", "/admin/keyspaces/last", &[], b"").status < 300);
+    assert!(create("last") < 300);
     node.sigterm();
     assert_eq!(node.wait_exit(), Some(0));
 }

@@ -28,6 +28,12 @@ pub trait CatalogSnapshot: Any + Send + Sync {
     /// The name and OID of each database, and the keyspaces of its tables and indexes.
     fn database_keyspaces(&self) -> Vec<(String, u32, Vec<String>)>;
 
+    /// See [`SqlService::placement_policies`](crate::SqlService::placement_policies).
+    ///
+    /// # Errors
+    /// `invalid` for a damaged policy.
+    fn placement_policies(&self) -> Result<Vec<crate::SqlPolicy>, Error>;
+
     /// Whether the table exists.
     fn has_table(&self, table: (Option<&str>, &str)) -> bool;
 

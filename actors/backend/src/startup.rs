@@ -206,6 +206,10 @@ impl Authorization for Startup {
 impl Audit for Startup {
     fn report_refused_sign_in(&self, _user: &str, _from: IpAddr, _error: &Error) {}
 
+    fn check_audit(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
     fn audit_statement(&self, _statement: &str, _refusal: Option<&Error>, _context: RequestContext) {}
 }
 

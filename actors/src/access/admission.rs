@@ -485,7 +485,7 @@ impl Admission<'_> {
         user.filter(|_| !is_exempt)
     }
 
-    /// Charges a group of operations to the rate limits of their keyspaces and their user.
+    /// Charges a group of operations to the rate limits of their keyspaces and their user. Refuses those that cannot be audited.
     fn charge(self, rules: &Rules, user: Option<UserId>, requested: &[RequestedOp]) -> Result<(), Error> {
         let now = self.context.time.now();
         let limited = |what: String, wait: std::time::Duration| {
@@ -502,6 +502,9 @@ impl Admission<'_> {
         }
         for (id, cost) in of_keyspaces {
             let Some(keyspace) = rules.keyspace(id) else { continue };
+            if keyspace.is_audited {
+                Auditor::of(self.kv).check_writable()?;
+            }
             let taken = self.context.auth.meters.take(LimitSubject::Keyspace(id), keyspace.rate, now, cost);
             taken.map_err(|wait| limited(format!("the keyspace {}", keyspace.name), wait))?;
         }

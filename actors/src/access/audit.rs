@@ -37,6 +37,14 @@ impl AuditInfo {
 }
 
 impl Auditor<'_> {
+    /// Refuses an action that the log must record, while it cannot be written.
+    pub(crate) fn check_writable(self) -> Result<(), Error> {
+        match self.context.auth.audit.as_ref().is_some_and(|log| log.is_stalled()) {
+            true => Err(Error::unavailable(format!("the audit log of {} cannot be written", self.context.node))),
+            false => Ok(()),
+        }
+    }
+
     /// Logs an action of the request's user, with its error if it failed.
     pub(crate) fn audit(self, context: &RequestContext, action: &str, on: &str, error: Option<&Error>) {
         let rules = self.kv.rules();
@@ -86,6 +94,7 @@ impl Auditor<'_> {
     ) -> Result<T, Error> {
         let is_refused = allowed.is_err();
         let result = match allowed {
+            Ok(()) if entry.is_write && let Err(error) = self.check_writable() => return Err(error),
             Ok(()) => run.await,
             Err(error) => Err(error),
         };

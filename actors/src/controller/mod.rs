@@ -15,6 +15,7 @@ mod reshape;
 mod share;
 
 pub(crate) use copy::copy_delegated;
+pub(crate) use policies::take_policy_step;
 
 use crate::admin::KeyspaceAdmin;
 use crate::context::{NodeContext, NodeStats, Sweep};

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::regions::RegionCommand;
 use trandb_cluster::{Epoch, Error, ErrorCode};
-use trandb_controller::{PolicyStep, policy_steps};
+use trandb_controller::{PolicyStep, Scope, policy_steps};
 
 /// How long a pass may take.
 const PASS_MAX: Duration = Duration::from_secs(30);
@@ -60,7 +60,9 @@ impl Policies {
 
         let context = context.clone();
         let pass = tokio::spawn(async move {
-            let result = tokio::time::timeout(PASS_MAX, take_step(context)).await;
+            let kv = KvClient::new(context);
+            let step = async { take_policy_step(&kv, &PlacementAdmin::of(&kv).policy_scopes().await?).await };
+            let result = tokio::time::timeout(PASS_MAX, step).await;
             let result = result.unwrap_or_else(|_| Err(Error::unavailable("the pass has timed out")));
             result
                 .inspect_err(|error| tracing::debug!(%error, "a placement policy was not applied"))
@@ -71,16 +73,14 @@ impl Policies {
 }
 
 /// Takes the first step that is possible now. Returns whether none is needed.
-async fn take_step(context: Arc<NodeContext>) -> Result<bool, Error> {
-    let kv = KvClient::new(context.clone());
-    let scopes = PlacementAdmin::of(&kv).policy_scopes().await?;
-    let mut steps = policy_steps(&context.system(), &scopes);
+pub(crate) async fn take_policy_step(kv: &KvClient, scopes: &[Scope]) -> Result<bool, Error> {
+    let mut steps = policy_steps(&kv.context.system(), scopes);
     let is_settled = steps.is_empty();
-    steps.retain(|step| is_possible(&Survey::now(&context), step));
+    steps.retain(|step| is_possible(&Survey::now(&kv.context), step));
     let mut refusal = None;
     for PolicyStep { ring, command } in steps {
         let copies = matches!(command, RegionCommand::Relocate { .. });
-        match SystemClient::of(&kv).change_layout(LayoutCommand::Regions(command), &request()).await {
+        match SystemClient::of(kv).change_layout(LayoutCommand::Regions(command), &request()).await {
             Ok(_) => {
                 tracing::info!(
                     ring = ring.map(|ring| kv.keyspace_name(ring)),

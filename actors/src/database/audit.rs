@@ -12,6 +12,11 @@ impl Audit for Database {
         Authenticator::of(&self.kv).report_refused_sign_in(user, from, error);
     }
 
+    /// Needs no right: it changes nothing.
+    fn check_audit(&self) -> Result<(), Error> {
+        Auditor::of(&self.kv).check_writable()
+    }
+
     /// Needs no right: it only logs.
     fn audit_statement(&self, statement: &str, refusal: Option<&Error>, context: RequestContext) {
         Auditor::of(&self.kv).audit(&context, "sql", statement, refusal);

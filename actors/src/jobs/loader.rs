@@ -43,7 +43,7 @@ const CONFIRMED_MS: u64 = 1000;
 pub(super) struct Loader<'a> {
     run: &'a Run,
     /// The staged keyspace for each one of the source.
-    targets: BTreeMap<KeyspaceId, KeyspaceId>,
+    pub(super) targets: BTreeMap<KeyspaceId, KeyspaceId>,
     /// The staged and the final names.
     names: Vec<(String, String)>,
     /// The latest deadline of a write whose outcome is unknown.

@@ -9,6 +9,7 @@ mod backup_writer;
 mod holds;
 mod loader;
 mod maintenance;
+mod placement;
 mod restore;
 mod restore_database;
 mod run;

@@ -102,12 +102,16 @@ async fn create_roles(run: &Run, copy: &DatabaseCopy) -> Result<(), Error> {
 /// Fills the keyspaces of the tables whose rows contain OIDs, and drops those that were loaded for them.
 async fn rewrite_rows(run: &Run, source: &Source, copy: &DatabaseCopy) -> Result<(), Error> {
     run.phase("rewriting the rows that contain OIDs", 0);
+    let mut targets = BTreeMap::new();
     for (old, new) in &copy.rewritten {
-        let definition = NewKeyspace { name: new.clone(), ..source.keyspace(old)?.1.clone() };
+        let (id, definition) = source.keyspace(old)?;
+        let definition = NewKeyspace { name: new.clone(), ..definition.clone() };
         let made = change_keyspace(run, &KeyspaceRequest::Make(definition)).await;
         // A request whose outcome was unknown may have created it.
-        made.or_else(|error| run.kv.keyspace(Some(new.as_str())).map(drop).map_err(|_| error))?;
+        let target = run.kv.keyspace(Some(new.as_str()));
+        targets.insert(id, target.map_err(|missing| made.err().unwrap_or(missing))?);
     }
+    source.place(run, &targets).await?;
     run.context.sql.rewrite_rows(run.kv.backend(Principal::Job), copy).await?;
 
     for name in &copy.temporary {

@@ -4,6 +4,7 @@
 //! these files.
 
 use super::loader::Loader;
+use super::placement::place;
 use super::run::Run;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -12,7 +13,11 @@ use tokio::sync::{Mutex, OnceCell};
 use trandb_cluster::backup::{DataFile, Manifest, metadata_at};
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Checkpoint, Destination, RestoreCheckpoint, RestorePoint};
-use trandb_cluster::keyspace::NewKeyspace;
+use trandb_backend::SqlPolicy;
+use trandb_cluster::colocation::TableHome;
+use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG};
+use trandb_cluster::regions::NO_DATABASE;
+use trandb_controller::Scope;
 use trandb_cluster::metadata::Metadata;
 use trandb_cluster::settings::Settings;
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
@@ -128,7 +133,31 @@ impl Source {
         keyspaces: BTreeMap<KeyspaceId, NewKeyspace>,
     ) -> Result<Loader<'a>, Error> {
         let staged_by = self.position.lock().await.checkpoint.staged_by;
-        Loader::stage_shared(run, keyspaces, staged_by).await
+        let loader = Loader::stage_shared(run, keyspaces, staged_by).await?;
+        self.place(run, &loader.targets).await?;
+        Ok(loader)
+    }
+
+    /// Moves empty keyspaces into the regions of their counterparts in the backup, which are the keys of `targets`.
+    pub(super) async fn place(&self, run: &Run, targets: &BTreeMap<KeyspaceId, KeyspaceId>) -> Result<(), Error> {
+        if run.context.system().layout.regions.nodes.is_empty() {
+            return Ok(());
+        }
+        let ids: BTreeMap<&str, KeyspaceId> =
+            self.metadata.keyspaces.iter().map(|(id, keyspace)| (keyspace.name.as_str(), *id)).collect();
+        let of_keyspace = |(name, &id): (&&str, &KeyspaceId)| {
+            let policy = self.metadata.policies.get(&Some(id))?.clone();
+            Some(Scope { name: format!("keyspace {name}"), database: NO_DATABASE, policy, keyspaces: vec![id] })
+        };
+        let mut scopes: Vec<Scope> = ids.iter().filter_map(of_keyspace).collect();
+        if let Some(&catalog) = ids.get(SQL_CATALOG) {
+            let catalog = run.context.sql.parse_catalog(&mut self.entries(catalog).await?.iter())?;
+            for SqlPolicy { name, policy, keyspaces, .. } in catalog.placement_policies()? {
+                let keyspaces = keyspaces.iter().filter_map(|name| ids.get(name.as_str()).copied()).collect();
+                scopes.push(Scope { name, database: TableHome::default().database, policy, keyspaces });
+            }
+        }
+        place(run, scopes, targets).await
     }
 
     /// Writes the data of the loader's keyspaces. A backup has at most one visible version of a key, so its files are independent.

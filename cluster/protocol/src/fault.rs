@@ -214,6 +214,10 @@ pub enum Planted {
     ReadsIgnorePredecessors,
     /// The prepared changes of roles are discarded when their node fails, even if their transaction has committed.
     RolesSkipInquiry,
+    /// Listeners stay connected when a link to another node goes down or comes up.
+    LostLinkHidesGap,
+    /// A node does not report the notifications that another has not confirmed.
+    UnconfirmedHidesGap,
 }
 
 /// All faults, by name.
@@ -320,6 +324,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("pending-values-unchecked", Planted::PendingValuesUnchecked),
     ("reads-ignore-predecessors", Planted::ReadsIgnorePredecessors),
     ("roles-skip-inquiry", Planted::RolesSkipInquiry),
+    ("lost-link-hides-gap", Planted::LostLinkHidesGap),
+    ("unconfirmed-hides-gap", Planted::UnconfirmedHidesGap),
 ];
 
 #[cfg(debug_assertions)]

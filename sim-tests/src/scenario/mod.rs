@@ -28,6 +28,7 @@ mod lost_locks;
 mod mixed_election_timeouts;
 mod models;
 mod name_lookups;
+mod notifications;
 mod old_disk_image;
 mod old_map;
 mod overlapping_address_changes;
@@ -98,6 +99,7 @@ pub const SCENARIOS: &[Scenario] = &[
     predecessors::SCENARIO,
     exclusion::SCENARIO,
     role_commits::SCENARIO,
+    notifications::SCENARIO,
     paused_statements::SCENARIO,
     tokens::SCENARIO,
     placements::SCENARIO,

@@ -36,27 +36,15 @@ const MOMENTS: [(&str, bool); 5] = [
 /// About the duration of a commit.
 const DELAY_MS_MAX: u64 = 40;
 
-/// The time in which the other nodes must change roles again.
-const RECOVERY_MAX: Duration = Duration::from_secs(15);
-
-/// Repeats a statement until it succeeds.
-async fn persist(session: &mut Session, sql: &str) -> turmoil::Result<Vec<Vec<String>>> {
-    let deadline = Instant::now() + RECOVERY_MAX;
-    loop {
-        match session.query(sql).await {
-            Ok(rows) => return Ok(rows),
-            Err(failure) if Instant::now() >= deadline => return Err(format!("{sql}: {failure}").into()),
-            Err(_) => sleep(Duration::from_millis(100)).await,
-        }
-    }
-}
+/// The time in which a commit must reach its step.
+const STEP_MAX: Duration = Duration::from_secs(15);
 
 /// Whether a round's transaction has taken effect.
 async fn has_committed(session: &mut Session, round: usize) -> turmoil::Result<bool> {
     let parts = format!(
         "SELECT EXISTS (SELECT FROM rounds WHERE id = {round}), to_regrole('new_{round}') IS NOT NULL, to_regrole('old_{round}') IS NULL"
     );
-    let parts = persist(session, &parts).await?.concat();
+    let parts = session.persist(&parts).await?.concat();
     match parts.iter().all(|part| *part == parts[0]) {
         true => Ok(parts[0] == "t"),
         false => Err(format!("a part of a transaction took effect in round {round}: {parts:?}").into()),
@@ -66,7 +54,7 @@ async fn has_committed(session: &mut Session, round: usize) -> turmoil::Result<b
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let (liveness, mut random) = (Liveness::new(&cluster, &plan, board)?, StdRng::seed_from_u64(plan.seed));
     liveness.whole("after forming").await?;
-    persist(&mut Session::new(&cluster, 0), "CREATE TABLE rounds (id int PRIMARY KEY); CREATE ROLE probe")
+    Session::new(&cluster, 0).persist("CREATE TABLE rounds (id int PRIMARY KEY); CREATE ROLE probe")
         .await?;
 
     for round in 0..2 * MOMENTS.len() {
@@ -74,7 +62,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         let victim = random.random_range(0..NODES);
         let (mut writer, mut other) =
             (Session::new(&cluster, victim), Session::new(&cluster, (victim + 1) % NODES));
-        persist(&mut writer, &format!("CREATE ROLE old_{round}")).await?;
+        writer.persist(&format!("CREATE ROLE old_{round}")).await?;
         let changes = format!(
             "BEGIN; INSERT INTO rounds VALUES ({round}); CREATE ROLE new_{round}; DROP ROLE old_{round}"
         );
@@ -83,7 +71,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         choose(None, step, InjectedFault::Slow(Duration::from_millis(if waits { 100 } else { 1 })));
         let delay = Duration::from_millis(if waits { 0 } else { random.random_range(0..DELAY_MS_MAX) });
         let fault = async {
-            let deadline = Instant::now() + RECOVERY_MAX;
+            let deadline = Instant::now() + STEP_MAX;
             while is_chosen(step) {
                 if Instant::now() >= deadline {
                     return Err(format!("the commit did not reach {step}").into());
@@ -97,7 +85,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
                 cluster.isolate(victim)
             }
             // This waits for the prepared changes, so the outcome is final afterwards.
-            persist(&mut other, "DROP ROLE probe; CREATE ROLE probe").await?;
+            other.persist("DROP ROLE probe; CREATE ROLE probe").await?;
             has_committed(&mut other, round).await
         };
         let (answer, committed) = futures_util::join!(writer.query("COMMIT"), fault);

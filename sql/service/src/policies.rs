@@ -1,12 +1,10 @@
 //! The placement policies of databases and tables, for the node's controller.
 
 use crate::engine::SqlEngine;
-use crate::kv::external::from_sql;
-use crate::kv::keyspaces::parse_policy;
+use crate::kv::external::{from_sql, parse_scopes};
 use crate::kv::roles::background_user;
 use trandb_backend::SqlPolicy;
 use trandb_cluster::Error;
-use trandb_sql::session::PolicyScope;
 use trandb_sql::store::CATALOG;
 
 /// See [`trandb_backend::SqlService::placement_policies`].
@@ -16,9 +14,5 @@ pub(crate) async fn list(engine: SqlEngine) -> Result<Vec<SqlPolicy>, Error> {
     }
     let (user, _) = background_user(&**engine.backend())
         .ok_or_else(|| Error::unavailable("no user can read the SQL catalog"))?;
-    let scopes = engine.shared_for_jobs(user).policy_scopes().await.map_err(from_sql)?;
-    let parse = |PolicyScope { name, database, policy, keyspaces }| {
-        Ok(SqlPolicy { name, database, policy: parse_policy(&policy).map_err(from_sql)?, keyspaces })
-    };
-    scopes.into_iter().map(parse).collect()
+    parse_scopes(engine.shared_for_jobs(user).policy_scopes().await.map_err(from_sql)?)
 }

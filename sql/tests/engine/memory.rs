@@ -518,6 +518,10 @@ impl AccessControl for Memory {
         ready(Ok(()))
     }
 
+    fn check_audit(&self) -> Result<()> {
+        Ok(())
+    }
+
     fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
 }
 

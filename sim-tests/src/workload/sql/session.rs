@@ -3,18 +3,22 @@
 use crate::cluster::Cluster;
 use crate::host::POSTGRES_PORT;
 use crate::net::SimNet;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::fmt;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls, SimpleQueryMessage};
 use trandb_runtime::net::Net;
 
 /// How long a statement may take before its connection is given up. Schema changes wait for all nodes.
 const STATEMENT_MAX: Duration = Duration::from_secs(8);
+
+/// The time in which a statement must succeed again after a fault.
+const RECOVERY_MAX: Duration = Duration::from_secs(15);
 
 /// Why a statement failed.
 #[derive(Debug)]
@@ -68,13 +72,21 @@ impl Drop for Connection {
     }
 }
 
+/// What the server has sent apart from results.
+#[derive(Default)]
+struct Received {
+    warnings: usize,
+    /// The payloads of notifications.
+    notifications: Vec<String>,
+}
+
 /// A session with one node. After a failed statement it is outside any transaction.
 pub(crate) struct Session {
     address: String,
     database: &'static str,
     net: SimNet,
     connection: Option<Connection>,
-    warnings: Rc<Cell<usize>>,
+    received: Rc<RefCell<Received>>,
 }
 
 impl Session {
@@ -85,13 +97,18 @@ impl Session {
             database: "trandb",
             net: SimNet { background_faults: cluster.background_faults().clone() },
             connection: None,
-            warnings: Rc::default(),
+            received: Rc::default(),
         }
     }
 
     /// How many warnings it has received.
     pub(crate) fn warnings(&self) -> usize {
-        self.warnings.get()
+        self.received.borrow().warnings
+    }
+
+    /// The payloads of the notifications that it has received.
+    pub(crate) fn notifications(&self) -> Vec<String> {
+        self.received.borrow().notifications.clone()
     }
 
     pub(crate) fn in_database(self, database: &'static str) -> Self {
@@ -107,6 +124,18 @@ impl Session {
             _ => None,
         });
         Ok(rows.collect())
+    }
+
+    /// Repeats statements until they succeed.
+    pub(crate) async fn persist(&mut self, sql: &str) -> turmoil::Result<Vec<Vec<String>>> {
+        let deadline = Instant::now() + RECOVERY_MAX;
+        loop {
+            match self.query(sql).await {
+                Ok(rows) => return Ok(rows),
+                Err(failure) if Instant::now() >= deadline => return Err(format!("{sql}: {failure}").into()),
+                Err(_) => sleep(Duration::from_millis(100)).await,
+            }
+        }
     }
 
     /// Runs statements, and returns the number of rows that the last one returned or changed.
@@ -148,12 +177,14 @@ impl Session {
                 let mut config = Config::new();
                 let (client, mut driver) =
                     config.user("trandb").dbname(self.database).connect_raw(stream, NoTls).await?;
-                let warnings = self.warnings.clone();
+                let received = self.received.clone();
                 let task = tokio::task::spawn_local(async move {
                     while let Some(message) = poll_fn(|context| driver.poll_message(context)).await {
-                        if matches!(message?, AsyncMessage::Notice(notice) if notice.severity() == "WARNING")
-                        {
-                            warnings.update(|count| count + 1);
+                        let mut received = received.borrow_mut();
+                        match message? {
+                            AsyncMessage::Notice(notice) if notice.severity() == "WARNING" => received.warnings += 1,
+                            AsyncMessage::Notification(it) => received.notifications.push(it.payload().to_owned()),
+                            _ => {}
                         }
                     }
                     Ok(())

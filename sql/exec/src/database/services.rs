@@ -293,6 +293,11 @@ pub trait AccessControl: Send + Sync {
     ) -> BoxFuture<'_, Result<()>>;
     /// Waits until [`Self::authority`] has the changes that were committed with the catalog up to this version.
     fn await_roles(&self, catalog_version: i64) -> BoxFuture<'_, Result<()>>;
+    /// Precedes a statement that the audit log must record.
+    ///
+    /// # Errors
+    /// The log cannot be written.
+    fn check_audit(&self) -> Result<()>;
     /// Writes a statement to the audit log, with the error if it was refused.
     fn audit(&self, statement: &str, refusal: Option<&SqlError>);
 }

@@ -1,12 +1,13 @@
 //! SQL's catalog for change feeds and restores, with the cluster's errors and users.
 
+use super::keyspaces::parse_policy;
 use super::roles::{DEFAULT_USER, authority_of, roles_of, unix_ms};
 use bytes::Bytes;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_backend::{
-    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, SqlPolicy, TableRows,
 };
 use trandb_cluster::access::{Access, Acl, AclChange, Grantee, Rules, UserId, stored_role_name};
 use trandb_cluster::keyspace::{SQL_LARGE_VALUES, SQL_PREFIX};
@@ -14,6 +15,7 @@ use trandb_cluster::version::{ClusterVersion, Feature};
 use trandb_cluster::{Error, Timestamp};
 use trandb_sql::kv::catalog;
 use trandb_sql::privileges::Privileges;
+use trandb_sql::session::PolicyScope;
 use trandb_sql::{DATABASE, SqlError, external, state};
 
 // The node reads these keys without importing the engine.
@@ -33,6 +35,13 @@ pub fn from_sql(error: SqlError) -> Error {
         state::INVALID_AUTHORIZATION => Error::unauthenticated(message),
         _ => Error::invalid(message),
     }
+}
+
+pub(crate) fn parse_scopes(scopes: Vec<PolicyScope>) -> Result<Vec<SqlPolicy>, Error> {
+    let parse = |PolicyScope { name, database, policy, keyspaces }| {
+        Ok(SqlPolicy { name, database, policy: parse_policy(&policy).map_err(from_sql)?, keyspaces })
+    };
+    scopes.into_iter().map(parse).collect()
 }
 
 pub(crate) struct Snapshot(external::CatalogSnapshot);
@@ -60,6 +69,10 @@ impl CatalogSnapshot for Snapshot {
 
     fn database_keyspaces(&self) -> Vec<(String, u32, Vec<String>)> {
         self.0.database_keyspaces()
+    }
+
+    fn placement_policies(&self) -> Result<Vec<SqlPolicy>, Error> {
+        parse_scopes(self.0.policy_scopes())
     }
 
     fn has_table(&self, table: (Option<&str>, &str)) -> bool {

@@ -63,6 +63,10 @@ impl AccessControl for Source {
         Box::pin(async move { resolved.await.map_err(translated) })
     }
 
+    fn check_audit(&self) -> Result<()> {
+        self.backend.check_audit().map_err(translated)
+    }
+
     fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
         let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
         self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));

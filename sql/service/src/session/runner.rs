@@ -235,8 +235,8 @@ impl Runner {
             return Err(end);
         }
 
-        self.session.audit(prepared, &result);
-        if result.is_err() {
+        if let Err(error) = &result {
+            self.session.audit_refusal(prepared, error);
             self.check_terminated()?;
         }
         self.send_notices(client);

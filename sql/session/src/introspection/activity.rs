@@ -1,11 +1,10 @@
 //! A session's reports to `pg_stat_activity` and to the audit log.
 
-use crate::{Prepared, Session, StatementResult, Status};
+use crate::{Prepared, Session, Status};
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::store::{Activity, SessionState};
-use trandb_sql_types::error::{Result, state};
-use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::error::{SqlError, state};
 use trandb_sql_types::parse::token::{Kind, significant};
 
 /// Bytes of a statement that are reported, as with PostgreSQL's default `track_activity_query_size`. The rest is cut off.
@@ -92,30 +91,14 @@ impl Session {
         }
     }
 
-    /// Writes a statement to the audit log if it was refused for lack of a privilege, or has changed privileges or a subscription.
-    pub fn audit(&self, prepared: &Prepared, result: &Result<StatementResult>) {
-        let refusal = match result {
-            Err(error)
-                if matches!(error.state(), state::INSUFFICIENT_PRIVILEGE | state::INVALID_AUTHORIZATION) =>
-            {
-                Some(error)
-            }
-            Ok(_) if self.changes_privileges(prepared.statement.as_ref()) => None,
-            _ => return,
-        };
-        self.shared.database.audit(&without_secrets(&shortened(prepared)), refusal);
+    /// Writes a client's statement to the audit log if it was refused for lack of a privilege.
+    pub fn audit_refusal(&self, prepared: &Prepared, error: &SqlError) {
+        if matches!(error.state(), state::INSUFFICIENT_PRIVILEGE | state::INVALID_AUTHORIZATION) {
+            self.audit(prepared, Some(error));
+        }
     }
 
-    /// `PREPARE` counts too, because only it has the statement's text.
-    fn changes_privileges(&self, statement: Option<&Statement>) -> bool {
-        match statement {
-            Some(Statement::Access(_) | Statement::Subscription(_)) => true,
-            Some(Statement::Prepare { statement, .. }) => matches!(**statement, Statement::Access(_)),
-            Some(Statement::Execute { name, .. }) => {
-                let named = self.prepared.get(&*name.name);
-                named.is_some_and(|named| matches!(named.statement, Some(Statement::Access(_))))
-            }
-            _ => false,
-        }
+    pub(crate) fn audit(&self, prepared: &Prepared, refusal: Option<&SqlError>) {
+        self.shared.database.audit(&without_secrets(&shortened(prepared)), refusal);
     }
 }

@@ -149,6 +149,10 @@ impl AccessControl for Unavailable {
         Box::pin(ready(Ok(())))
     }
 
+    fn check_audit(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// It can change nothing. The calling statement is audited by its own session.
     fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
 }

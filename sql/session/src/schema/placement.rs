@@ -48,7 +48,7 @@ fn scopes_of(catalog: &Catalog) -> Vec<PolicyScope> {
     scopes
 }
 
-fn all_scopes(catalog: &Catalog) -> Vec<PolicyScope> {
+pub(crate) fn all_scopes(catalog: &Catalog) -> Vec<PolicyScope> {
     let names = catalog.databases().into_iter().map(|(_, name)| Some(name));
     std::iter::once(None).chain(names).flat_map(|name| scopes_of(&catalog.of_database(name))).collect()
 }

@@ -127,11 +127,14 @@ impl Session {
             }
             Statement::Access(access) => {
                 self.refuse_read_only(statement)?;
-                Box::pin(run_access(self, access)).await
+                self.shared.database.check_audit()?;
+                Box::pin(run_access(self, access)).await.inspect(|_| self.audit(prepared, None))
             }
             Statement::Subscription(subscription) => {
                 self.refuse_read_only(statement)?;
-                Box::pin(run_subscription_statement(self, subscription, &environment)).await
+                self.shared.database.check_audit()?;
+                let result = Box::pin(run_subscription_statement(self, subscription, &environment)).await;
+                result.inspect(|_| self.audit(prepared, None))
             }
             Statement::Explain { .. } => {
                 Box::pin(run_explain(self, prepared, statement, params, &environment)).await

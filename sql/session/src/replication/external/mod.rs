@@ -12,6 +12,7 @@ pub use database_copy::DatabaseCopy;
 pub use schema_change::SchemaChange;
 pub use table_rows::TableRows;
 
+use crate::schema::placement::{PolicyScope, all_scopes};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
@@ -44,6 +45,11 @@ impl CatalogSnapshot {
     /// Whether a database of this name exists.
     pub fn has_database(&self, name: &str) -> bool {
         self.database(name).is_some()
+    }
+
+    /// The placement policies of all databases and tables.
+    pub fn policy_scopes(&self) -> Vec<PolicyScope> {
+        all_scopes(&self.0)
     }
 
     /// The name and OID of each database, and the keyspaces of its tables and indexes.
