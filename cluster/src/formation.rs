@@ -134,6 +134,10 @@ fn single_state(
     // which it does not answer at all, or the seed is the name that it advertises among other founders.
     let is_own = matches!(state, SeedState::Fresh { instance, .. } if *instance == node.instance);
     let is_declared = seeds > 1 && seed.eq_ignore_ascii_case(node.advertised);
+    if is_own && node.has_token && seeds == 1 && !seed.eq_ignore_ascii_case(node.advertised) {
+        // A name service may omit the members that are down.
+        return Err(format!("the seed {seed} leads only to this node, which has a join token: {advice}"));
+    }
     let answers_on = |is_v6| up.iter().any(|(address, _)| address.starts_with('[') == is_v6);
     match silent.iter().find(|(other, _)| answers_on(other.starts_with('['))) {
         Some((other, _)) if is_own && !is_declared => {
@@ -244,6 +248,9 @@ mod tests {
         assert!(waits(with("10.0.0.2:1", SeedState::Silent), "may be another node"));
         assert!(matches!(with("10.0.0.2:1", fresh(7)), Decision::Found { .. }));
         assert!(matches!(with("[::1]:1", SeedState::Silent), Decision::Found { .. }));
+
+        let invited = Candidate { has_token: true, ..candidate(InstanceId(7)) };
+        assert!(waits(super::decide(invited, &shared, &[vec![("10.0.0.1:1".into(), fresh(7))]]), "join token"));
     }
 
     #[test]

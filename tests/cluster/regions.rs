@@ -88,11 +88,11 @@ fn a_restore_stores_no_row_outside_its_regions() {
     for scope in ["", "--database trandb --as copy", "--keyspace default --as copy"] {
         cli(&target, &format!("restore {url} {scope}"));
         for (node, region) in target.nodes.iter().zip(REGIONS) {
-            let has = ["restricted-value", "restricted-row"].map(|text| has_on_disk(&node.data_dir, text));
+            let has = ["restricted-value", "restricted-row"].map(|text| has_on_disk(&node.data_dir(), text));
             assert_eq!(has, [region == "eu"; 2], "{region} after restore {scope}");
         }
     }
-    assert!(target.nodes.iter().filter(|node| has_on_disk(&node.data_dir, "ordinary-row")).count() >= 2);
+    assert!(target.nodes.iter().filter(|node| has_on_disk(&node.data_dir(), "ordinary-row")).count() >= 2);
 }
 
 #[test]

@@ -185,7 +185,7 @@ enum Seen {
 async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
     /// How long a restart may be held up by seeds that do not answer.
     const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
-    let found = tokio::time::timeout(RESPONSE_TIMEOUT, hub.discover(seed)).await.unwrap_or_default();
+    let found = hub.discover_within(seed, RESPONSE_TIMEOUT).await;
     let seen = found.into_iter().map(|found| match found.reply {
         Err(PeerError::Handshake {
             reason:

@@ -28,8 +28,8 @@ const SECRETS: [(&str, &str); 5] = [
     ("storage", "old_key"),
 ];
 
-/// The other keys whose empty value turns a protection off.
-const PROTECTIONS: [&str; 2] = ["tls.dir", "audit.file"];
+/// The other keys whose empty value turns a protection off, or founds a cluster.
+const PROTECTIONS: [&str; 3] = ["tls.dir", "audit.file", "node.seeds"];
 
 /// The sources of a configuration, in ascending order of precedence.
 #[derive(Debug, Default, Clone)]
@@ -236,7 +236,7 @@ impl Layers {
         if value.contains(char::REPLACEMENT_CHARACTER) {
             return Err(fail("the value is not UTF-8".into()));
         }
-        if value.is_empty() && PROTECTIONS.contains(&key.as_str()) {
+        if value.trim().is_empty() && PROTECTIONS.contains(&key.as_str()) {
             return Err(fail("the value is empty: give one, or unset it".into()));
         }
         let value = read_as(default, value).map_err(fail)?;

@@ -116,14 +116,16 @@ pub(super) async fn bootstrap_call(
 }
 
 /// Sends a discovery request to every address of `addr`.
-pub(super) async fn discover(hub: &Hub, addr: &str) -> Vec<Discovery> {
-    let addresses = match resolve(hub, addr).await {
+pub(super) async fn discover(hub: &Hub, addr: &str, within: Duration) -> Vec<Discovery> {
+    let silence = || PeerError::Handshake { addr: addr.to_owned(), reason: HandshakeError::Timeout };
+    let addresses = match timeout(within, resolve(hub, addr)).await.unwrap_or_else(|_| Err(silence())) {
         Ok(addresses) => addresses,
         Err(error) => return vec![Discovery { address: addr.to_owned(), reply: Err(error) }],
     };
     let query = |address: String| async move {
         let label = if address == addr { address.clone() } else { format!("{addr} ({address})") };
-        let reply = ask(hub, &label, std::slice::from_ref(&address), &BootstrapRequest::Discover).await;
+        let asked = ask(hub, &label, std::slice::from_ref(&address), &BootstrapRequest::Discover);
+        let reply = timeout(within, asked).await.unwrap_or_else(|_| Err(silence()));
         Discovery { address, reply }
     };
     join_all(addresses.into_iter().map(query)).await

@@ -280,7 +280,12 @@ impl PeerHub {
 
     /// Sends a discovery request to every address of `addr`, since they may be different nodes.
     pub fn discover<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, Vec<Discovery>> {
-        Box::pin(dial::discover(&self.hub, addr))
+        self.discover_within(addr, Duration::MAX)
+    }
+
+    /// The same, with a time limit for the lookup and for each address.
+    pub fn discover_within<'a>(&'a self, addr: &'a str, within: Duration) -> BoxFuture<'a, Vec<Discovery>> {
+        Box::pin(dial::discover(&self.hub, addr, within))
     }
 
     /// The gossip that peers receive with the next heartbeat, and again on every new link: at most [`GOSSIP_BYTES_MAX`].

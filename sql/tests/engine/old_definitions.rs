@@ -62,7 +62,12 @@ fn upgraded(statements: &[&str], texts: &[(&str, &str)]) -> Session {
 }
 
 /// Queries of one text value, their results, and the errors that a client now gets for them.
-const QUERIES: [(&str, &str, &str); 18] = [
+const QUERIES: [(&str, &str, &str); 23] = [
+    ("SELECT CAST(INTERVAL '1 day 1 day' AS text) AS x", "2 days", "22007"),
+    ("SELECT left('1-1111111111111111111111111111111'::uuid::text, 3) AS x", "111", "22P02"),
+    ("SELECT CAST(TIME '01:00' + TIME '02:00' AS text) AS x", "03:00:00", "42725"),
+    ("SELECT CAST(ARRAY[1] || ARRAY[] AS text) AS x", "{1}", "42P18"),
+    ("(SELECT b AS x FROM public.t ORDER BY a LIMIT 1) ORDER BY 1", "one", "42601"),
     ("SELECT CAST(INTERVAL '7' DAYS AS text) AS x", "7 days", "42601"),
     ("SELECT TRY_CAST(a AS text) AS x FROM public.t WHERE a = 1", "1", "42601"),
     ("SELECT count(*)::text AS x FROM public.t JOIN public.t AS u", "4", "42601"),

@@ -65,6 +65,7 @@ fn sql_reads_need_the_privileges_of_both_moments() {
         GRANT SELECT ON by_nested TO inner_circle; GRANT SELECT ON public_one TO PUBLIC; ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
         CREATE VIEW all_rows AS SELECT secret FROM direct",
     );
+    run(&mut ada, "GRANT CREATE ON SCHEMA public TO staff; SET ROLE staff; CREATE VIEW of_staff AS SELECT secret FROM by_member; RESET ROLE");
     let past = moment(&mut app);
     let cursor = put(node, "cursor", "");
     for table in tables {
@@ -100,6 +101,8 @@ fn sql_reads_need_the_privileges_of_both_moments() {
     run(&mut eve, "SET ROLE staff; CREATE TEMP VIEW own AS SELECT secret FROM by_member");
     expect_past(&mut eve, &after, &[("SELECT secret FROM by_member", "new")]);
     expect_past(&mut eve, &past, &[("SELECT secret FROM by_member", "42501"), ("TABLE own", "42501")]);
+    expect_past(&mut eve, &past, &[("TABLE of_staff", "42501")]);
+    expect_past(&mut eve, &after, &[("TABLE of_staff", "new")]);
 
     // A rename keeps the beginning of a membership.
     run(&mut ada, "ALTER ROLE staff RENAME TO crew");

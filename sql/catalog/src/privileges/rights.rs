@@ -149,11 +149,14 @@ impl Rights {
         self.earlier.as_deref()
     }
 
-    /// The past rights and catalog that restrict a relation. None if the read is current, or the role owns the relation.
+    /// The past rights and catalog that restrict a relation. None if the read is current, or the role owns the table.
     fn restriction<'a>(&'a self, id: ObjectId, catalog: &'a Catalog) -> Option<(&'a Self, &'a Catalog)> {
         let (earlier, (_, then)) = self.earlier().zip(catalog.moment())?;
         let is_relation = matches!(then.acl_kind(id), Some(AclKind::Relation | AclKind::Sequence));
-        (is_relation && !self.owns(id, catalog.present())).then_some((earlier, then))
+        // A view shows the rows of tables that its owner may not own.
+        let is_view = matches!(then.object(id), Some(view @ Object::View(_)) if !view.is_temporary());
+        let is_exempt = self.owns_everything || !is_view && self.owns(id, catalog.present());
+        (is_relation && !is_exempt).then_some((earlier, then))
     }
 
     /// Whether a relation's schema or policies have kept more from the role than they do now.

@@ -3,13 +3,24 @@
 use super::name::{integer, words};
 use super::{Lowering, redundant, unsupported_in};
 use crate::ast::{
-    Alias, CreateIndex, CreateView, Cte, CteBody, Ddl, Ident, IndexKey, NamedOption, Query, SequenceOption,
+    Alias, CreateIndex, CreateView, Cte, CteBody, Ddl, Expr, Ident, IndexKey, NamedOption, Query, SequenceOption,
     Statement, With,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
 use std::mem::discriminant;
+
+/// Whether a key is a column, a call or an expression in parentheses, with or without a collation.
+fn is_index_element(key: &Expr) -> bool {
+    match key {
+        Expr::Collate { operand, .. } => is_index_element(operand),
+        Expr::Column(name) => name.qualifier().is_none(),
+        Expr::Cast { is_postfix, .. } => !is_postfix,
+        Expr::Call(_) | Expr::Paren(_) | Expr::Subquery(_) => true,
+        _ => false,
+    }
+}
 
 impl Lowering<'_> {
     pub(super) fn create_index(&mut self, node: Node<'_>) -> Result<Ddl> {
@@ -33,7 +44,7 @@ impl Lowering<'_> {
                     return Err(part.syntax_error_after());
                 }
                 TABLE_RELATION_NAME | IF_NOT_EXISTS | NULLS_DISTINCT => {}
-                INDEX => index.name = Some(self.name(part)?),
+                INDEX => index.name = Some(self.ident(part)?.into()),
                 USING_METHOD => index.method = Some(self.ident(part.single()?)?),
                 PARTITION_ITEM_LIST => index.keys = self.index_keys(part)?,
                 INDEX_INCLUDE_CLAUSE => {
@@ -68,10 +79,11 @@ impl Lowering<'_> {
             }
         }
         let key = |key: Node<'_>| {
-            Ok(IndexKey {
-                sort: self.sort_by(key)?,
-                operator_class: self.optional(key, OP_CLASS_REF, Self::name)?,
-            })
+            let sort = self.sort_by(key)?;
+            if self.is_strict() && !is_index_element(&sort.expr) {
+                return Err(ParseError::syntax("an expression as a key needs parentheses", key.offset()));
+            }
+            Ok(IndexKey { sort, operator_class: self.optional(key, OP_CLASS_REF, Self::name)? })
         };
         list.nodes().map(key).collect()
     }

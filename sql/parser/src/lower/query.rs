@@ -46,6 +46,32 @@ fn is_outer_clause(node: Node<'_>) -> bool {
     )
 }
 
+/// The clauses around a query in parentheses belong to that query: `(SELECT … LIMIT 2) ORDER BY a` sorts first.
+fn merge_parenthesized(query: &mut Query, node: Node<'_>) -> Result<()> {
+    while query.has_clauses()
+        && let QueryBody::Paren(inner) = &mut query.body
+    {
+        let inner = std::mem::replace(&mut **inner, QueryBody::Values(Vec::new()).into());
+        let clauses = [
+            ("WITH", query.with.is_some() && inner.with.is_some()),
+            ("ORDER BY", !query.order_by.is_empty() && !inner.order_by.is_empty()),
+            ("OFFSET", query.offset.is_some() && inner.offset.is_some()),
+            ("LIMIT", query.limit.is_some() && inner.limit.is_some()),
+        ];
+        if let Some((clause, _)) = clauses.into_iter().find(|(_, is_repeated)| *is_repeated) {
+            return Err(ParseError::syntax(format!("multiple {clause} clauses not allowed"), node.offset()));
+        }
+        query.with = query.with.take().or(inner.with);
+        query.body = inner.body;
+        query.order_by.extend(inner.order_by);
+        query.limit = query.limit.take().or(inner.limit);
+        query.with_ties |= inner.with_ties;
+        query.offset = query.offset.take().or(inner.offset);
+        query.locks.splice(..0, inner.locks);
+    }
+    Ok(())
+}
+
 impl Lowering<'_> {
     pub(crate) fn whole_query(&mut self, node: Node<'_>) -> Result<Query> {
         self.query(node).map(|query| *query)
@@ -65,6 +91,13 @@ impl Lowering<'_> {
             let with = with.map(|with| this.with(with)).transpose()?;
             let mut query = Box::new(Query { with, ..this.body(node)?.into() });
             this.tail(node, &mut query)?;
+            if this.is_strict() {
+                merge_parenthesized(&mut query, node)?;
+            }
+            if query.with_ties && query.order_by.is_empty() {
+                let message = "WITH TIES cannot be specified without ORDER BY clause";
+                return Err(ParseError::syntax(message, node.child(FETCH_CLAUSE).unwrap_or(node).offset()));
+            }
             Ok(query)
         })?;
         Ok(self.child(query))
@@ -141,12 +174,6 @@ impl Lowering<'_> {
                 LIMIT_CLAUSE => query.limit = Some(self.inner_expr(clause)?),
                 FETCH_CLAUSE => {
                     query.with_ties = clause.has(WITH_TIES);
-                    if query.with_ties && query.order_by.is_empty() {
-                        return Err(ParseError::syntax(
-                            "WITH TIES cannot be specified without ORDER BY clause",
-                            clause.offset(),
-                        ));
-                    }
                     let count = clause.nodes().find(|part| !matches!(part.kind(), FETCH_ONLY | WITH_TIES));
                     let one = Expr::Literal(Literal::Number("1".to_owned()), Span::default());
                     query.limit = Some(count.map_or(Ok(one), |count| self.expr(count))?);

@@ -4,8 +4,19 @@ use super::name::words;
 use super::{Lowering, unsupported_in};
 use crate::ast::{SetValue, SettingChange, Statement};
 use crate::cst::Node;
-use crate::error::Result;
+use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
+
+/// The settings of PostgreSQL that a session can set to a list.
+const LISTS: [&str; 7] = [
+    "datestyle",
+    "local_preload_libraries",
+    "restrict_nonsystem_relation_kind",
+    "search_path",
+    "session_preload_libraries",
+    "temp_tablespaces",
+    "wal_consistency_checking",
+];
 
 /// Quotes a schema for `search_path`. A string with a whole list is taken as it is.
 fn path_element(name: String) -> String {
@@ -73,6 +84,10 @@ impl Lowering<'_> {
                         .collect::<Result<Vec<_>>>()?,
                     false => values.nodes().map(value).collect::<Result<_>>()?,
                 };
+                let takes_list = name.starts_with("trandb.") || LISTS.iter().any(|it| it.eq_ignore_ascii_case(name));
+                if texts.len() > 1 && !takes_list && self.is_strict() {
+                    return Err(ParseError::new("22023", format!("SET {name} takes only one argument"), values.offset()));
+                }
                 Some(SetValue::Text(values.required(texts.first()).map(|_| texts.join(", "))?))
             }
         })

@@ -111,6 +111,10 @@ impl Binder<'_> {
                 format!("DISTINCT, FILTER or ORDER BY specified, but {name} is not an aggregate function");
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
         }
+        if function.is_star && self.plain_call(name, Vec::new()).is_ok() {
+            let message = format!("{name}(*) specified, but {name} is not an aggregate function");
+            self.refuse_if_strict(state::WRONG_OBJECT_TYPE, message)?;
+        }
         if let Some(call) = self.json_call(function, &args, columns)? {
             return Ok(call);
         }

@@ -114,7 +114,12 @@ impl Binder<'_> {
             E::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise.as_deref(), scope)?
             }
-            E::Array(elements) => self.array(bind_all(elements)?)?,
+            E::Array(elements) => {
+                if elements.is_empty() {
+                    self.refuse_if_strict(state::INDETERMINATE_DATATYPE, "cannot determine type of empty array")?;
+                }
+                self.array(bind_all(elements)?)?
+            }
             E::ArraySubquery(query) => self.array_of(query, scope)?,
             // The types of its fields stay open until the row is compared with another one.
             E::Row(fields) => Expr::new(Kind::Row(self.expr_list(fields, scope)?), Type::Record),

@@ -14,7 +14,7 @@ use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::Dialect;
 use trandb_sql_types::parse::ast::{self, Call, Ident, SelectItem, TableRef, TypeName};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Interval, Value, from_text};
 
 /// The rules by which the current text is being bound.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -175,6 +175,16 @@ impl Binder<'_> {
             }
             _ => return None,
         })
+    }
+
+    /// An interval could repeat a unit, and a UUID could have hyphens anywhere.
+    pub(super) fn legacy_constant(&self, literal: &Value, ty: Type) -> Option<Value> {
+        let text = literal.as_text().filter(|_| !self.is_strict())?;
+        match ty {
+            Type::Interval => Interval::parse_with_repeats(text).map(Value::Interval),
+            Type::Uuid => from_text(&text.trim().replace('-', ""), ty).ok(),
+            _ => None,
+        }
     }
 
     fn legacy_call(&self, call: &Call, scope: &Scope<'_>) -> Option<Result<Expr>> {

@@ -66,11 +66,11 @@ impl Binder<'_> {
         if named.is_catalog_name() && self.has_resolved_calls() {
             return self.stored_numbers(literal, ty);
         }
-        if self.is_stored.get() && self.record.borrow().is_none() {
-            OutputStyle::with_defaults(|| convert(literal.clone(), Type::Text))
-        } else {
+        let read = || {
             convert(literal.clone(), Type::Text)
-        }
+                .or_else(|error| convert(self.legacy_constant(literal, ty).ok_or(error)?, ty))
+        };
+        if self.is_stored.get() && self.record.borrow().is_none() { OutputStyle::with_defaults(read) } else { read() }
     }
 
     /// Resolves the name of an object, or an array of them.

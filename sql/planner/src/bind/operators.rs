@@ -78,6 +78,10 @@ impl Binder<'_> {
             }
             return self.call_bound(sign, vec![self.implicit(left, ty)?, self.implicit(right, ty)?]);
         }
+        if (left.ty, sign, right.ty) == (Type::Time, "+", Type::Time) {
+            let message = format!("operator is not unique: {0} + {0}", Type::Time);
+            self.refuse_if_strict(state::AMBIGUOUS_FUNCTION, message)?;
+        }
         // Beside an array, an untyped parameter, NULL or a literal in braces is an array too.
         let is_array_literal = |expr: &Expr| match &expr.kind {
             Kind::Const(value) => {

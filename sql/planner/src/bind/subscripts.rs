@@ -7,7 +7,7 @@ use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Accessor};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Array, Value};
 
 /// Splits off the first step of a chain: a field, or consecutive subscripts.
 pub(super) fn split_step(chain: &[Accessor]) -> (&[Accessor], &[Accessor]) {
@@ -94,6 +94,10 @@ impl Binder<'_> {
         super::bounds::check_subscripts(chain.len())?;
         loop {
             let (step, rest) = split_step(chain);
+            if step.len() > Array::DIMENSIONS_MAX && value.ty.element().is_some() {
+                let message = format!("an array has at most {} dimensions", Array::DIMENSIONS_MAX);
+                self.refuse_if_strict(state::PROGRAM_LIMIT_EXCEEDED, message)?;
+            }
             value = match step {
                 [] => return Ok(value),
                 [Accessor::Field(field)] => self.field(value, &field.name)?,

@@ -80,6 +80,8 @@ pub const INTERVAL_FIELD_OVERFLOW: &str = "22015";
 pub const INVALID_SCHEMA_DEFINITION: &str = "42P15";
 /// The definition of an index or a similar object is invalid.
 pub const INVALID_OBJECT_DEFINITION: &str = "42P17";
+/// Nothing determines the type of an expression.
+pub const INDETERMINATE_DATATYPE: &str = "42P18";
 /// A foreign key does not match the referenced table.
 pub const INVALID_FOREIGN_KEY: &str = "42830";
 /// A recursive query is not of the allowed form.

@@ -14,7 +14,7 @@ pub struct Array {
 
 impl Array {
     /// The most dimensions of an array, as in PostgreSQL.
-    pub(crate) const DIMENSIONS_MAX: usize = 6;
+    pub const DIMENSIONS_MAX: usize = 6;
 
     /// A one-dimensional array with the lower bound 1.
     pub fn of(elements: Vec<Value>) -> Self {

@@ -84,7 +84,7 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
         Type::Timestamp => Value::Timestamp(datetime::parse_timestamp(text, None)?),
         Type::Timestamptz => Value::Timestamp(datetime::parse_timestamp(text, Some(&zone::present()))?),
         Type::Interval => Value::Interval(Interval::parse_restricted(text, -1)?),
-        Type::Uuid => Value::Uuid(Arc::new(uuid(trimmed).ok_or_else(|| invalid(text, ty))?)),
+        Type::Uuid => Value::Uuid(Arc::new(uuid(text).ok_or_else(|| invalid(text, ty))?)),
         Type::Json => {
             Json::validate(text)?;
             Value::text(text)
@@ -179,14 +179,11 @@ pub(super) fn float(text: &str, ty: Type) -> Option<Result<f64>> {
 
 fn uuid(text: &str) -> Option<[u8; 16]> {
     let text = text.strip_prefix('{').map_or(Some(text), |text| text.strip_suffix('}'))?;
-    let digits: Vec<u32> = text
-        .chars()
-        .filter(|character| *character != '-')
-        .map(|character| character.to_digit(16))
-        .collect::<Option<_>>()?;
-    if digits.len() != 32 {
+    if text.split('-').any(|group| group.is_empty() || group.len() % 4 != 0) {
         return None;
     }
+    let digits = text.chars().filter(|character| *character != '-').map(|character| character.to_digit(16));
+    let digits = digits.collect::<Option<Vec<u32>>>().filter(|digits| digits.len() == 32)?;
     let mut bytes = [0; 16];
     for (byte, pair) in bytes.iter_mut().zip(digits.chunks(2)) {
         *byte = (pair[0] << 4 | pair[1]) as u8;

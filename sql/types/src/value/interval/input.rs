@@ -1,6 +1,4 @@
 //! The input formats of intervals: `1 year 2 days ago`, `1-2 3 4:05:06` and `P1Y2DT3H`.
-//!
-//! Unlike in PostgreSQL, a unit may be repeated if the type has all fields. Its amounts are added.
 
 use super::arithmetic::Interval;
 use super::modifier::{fields, out_of_range};
@@ -10,6 +8,9 @@ use crate::value::datetime::tokens::{Decoded, Invalid, Token, clock, integer, sp
 use crate::value::datetime::{HOUR, MINUTE, Unit};
 use crate::value::style::{IntervalStyle, OutputStyle};
 
+/// The units that a clock such as `1:02` covers, and that the text may not repeat. Seconds with a fraction cover the last three.
+const CLOCK_UNITS: [Unit; 5] = [Unit::Hour, Unit::Minute, Unit::Second, Unit::Millisecond, Unit::Microsecond];
+
 impl Interval {
     /// Parses an interval with all fields. None if the text is invalid.
     pub fn parse(text: &str) -> Option<Self> {
@@ -18,7 +19,15 @@ impl Interval {
 
     /// Parses an interval of a type whose smallest field is the unit of a bare number.
     pub fn parse_restricted(text: &str, typmod: i32) -> Result<Self> {
-        let mut sum = Sum::default();
+        Self::parse_into(Sum::default(), text, typmod)
+    }
+
+    /// Parses a constant of a stored definition, which may repeat a unit. Its amounts are added.
+    pub fn parse_with_repeats(text: &str) -> Option<Self> {
+        Self::parse_into(Sum { allows_repeats: true, ..Sum::default() }, text, -1).ok()
+    }
+
+    fn parse_into(mut sum: Sum, text: &str, typmod: i32) -> Result<Self> {
         match text.trim().strip_prefix('P') {
             Some(rest) => sum.iso_8601(rest),
             None => tokens(&text.to_ascii_lowercase()).and_then(|tokens| sum.traditional(&tokens, typmod)),
@@ -36,6 +45,7 @@ struct Sum {
     months: i32,
     days: i32,
     micros: i64,
+    allows_repeats: bool,
 }
 
 fn increase<T: Copy + Into<i128> + TryFrom<i128>>(field: &mut T, amount: i128) -> Decoded<()> {
@@ -108,8 +118,14 @@ impl Sum {
                 unit = Unit::named(text.trim_end_matches('.')).ok_or(Invalid::Syntax)?;
             } else {
                 let read = self.field(sign, text, unit, prefers_minutes)?;
-                Invalid::Syntax.unless(smallest.is_none() || !seen.contains(&read))?;
-                seen.push(read);
+                let has_fraction = text.split_once('.').is_some_and(|(_, digits)| digits.contains(|it| it != '0'));
+                let covered = match read {
+                    _ if text.contains(':') => &CLOCK_UNITS[..],
+                    Unit::Second if has_fraction => &CLOCK_UNITS[2..],
+                    _ => &[read],
+                };
+                Invalid::Syntax.unless(self.allows_repeats || !covered.iter().any(|unit| seen.contains(unit)))?;
+                seen.extend_from_slice(covered);
                 unit = if read == Unit::Hour { Unit::Day } else { read };
             }
         }
@@ -135,7 +151,7 @@ impl Sum {
 
     fn negated(&self) -> Option<Self> {
         let [years, months, days] = [self.years, self.months, self.days].map(i32::checked_neg);
-        Some(Self { years: years?, months: months?, days: days?, micros: self.micros.checked_neg()? })
+        Some(Self { years: years?, months: months?, days: days?, micros: self.micros.checked_neg()?, ..*self })
     }
 
     fn iso_8601(&mut self, text: &str) -> Decoded<()> {
