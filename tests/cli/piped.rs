@@ -87,6 +87,7 @@ fn a_transaction_with_a_failed_line_has_no_effect() {
         "BEGIN;\nput a 1\nrollback",
         "start transaction\nput a 1\ncommit",
         "multi\nput a 1\ncommit",
+        "txn begin\nput a 1\nabort",
     ] {
         let (code, _, error) = run(addr, &format!("{block}\nincrement after\n"));
         assert!(code != 0 && client.get("a").expect("is read").is_none(), "{block}: {error}");

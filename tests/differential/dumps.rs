@@ -202,6 +202,25 @@ fn a_plain_owner_dumps_and_restores() {
 
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
+fn a_dump_of_all_databases_replaces_them_and_their_roles() {
+    let (cluster, folder) = (node_in("eu"), tempfile::tempdir().expect("a folder"));
+    let [ada, bob] = ["ada", "bob"].map(|user| Programs::of_trandb(&cluster, user));
+    for user in ["ada", "bob"] {
+        ada.sql("trandb", &format!("CREATE USER {user} SUPERUSER PASSWORD '{PASSWORD}'"));
+    }
+    ada.sql("trandb", &format!("{ROLES}; GRANT clerk TO auditor"));
+    ada.sql("trandb", "CREATE DATABASE shop");
+    ada.sql("shop", "CREATE TABLE t AS SELECT 7 AS n");
+    let file = folder.path().join("all.sql").display().to_string();
+    ada.run("pg_dumpall", "dbname=trandb", &["--clean", "--exclude-database=trandb", "-f", &file]);
+
+    // As in PostgreSQL, the statements that drop and create the restoring user fail.
+    bob.run("psql", "postgres", &["-Xq", "-f", &file]);
+    assert_eq!(bob.sql("shop", "SELECT n, pg_has_role('auditor', 'clerk', 'member') FROM t"), "7|t");
+}
+
+#[test]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn policies_are_restored_without_tables_and_beside_others_or_left_out() {
     let (cluster, elsewhere, folder) = (node_in("eu"), node_in("us"), tempfile::tempdir().expect("a folder"));
     let [eu, us] = [&cluster, &elsewhere].map(|cluster| Programs::of_trandb(cluster, "ada"));

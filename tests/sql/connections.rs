@@ -101,11 +101,21 @@ fn a_statement_that_waits_for_its_reader_ends_by_timeout_cancellation_or_termina
         let locks = |count: &str| format!("{count} FROM pg_locks WHERE locktype = 'advisory'");
         let pid = i32::from_be_bytes(reader.key[..4].try_into().expect("four bytes"));
 
-        for (timeout, ending) in [("3s", None), ("0", Some("cancel")), ("0", Some("terminate"))] {
+        other.query("CREATE TABLE many AS SELECT generate_series(1, 300) AS a", "C SELECT 300, Z I");
+        // These rows are sent only after the statement has run.
+        let returning = "UPDATE many SET a = a RETURNING repeat('x', 100000)";
+
+        for (statement, timeout, ending) in [
+            (returning, "3s", None),
+            (returning, "0", Some("cancel")),
+            (LARGE_RESULT, "3s", None),
+            (LARGE_RESULT, "0", Some("cancel")),
+            (LARGE_RESULT, "0", Some("terminate")),
+        ] {
             reader.query(format!("SET statement_timeout = '{timeout}'"), "C SET, Z I");
             reader.query("BEGIN; SELECT pg_advisory_xact_lock(1)", "C BEGIN, D , C SELECT 1, Z T");
             wait_for(&mut other, &locks(is_locked));
-            reader.send(&query(LARGE_RESULT));
+            reader.send(&query(statement));
             if let Some(ending) = ending {
                 assert_eq!(reader.receive().0, b'T');
                 other.query(format!("SELECT pg_{ending}_backend({pid})"), "D t, C SELECT 1, Z I");

@@ -36,14 +36,15 @@ fn ours(word: &str, commands: &clap::Command) -> Option<&'static str> {
     commands.find_subcommand(ours.split(' ').next()?).map(|_| *ours)
 }
 
-/// Whether a line that starts with `word`, and could not be parsed, may have been meant to begin a transaction.
-pub(super) fn may_mean_begin(word: &str, error: &clap::Error) -> bool {
+/// Whether a line that could not be parsed may have been meant to begin a transaction.
+pub(super) fn may_mean_begin(line: &str, error: &clap::Error) -> bool {
     let is_similar = match error.get(ContextKind::SuggestedSubcommand) {
         Some(ContextValue::Strings(commands)) => commands.iter().any(|command| command == "begin"),
         _ => false,
     };
-    let word = word.trim_end_matches(';');
-    is_similar || ["begin", "start", "multi"].iter().any(|known| known.eq_ignore_ascii_case(word))
+    let mut words = line.split_whitespace().map(|word| word.trim_end_matches(';').to_ascii_lowercase());
+    let verb = words.find(|word| !matches!(word.as_str(), "txn" | "transaction"));
+    is_similar || verb.is_some_and(|verb| matches!(verb.as_str(), "begin" | "start" | "multi"))
 }
 
 /// Whether an error concerns a nested subcommand, as in `txn list`. Only its usage line shows this.

@@ -105,7 +105,11 @@ pub fn stored_expression(text: &str) -> Result<Expr> {
 /// # Errors
 /// `42601` unless the text is one type.
 pub fn type_name(text: &str) -> Result<ast::TypeName> {
-    let cast = expression(Dialect::Postgres, &format!("NULL::{text}"));
+    type_name_in(Dialect::Postgres, text)
+}
+
+fn type_name_in(dialect: Dialect, text: &str) -> Result<ast::TypeName> {
+    let cast = expression(dialect, &format!("NULL::{text}"));
     match cast.map_err(|error| ParseError { offset: None, ..error })? {
         Expr::Cast { operand, ty, .. } if matches!(*operand, Expr::Literal(..)) => Ok(*ty),
         _ => Err(ParseError::syntax(format!("invalid type name \"{}\"", error::shortened(text)), 0)),

@@ -140,6 +140,13 @@ fn the_expressions_of_a_table_keep_their_meaning() {
             ("INSERT INTO u VALUES ('Zed')", "ERROR:  23505"),
             (r"ALTER TABLE u ADD CHECK (name ~ '\p{L}') NOT VALID", "ERROR:  2201B"),
             (r"CREATE VIEW v AS SELECT b ~ '\p{L}' FROM t", "ERROR:  2201B"),
+            // A dump fails for the definitions that it could not restore.
+            ("SET search_path = ''", ""),
+            ("SET synchronize_seqscans = off", ""),
+            ("SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c'", "ERROR:  0A000"),
+            ("SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE indexprs IS NOT NULL", "ERROR:  0A000"),
+            ("SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adnum = 3", "ERROR:  0A000"),
+            ("SELECT pg_get_expr(adbin, adrelid) IS NULL FROM pg_attrdef WHERE adnum = 2", "f"),
         ],
     );
 }
@@ -153,9 +160,10 @@ fn function_bodies_keep_their_meaning() {
         "CREATE FUNCTION atomic() RETURNS text BEGIN ATOMIC SELECT '@atomic'; END",
         "CREATE FUNCTION matches(s text, pattern text) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN s ~ pattern; END'",
         "CREATE FUNCTION procedural() RETURNS text LANGUAGE plpgsql AS $$
-         DECLARE span interval := INTERVAL '3' HOURS; big bigint;
+         DECLARE span interval := INTERVAL '3' HOURS; big bigint; a double; b varchar(max); c array<int>; flag text := 'g';
          BEGIN
              SELECT lcm(100000, 99999) year INTO big;
+             PERFORM regexp_match('ab', 'a', flag);
              RETURN concat_ws(' ', span, big, {d '2000-01-01'});
          END $$",
         "CREATE PROCEDURE changes() LANGUAGE plpgsql AS $$

@@ -125,3 +125,13 @@ SELECT INTERVAL '1 2 days';
 SELECT INTERVAL '1 min 2:03';
 SELECT INTERVAL '1.5 s 1 ms';
 SELECT INTERVAL '1 year 1-2', INTERVAL '1.0 s 1.5 ms', INTERVAL '1 week 2 3:04';
+-- Valid statements that resemble rejected ones.
+CREATE TABLE tree (id int PRIMARY KEY, parent int, name varchar(50), amount numeric(10, 2));
+INSERT INTO tree VALUES (1, NULL, 'a', 1), (2, 1, 'b', 2);
+WITH RECURSIVE r (id, path, total, same) AS (SELECT id, name::varchar, amount::numeric, +amount FROM tree WHERE parent IS NULL UNION ALL SELECT t.id, (path || t.name)::varchar, total + t.amount, same + 1 FROM tree t JOIN r ON t.parent = r.id) SELECT * FROM r;
+SELECT string_agg(DISTINCT CAST(id AS varchar), ',' ORDER BY id::varchar), string_agg(DISTINCT coalesce(tree.name, 'q'), ',' ORDER BY coalesce(name, 'q')) FROM tree;
+SELECT timestamptz(DATE '2020-01-01')::date, pg_catalog.timestamp(DATE '2020-01-01'), "timestamp"(DATE '2020-01-01');
+SELECT timestamp(DATE '2020-01-01');
+CREATE UNIQUE INDEX ON tree (name) WHERE true;
+INSERT INTO tree VALUES (3, 1, 'a') ON CONFLICT (name) DO NOTHING;
+UPDATE tree SET (parent) = ((SELECT 7)), (name, amount) = (('c', 3)) WHERE id = 2 RETURNING *;

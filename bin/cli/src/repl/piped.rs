@@ -236,8 +236,7 @@ pub(super) async fn run(session: &mut Session, mut lines: Lines) -> Result<ExitC
             Ok((_, Ok(None))) => continue,
             Ok((_, Ok(Some(command)))) => Ok(command),
             Ok((line, Err(error))) => {
-                let word = line.split_whitespace().next().unwrap_or_default();
-                Err(Invalid { reason: brief(&error), may_mean_begin: may_mean_begin(word, &error) })
+                Err(Invalid { reason: brief(&error), may_mean_begin: may_mean_begin(line, &error) })
             }
             Err(_) => Err(Invalid { reason: "it is not UTF-8".to_owned(), may_mean_begin: false }),
         };

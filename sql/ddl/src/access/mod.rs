@@ -58,7 +58,11 @@ impl Editor<'_> {
                 }
                 Access::DropRoles { names, if_exists } => self.drop_roles(names, *if_exists).await,
                 Access::Membership { is_grant, roles, members, admin_option, granted_by } => {
-                    self.check_grantor(granted_by.as_ref())?;
+                    // As in PostgreSQL 15, a superuser may name any grantor, and no right depends on it.
+                    match granted_by.as_ref().filter(|_| self.rights().owns_everything) {
+                        Some(grantor) => _ = self.entry(&grantor.name)?,
+                        None => self.check_grantor(granted_by.as_ref())?,
+                    }
                     self.change_memberships(roles, members, *is_grant, *admin_option).await
                 }
                 Access::Privileges { grant, objects } => self.change_privileges(grant, objects).await,

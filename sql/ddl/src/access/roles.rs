@@ -257,9 +257,12 @@ impl Editor<'_> {
     async fn drop_role(&mut self, entry: &Entry) -> Result<()> {
         let (name, directory, authority) = (&entry.role.name, self.directory(), &self.environment.authority);
         self.require_control(entry)?;
-        let is_chosen = *name != self.environment.user
-            && [authority.user(), authority.session_user()].contains(&name.as_str());
-        if is_chosen || !directory.cluster.has(name) {
+        // A cluster without users takes any name from a client.
+        let is_in_use = match *name == self.environment.user {
+            true => !authority.is_open(),
+            false => [authority.user(), authority.session_user()].contains(&name.as_str()),
+        };
+        if is_in_use || !directory.cluster.has(name) {
             return Err(SqlError::new(state::OBJECT_IN_USE, "current user cannot be dropped"));
         }
         if let Some(id) = entry.record {

@@ -54,10 +54,12 @@ use listing::{Listing, Lookup};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, SystemTable, Table, UserType, View};
+use trandb_sql_expr::functions::environment::StoredText;
+use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::{Environment, Introspection};
 use trandb_sql_planner::bind::{
-    Stored, check_domain, shown_body, shown_expression, shown_policy, shown_query,
+    Stored, check_domain, check_restorable, shown_body, shown_expression, shown_policy, shown_query,
 };
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
@@ -183,6 +185,25 @@ impl Introspection for Describer {
 
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String {
         shown_body(routine, environment)
+    }
+
+    fn check_restorable(&self, text: StoredText<'_>, environment: &Environment) -> Result<()> {
+        let (stored, shown, kind) = match text {
+            StoredText::Query(text) => (text, shown_query(text, Layout::default(), environment), Stored::Query),
+            StoredText::Expression(text, Some(table)) if text.starts_with("SELECT ") => {
+                let relation = relation_name(table.id, &environment.catalog, &[]).unwrap_or_default();
+                let condition = shown_policy(text, table, false, environment);
+                (text, format!("SELECT {condition} FROM ONLY {relation}"), Stored::Query)
+            }
+            StoredText::Expression(text, table) => {
+                let kind = table.map_or(Stored::Default(Type::Unknown), Stored::OfRow);
+                (text, shown_expression(text, kind, false, environment), kind)
+            }
+            StoredText::Condition(text, table) => {
+                (text, self.shown_trigger_condition(text, table, false, environment), Stored::Trigger(table))
+            }
+        };
+        check_restorable((stored, &shown), kind, environment)
     }
 
     fn graph_statement(&self, graph: &View, environment: &Environment) -> Result<String> {

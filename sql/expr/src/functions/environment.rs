@@ -23,6 +23,17 @@ pub struct Layout {
     pub wrap_column: i32,
 }
 
+/// The text of a stored definition.
+#[derive(Debug, Clone, Copy)]
+pub enum StoredText<'a> {
+    /// The query of a view.
+    Query(&'a str),
+    /// An expression on the rows of a table, if it has one, or the query of a policy.
+    Expression(&'a str, Option<&'a Table>),
+    /// The condition of a trigger on a table.
+    Condition(&'a str, &'a Table),
+}
+
 /// Descriptions of the catalog that need the binder, which is a later layer.
 pub trait Introspection: std::fmt::Debug + Sync {
     /// Returns a stored query in PostgreSQL's canonical form, with the names that a session needs.
@@ -48,6 +59,12 @@ pub trait Introspection: std::fmt::Debug + Sync {
 
     /// The same for the SQL-standard body of a routine.
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
+
+    /// Reads the canonical form of a definition as the restore of a dump will.
+    ///
+    /// # Errors
+    /// Those that the restore would get.
+    fn check_restorable(&self, text: StoredText<'_>, environment: &Environment) -> Result<()>;
 
     /// Returns the statement that creates a property graph.
     ///

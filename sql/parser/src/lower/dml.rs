@@ -183,13 +183,23 @@ impl Lowering<'_> {
                 all.push(Assignment::Subquery(self.whole_columns(target)?, self.query(value)?));
                 continue;
             }
-            if self.is_strict() && !value.has(ROW_KW) && value.nodes().count() == 1 {
-                let message =
-                    "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-                return Err(ParseError::new("0A000", message, value.offset()));
+            let mut values: Vec<Expr> = value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;
+            if let [only] = &values[..]
+                && self.is_strict()
+                && !value.has(ROW_KW)
+            {
+                match only.without_parens() {
+                    Expr::Row(row) => values = row.clone(),
+                    Expr::Subquery(query) => {
+                        all.push(Assignment::Subquery(self.whole_columns(target)?, query.clone()));
+                        continue;
+                    }
+                    _ => {
+                        let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+                        return Err(ParseError::new("0A000", message, value.offset()));
+                    }
+                }
             }
-            let values: Vec<Expr> =
-                value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;
             if values.iter().any(|value| matches!(value, Expr::WholeRow(_))) {
                 all.push(Assignment::Row(self.whole_columns(target)?, values));
                 continue;

@@ -33,6 +33,7 @@ impl Parser<'_> {
         self.expect("")?;
         Ok(Program {
             body,
+            dialect: self.header.dialect,
             variables: self.variables,
             variable_conflict,
             prints_strict_params,
@@ -175,7 +176,7 @@ impl Parser<'_> {
         if !self.take("%") {
             self.at = start;
             let text = self.until(&["collate", "not", ":=", "=", "default", ",", ")"])?;
-            return crate::type_name(text).map(VariableType::Named);
+            return crate::type_name_in(self.header.dialect, text).map(VariableType::Named);
         }
 
         let mut name = QualifiedName::from(Ident::quoted(&parts[0]));

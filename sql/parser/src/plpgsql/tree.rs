@@ -9,6 +9,7 @@ pub type Slot = usize;
 #[derive(Debug)]
 pub struct Program {
     pub body: Statement,
+    pub dialect: crate::Dialect,
     /// The predefined ones come first.
     pub variables: Vec<Variable>,
     pub variable_conflict: Option<Conflict>,

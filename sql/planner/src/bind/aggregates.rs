@@ -307,7 +307,10 @@ fn is_argument((written, key): (&ast::Expr, &Expr), call: &ast::Call, args: &[Ex
         }
         (arg, key) => arg.to_string() == key.to_string(),
     };
-    args.iter().any(|arg| arg.kind == key.kind) || call.args.iter().any(is_written)
+    let is_bound = |arg: &Expr| {
+        arg.kind == key.kind || matches!(&arg.kind, Kind::Cast { expr, is_explicit: false } if expr.kind == key.kind)
+    };
+    args.iter().any(is_bound) || call.args.iter().any(is_written)
 }
 
 fn checked(aggregate: Aggregate) -> Result<Expr> {

@@ -202,6 +202,10 @@ impl Binder<'_> {
                 let (exprs, ty) = self.unify(args, &name.to_uppercase())?;
                 Ok(Expr::new(Kind::Extreme { greatest: name == "greatest", exprs }, ty))
             }
+            ("timestamp" | "timestamptz", 1) => {
+                let ty = if name == "timestamp" { Type::Timestamp } else { Type::Timestamptz };
+                self.coerce(args.remove(0), ty, Modifier::NONE, CastKind::Explicit)
+            }
             ("nullif", 2) => {
                 let first = args[0].ty;
                 let (mut pair, common) = self.unify_for_comparison(args)?;

@@ -41,8 +41,6 @@ const LENIENT_FUNCTIONS: &[&str] = &[
     "row",
     "substr",
     "substring",
-    "timestamp",
-    "timestamptz",
 ];
 
 /// Whether an operator had the precedence of comparisons: pattern operators did, and so did `OPERATOR(pg_catalog.=)`.
@@ -134,6 +132,17 @@ impl Binder<'_> {
         }
         self.reading.set(outer);
         result
+    }
+
+    /// Resolves the type of a variable in a function of this dialect.
+    ///
+    /// # Errors
+    /// Those of [`Self::data_type`].
+    pub fn variable_type(&self, written: &TypeName, dialect: Dialect) -> Result<(Type, Modifier)> {
+        match dialect {
+            Dialect::Postgres => self.data_type(written),
+            _ => self.as_stored(|| self.data_type(written)),
+        }
     }
 
     /// Notes a form that the release read differently. Returns whether it has its old meaning now.
@@ -228,12 +237,6 @@ impl Binder<'_> {
         }
         match (call.name.name(), args.len()) {
             ("row", _) => Ok(Expr::new(Kind::Row(args), Type::Record)),
-            ("timestamp", 1) => {
-                self.coerce(args.remove(0), Type::Timestamp, Modifier::NONE, CastKind::Explicit)
-            }
-            ("timestamptz", 1) => {
-                self.coerce(args.remove(0), Type::Timestamptz, Modifier::NONE, CastKind::Explicit)
-            }
             ("substr" | "substring", count) => {
                 args.extend((count == 1).then(|| Expr::value(Value::Int(1), Type::Int4)));
                 self.call_bound("substring", args)

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::{Function, RowsFunction};
 use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
@@ -57,6 +58,10 @@ impl Binder<'_> {
             Some(pattern) => vec![pattern],
             None => return Ok(if self.is_in_old_body() { fallback } else { standard }),
         };
+        let is_variable_flag = |arg: &&Expr| arg.ty == Type::Text && self.constant_value(arg).is_none();
+        if self.is_in_old_body() && args.last().filter(|_| args.len() == 3).is_some_and(is_variable_flag) {
+            return Ok(fallback);
+        }
         let sample = |arg: &&Expr| {
             let any = if arg.ty.is_integer() { Value::Int(1) } else { Value::text("") };
             self.constant_value(arg).unwrap_or(any)

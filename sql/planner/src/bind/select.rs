@@ -45,6 +45,15 @@ fn take_repeated_keys(
 }
 
 impl Binder<'_> {
+    /// Whether an output lacks the length or precision of its operand, although it is bound as that operand.
+    fn drops_modifier(&self, output: &ast::Expr) -> bool {
+        match output.without_parens() {
+            ast::Expr::Cast { ty, .. } => self.data_type(ty).is_ok_and(|(_, modifier)| modifier == Modifier::NONE),
+            ast::Expr::Prefix { operator, .. } => operator == "+",
+            _ => false,
+        }
+    }
+
     pub(super) fn select(
         &self,
         select: &ast::Select,
@@ -148,7 +157,10 @@ impl Binder<'_> {
                         .as_ref()
                         .map_or_else(|| self.output_name(expr, *span), |alias| alias.name.clone());
                     self.refer_to_output(expr, alias.is_some(), &name);
-                    let field = Field { source: source_of(&bound, names), ..Field::of(name, &bound) };
+                    let mut field = Field { source: source_of(&bound, names), ..Field::of(name, &bound) };
+                    if field.modifier.domain().is_none() && self.drops_modifier(expr) {
+                        field.modifier = Modifier::NONE;
+                    }
                     all.extend([(bound, field)]);
                 }
                 SelectItem::Star { table: None, span } => {

@@ -6,6 +6,7 @@ use super::results::{Streaming, send, send_rows};
 use super::runner::Runner;
 use crate::kv::watch::Limits;
 use bytes::Bytes;
+use std::pin::pin;
 use std::sync::Arc;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::session::{Portal, Prepared, Rest, Session, StatementKey, StatementResult};
@@ -112,7 +113,7 @@ async fn start(
     match answer? {
         StatementResult::Rows { fields, rows, tag, names, .. } => {
             let format = RowFormat { fields: &fields, codes: &portal.format_codes, names: names.as_deref() };
-            if let Err(abort) = send_rows(client, rows.iter(), format).await {
+            if let Err(abort) = runner.deliver(pin!(send_rows(client, rows.iter(), format))).await {
                 cursor.iter().for_each(|cursor| runner.session.close_cursor(cursor));
                 return Err(abort);
             }
@@ -120,7 +121,7 @@ async fn start(
         }
         answer => {
             portal.has_run = !matches!(answer, StatementResult::Empty);
-            send(client, answer, &[]).await.map(|()| None)
+            runner.deliver(pin!(send(client, answer, &[]))).await.map(|()| None)
         }
     }
 }
@@ -141,7 +142,7 @@ async fn resume(
         return Err(SqlError::internal("a fetch has returned no rows").into());
     };
     let format = RowFormat { fields: &fields, codes: &portal.format_codes, names: names.as_deref() };
-    send_rows(client, rows.iter(), format).await?;
+    runner.deliver(pin!(send_rows(client, rows.iter(), format))).await?;
     Ok(taken as usize + rows.len())
 }
 

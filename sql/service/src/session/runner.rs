@@ -39,6 +39,9 @@ const LOG_TARGET: &str = "trandb_gateway::postgres::running";
 /// How often a long statement checks that its client is still connected.
 const CONNECTION_CHECK: Duration = Duration::from_secs(1);
 
+/// How often a statement whose client does not read checks for its cancellation and its timeout.
+const DELIVERY_CHECK: Duration = Duration::from_millis(100);
+
 fn trace_error(span: &Span, error: &SqlError) {
     record_status(span, "db.response.status_code", error.state(), Some(error.state()));
 }
@@ -60,6 +63,8 @@ pub(super) struct Runner {
     /// The settings to restore on rollback. They are kept here because `SET` opens no transaction.
     saved_settings: Option<Settings>,
     has_transaction_ended: bool,
+    /// When the last statement times out.
+    statement_deadline: Option<Instant>,
 }
 
 impl Runner {
@@ -86,6 +91,7 @@ impl Runner {
             meters: Meters::default(),
             saved_settings: None,
             has_transaction_ended: false,
+            statement_deadline: None,
         }
     }
 
@@ -158,7 +164,26 @@ impl Runner {
         let format_codes = self.session.format_codes_of_fetch(prepared);
         let streaming = Streaming { format_codes: &format_codes, with_columns: true };
         let answer = self.execute(client, prepared, &[], is_only_statement, Some(streaming)).await?;
-        send(client, answer, &format_codes).await
+        self.deliver(pin!(send(client, answer, &format_codes))).await
+    }
+
+    /// Sends the rest of the last statement's result. Unless the statement has committed, a cancellation or its timeout ends the wait
+    /// for a slow client, which would otherwise keep the transaction's locks.
+    pub(super) async fn deliver(&mut self, mut send: impl Future<Output = Result<(), Abort>> + Unpin) -> Result<(), Abort> {
+        loop {
+            if let Some(sent) = self.timer.limit(|| DELIVERY_CHECK, &mut send).await {
+                return sent;
+            }
+            if self.session.status() == Status::Idle && !self.session.has_implicit_transaction() {
+                return send.await;
+            }
+            if self.statement_deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                return Err(timed_out().into());
+            }
+            if self.session.is_cancelled.load(Ordering::Relaxed) {
+                return Err(SqlError::canceled().into());
+            }
+        }
     }
 
     /// Runs a statement of the batch. Returns the part of its result that has not been streamed.
@@ -213,6 +238,7 @@ impl Runner {
     ) -> Result<Result<StatementResult>, End> {
         // This clears earlier cancellations, so it must happen before other sessions see the statement.
         let limits = Limits::of_statement(&self.backend, &self.session);
+        self.statement_deadline = limits.until;
         self.registered.update(&self.session, Some(prepared));
         let (span, trace) = self.span(prepared.kind());
         let meter = (!span.is_disabled() && trace.is_some_and(|trace| trace.sampled)).then(WaitMeter::begin);

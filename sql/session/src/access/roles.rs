@@ -154,7 +154,7 @@ fn check_default(session: &Session, change: &SettingChange, is_of_database: bool
     session.settings.clone().set(name, value).map(drop)
 }
 
-/// Whether the session could not commit after a statement: it creates the first user, or drops its own or changes its password.
+/// Whether the session could not commit after a statement: it creates the first user, or changes its own password.
 fn ends_credentials(session: &Session, statement: &Access) -> bool {
     let authority = session.authority();
     let is_own = |role: &Ident| !authority.is_open() && role_name(&role.name, &authority) == session.user;
@@ -163,7 +163,6 @@ fn ends_credentials(session: &Session, statement: &Access) -> bool {
             options.password.is_some()
                 && (is_own(name) || authority.is_open() && authority.roles().users.is_empty())
         }
-        Access::DropRoles { names, .. } => names.iter().any(is_own),
         _ => false,
     }
 }

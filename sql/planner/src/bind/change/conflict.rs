@@ -166,7 +166,10 @@ impl Binder<'_> {
                     class.as_ref().is_none_or(|class| has_class(index, &parts, key, class))
                 })
                 && index.only_if.and_then(value).is_none_or(|required| {
-                    predicate.map_or(!self.is_strict(), |known| self.implies(known.clone(), required))
+                    match predicate {
+                        Some(known) => self.implies(known.clone(), required),
+                        None => !self.is_strict() || required.as_const().is_some_and(|value| value.is_true()),
+                    }
                 })
         };
         let indexes: Vec<&Index> = table.all_indexes().filter(matches).collect();

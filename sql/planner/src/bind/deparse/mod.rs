@@ -13,7 +13,10 @@ mod from;
 mod layout;
 mod operators;
 mod query;
+mod restorable;
 mod term;
+
+pub use restorable::check_restorable;
 
 use super::references::{ColumnId, NameUse, References};
 use super::{Binder, Stored};

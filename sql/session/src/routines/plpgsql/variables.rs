@@ -12,6 +12,7 @@ use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::routines::missing_field;
 use trandb_sql_planner::bind::{Binder, Scope};
+use trandb_sql_types::parse::Dialect;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Accessor;
@@ -66,7 +67,7 @@ pub(crate) fn pass_trigger(call: &mut Activation<'_>, trigger: &TriggerCall<'_>)
 }
 
 /// The type of a variable, unless it depends on another one.
-fn declared_type(variable: &Variable, environment: &Environment) -> Result<Declared> {
+fn declared_type(variable: &Variable, dialect: Dialect, environment: &Environment) -> Result<Declared> {
     let binder = Binder::new(environment, Vec::new());
     match &variable.ty {
         VariableType::Implicit | VariableType::OfVariable(_) | VariableType::Record => {
@@ -77,7 +78,7 @@ fn declared_type(variable: &Variable, environment: &Environment) -> Result<Decla
         VariableType::OfColumn(name) => binder
             .type_of_column(name)
             .map_err(|error| SqlError::new(state::SYNTAX_ERROR, error.fields().message.clone())),
-        VariableType::Named(name) => match binder.data_type(name)? {
+        VariableType::Named(name) => match binder.variable_type(name, dialect)? {
             (ty, _) if ty.is_pseudo() && ty != Type::Record => Err(SqlError::new(
                 state::FEATURE_NOT_SUPPORTED,
                 format!("variable \"{}\" has pseudo-type {ty}", variable.name),
@@ -93,7 +94,7 @@ pub(crate) fn check_declarations(
     environment: &Environment,
 ) -> Result<()> {
     for variable in &program.variables {
-        let (ty, _) = declared_type(variable, environment)?;
+        let (ty, _) = declared_type(variable, program.dialect, environment)?;
         if let Some(collation) = &variable.collation {
             // The type of another variable is not known yet.
             Binder::new(environment, Vec::new())
@@ -120,10 +121,10 @@ impl Interpreter<'_> {
 
     /// Resolves a variable's type, and assigns its first value.
     pub(super) async fn declare(&mut self, slot: Slot, value: Option<&Sql>) -> Result<()> {
-        let variable = &self.program.variables[slot];
+        let (variable, dialect) = (&self.program.variables[slot], self.program.dialect);
         self.call.types[slot] = match variable.ty {
             VariableType::OfVariable(other) if !self.is_record[other] => self.call.types[other],
-            _ => self.call.declared_type(slot, |environment| declared_type(variable, environment))?,
+            _ => self.call.declared_type(slot, |environment| declared_type(variable, dialect, environment))?,
         };
         self.is_record[slot] = self.call.types[slot].0 == Type::Record;
         let value = match value {
