@@ -139,7 +139,8 @@ async fn detect_gaps(context: &NodeContext) {
     loop {
         let before = std::mem::replace(&mut linked, linked_nodes(context));
         if let Some(node) = before.symmetric_difference(&linked).next()
-&& !is_planted(Planted::LostLinkHidesGap) {
+            && !is_planted(Planted::LostLinkHidesGap)
+        {
             context.listeners.interrupt(|_| true, &format!("The link to node {node} has been down."));
         }
         if routes.borrow_and_update().table.rules().check_writable().is_err() {

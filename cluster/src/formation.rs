@@ -250,7 +250,10 @@ mod tests {
         assert!(matches!(with("[::1]:1", SeedState::Silent), Decision::Found { .. }));
 
         let invited = Candidate { has_token: true, ..candidate(InstanceId(7)) };
-        assert!(waits(super::decide(invited, &shared, &[vec![("10.0.0.1:1".into(), fresh(7))]]), "join token"));
+        assert!(waits(
+            super::decide(invited, &shared, &[vec![("10.0.0.1:1".into(), fresh(7))]]),
+            "join token"
+        ));
     }
 
     #[test]

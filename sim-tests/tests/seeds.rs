@@ -552,7 +552,9 @@ fn listeners_receive_every_notification_or_are_disconnected() {
     let flags = ["--scenario", "notifications", "--seed", "1"];
     let (ok, report) = simulate(&flags);
     assert!(ok, "{report}");
-    for (fault, trouble) in [("lost-link-hides-gap", "after Crash"), ("unconfirmed-hides-gap", "after Refusal")] {
+    for (fault, trouble) in
+        [("lost-link-hides-gap", "after Crash"), ("unconfirmed-hides-gap", "after Refusal")]
+    {
         let (code, report) = exit_of(&[&flags[..], &["--plant", fault]].concat());
         assert!(code == Some(1) && report.contains(trouble), "{fault}: {report}");
     }

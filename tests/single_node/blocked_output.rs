@@ -38,7 +38,8 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
     assert!(create("first") < 300);
     assert_eq!(create("second"), 503);
     let mut client = connect(&node.ports.postgres);
-    let refused = client.batch_execute("DO $$ BEGIN GRANT USAGE ON SCHEMA public TO PUBLIC; END $$").unwrap_err();
+    let refused =
+        client.batch_execute("DO $$ BEGIN GRANT USAGE ON SCHEMA public TO PUBLIC; END $$").unwrap_err();
     assert!(format!("{refused:?}").contains("audit log"), "{refused:?}");
 
     // More text than the log's queue holds.

@@ -40,7 +40,9 @@ impl Auditor<'_> {
     /// Refuses an action that the log must record, while it cannot be written.
     pub(crate) fn check_writable(self) -> Result<(), Error> {
         match self.context.auth.audit.as_ref().is_some_and(|log| log.is_stalled()) {
-            true => Err(Error::unavailable(format!("the audit log of {} cannot be written", self.context.node))),
+            true => {
+                Err(Error::unavailable(format!("the audit log of {} cannot be written", self.context.node)))
+            }
             false => Ok(()),
         }
     }
@@ -94,7 +96,12 @@ impl Auditor<'_> {
     ) -> Result<T, Error> {
         let is_refused = allowed.is_err();
         let result = match allowed {
-            Ok(()) if entry.is_write && let Err(error) = self.check_writable() => return Err(error),
+            Ok(())
+                if entry.is_write
+                    && let Err(error) = self.check_writable() =>
+            {
+                return Err(error);
+            }
             Ok(()) => run.await,
             Err(error) => Err(error),
         };

@@ -40,7 +40,9 @@ pub(super) async fn place(
                 Compliance::Moving => until = Instant::now() + RETRY_TIMEOUT,
                 Compliance::Unmet(why) if Instant::now() >= until => {
                     let name = &scope.name;
-                    return Err(Error::unavailable(format!("the {name} cannot be placed in its regions: {why}")));
+                    return Err(Error::unavailable(format!(
+                        "the {name} cannot be placed in its regions: {why}"
+                    )));
                 }
                 Compliance::Unmet(_) => {}
             }

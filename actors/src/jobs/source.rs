@@ -10,17 +10,17 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{Mutex, OnceCell};
+use trandb_backend::SqlPolicy;
 use trandb_cluster::backup::{DataFile, Manifest, metadata_at};
+use trandb_cluster::colocation::TableHome;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Checkpoint, Destination, RestoreCheckpoint, RestorePoint};
-use trandb_backend::SqlPolicy;
-use trandb_cluster::colocation::TableHome;
 use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG};
-use trandb_cluster::regions::NO_DATABASE;
-use trandb_controller::Scope;
 use trandb_cluster::metadata::Metadata;
+use trandb_cluster::regions::NO_DATABASE;
 use trandb_cluster::settings::Settings;
 use trandb_cluster::{Error, KeyspaceId, Timestamp};
+use trandb_controller::Scope;
 use trandb_runtime::backup::Repository;
 use trandb_runtime::calendar::format_time;
 
@@ -139,7 +139,11 @@ impl Source {
     }
 
     /// Moves empty keyspaces into the regions of their counterparts in the backup, which are the keys of `targets`.
-    pub(super) async fn place(&self, run: &Run, targets: &BTreeMap<KeyspaceId, KeyspaceId>) -> Result<(), Error> {
+    pub(super) async fn place(
+        &self,
+        run: &Run,
+        targets: &BTreeMap<KeyspaceId, KeyspaceId>,
+    ) -> Result<(), Error> {
         if run.context.system().layout.regions.nodes.is_empty() {
             return Ok(());
         }
@@ -147,7 +151,12 @@ impl Source {
             self.metadata.keyspaces.iter().map(|(id, keyspace)| (keyspace.name.as_str(), *id)).collect();
         let of_keyspace = |(name, &id): (&&str, &KeyspaceId)| {
             let policy = self.metadata.policies.get(&Some(id))?.clone();
-            Some(Scope { name: format!("keyspace {name}"), database: NO_DATABASE, policy, keyspaces: vec![id] })
+            Some(Scope {
+                name: format!("keyspace {name}"),
+                database: NO_DATABASE,
+                policy,
+                keyspaces: vec![id],
+            })
         };
         let mut scopes: Vec<Scope> = ids.iter().filter_map(of_keyspace).collect();
         if let Some(&catalog) = ids.get(SQL_CATALOG) {

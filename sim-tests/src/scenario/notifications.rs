@@ -13,7 +13,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_runtime::fault::{InjectedFault, NOTIFICATIONS_COMMITTED, NOTIFICATIONS_RECEIVED, choose, is_chosen, remove_fault};
+use trandb_runtime::fault::{
+    InjectedFault, NOTIFICATIONS_COMMITTED, NOTIFICATIONS_RECEIVED, choose, is_chosen, remove_fault,
+};
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -107,7 +109,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         let sent = Session::new(&cluster, 0).persist("SELECT number FROM sent ORDER BY 1").await?.concat();
         for (node, listener) in listeners.iter_mut().enumerate() {
             let mut heard = listener.notifications();
-            heard.sort_by_key(|number| number.parse::<usize>().ok().map(|number| number / NUMBERS_PER_SENDER));
+            heard
+                .sort_by_key(|number| number.parse::<usize>().ok().map(|number| number / NUMBERS_PER_SENDER));
             let is_connected = listener.query("SELECT").await.is_ok();
             let is_right = match is_connected {
                 true => heard == sent && !sent.is_empty(),

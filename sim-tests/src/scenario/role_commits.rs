@@ -54,8 +54,7 @@ async fn has_committed(session: &mut Session, round: usize) -> turmoil::Result<b
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let (liveness, mut random) = (Liveness::new(&cluster, &plan, board)?, StdRng::seed_from_u64(plan.seed));
     liveness.whole("after forming").await?;
-    Session::new(&cluster, 0).persist("CREATE TABLE rounds (id int PRIMARY KEY); CREATE ROLE probe")
-        .await?;
+    Session::new(&cluster, 0).persist("CREATE TABLE rounds (id int PRIMARY KEY); CREATE ROLE probe").await?;
 
     for round in 0..2 * MOMENTS.len() {
         let ((step, waits), crashes) = (MOMENTS[round / 2], round % 2 == 0);

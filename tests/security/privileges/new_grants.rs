@@ -65,7 +65,10 @@ fn sql_reads_need_the_privileges_of_both_moments() {
         GRANT SELECT ON by_nested TO inner_circle; GRANT SELECT ON public_one TO PUBLIC; ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
         CREATE VIEW all_rows AS SELECT secret FROM direct",
     );
-    run(&mut ada, "GRANT CREATE ON SCHEMA public TO staff; SET ROLE staff; CREATE VIEW of_staff AS SELECT secret FROM by_member; RESET ROLE");
+    run(
+        &mut ada,
+        "GRANT CREATE ON SCHEMA public TO staff; SET ROLE staff; CREATE VIEW of_staff AS SELECT secret FROM by_member; RESET ROLE",
+    );
     let past = moment(&mut app);
     let cursor = put(node, "cursor", "");
     for table in tables {

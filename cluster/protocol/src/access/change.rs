@@ -194,7 +194,9 @@ impl Access {
         {
             return Err(match had_users {
                 true => "no user would be left who can sign in and manage users".to_owned(),
-                false => "the first user must have a password and the role admin (in SQL, SUPERUSER)".to_owned(),
+                false => {
+                    "the first user must have a password and the role admin (in SQL, SUPERUSER)".to_owned()
+                }
             });
         }
         *self = next;
@@ -462,7 +464,8 @@ mod tests {
     fn last_user_manager_cannot_be_removed() {
         let mut access = Access::default();
         let mut apply = |command| access.apply(1, command);
-        let first = Err("the first user must have a password and the role admin (in SQL, SUPERUSER)".to_owned());
+        let first =
+            Err("the first user must have a password and the role admin (in SQL, SUPERUSER)".to_owned());
         assert_eq!(apply(put("ada", true, &["writer"])), first);
         assert_eq!(apply(put("ada", false, &["admin"])), first);
         assert_eq!(apply(put("ada", true, &["admin"])), Ok(()));

@@ -17,7 +17,8 @@ impl Access {
         }
         let mut next = self.clone();
         let user = next.users.remove(name);
-        let grants = if is_stored || self.sql_role_name(&role) == name { next.roles.remove(&role) } else { None };
+        let grants =
+            if is_stored || self.sql_role_name(&role) == name { next.roles.remove(&role) } else { None };
         if user.is_none() && grants.is_none() {
             return Err(format!("there is no user or role {name} that can be renamed"));
         }

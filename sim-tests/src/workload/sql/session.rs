@@ -182,8 +182,12 @@ impl Session {
                     while let Some(message) = poll_fn(|context| driver.poll_message(context)).await {
                         let mut received = received.borrow_mut();
                         match message? {
-                            AsyncMessage::Notice(notice) if notice.severity() == "WARNING" => received.warnings += 1,
-                            AsyncMessage::Notification(it) => received.notifications.push(it.payload().to_owned()),
+                            AsyncMessage::Notice(notice) if notice.severity() == "WARNING" => {
+                                received.warnings += 1
+                            }
+                            AsyncMessage::Notification(it) => {
+                                received.notifications.push(it.payload().to_owned())
+                            }
                             _ => {}
                         }
                     }

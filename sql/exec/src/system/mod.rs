@@ -54,9 +54,9 @@ use listing::{Listing, Lookup};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Routine, SystemTable, Table, UserType, View};
+use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::environment::StoredText;
 use trandb_sql_expr::functions::names::relation_name;
-use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::{Environment, Introspection};
 use trandb_sql_planner::bind::{
     Stored, check_domain, check_restorable, shown_body, shown_expression, shown_policy, shown_query,
@@ -189,7 +189,9 @@ impl Introspection for Describer {
 
     fn check_restorable(&self, text: StoredText<'_>, environment: &Environment) -> Result<()> {
         let (stored, shown, kind) = match text {
-            StoredText::Query(text) => (text, shown_query(text, Layout::default(), environment), Stored::Query),
+            StoredText::Query(text) => {
+                (text, shown_query(text, Layout::default(), environment), Stored::Query)
+            }
             StoredText::Expression(text, Some(table)) if text.starts_with("SELECT ") => {
                 let relation = relation_name(table.id, &environment.catalog, &[]).unwrap_or_default();
                 let condition = shown_policy(text, table, false, environment);

@@ -44,7 +44,11 @@ impl Lowering<'_> {
             return Err(first.syntax_error_after());
         }
         // PostgreSQL reads the precision of a type there.
-        if self.is_strict() && first.kind() == NAME_REF && first.starts_with(TIMESTAMP_KW) && call.args.len() == 1 {
+        if self.is_strict()
+            && first.kind() == NAME_REF
+            && first.starts_with(TIMESTAMP_KW)
+            && call.args.len() == 1
+        {
             return Err(first.syntax_error_after());
         }
         if first.starts_with(NORMALIZE_KW)

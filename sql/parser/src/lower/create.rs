@@ -3,8 +3,8 @@
 use super::name::{integer, words};
 use super::{Lowering, redundant, unsupported_in};
 use crate::ast::{
-    Alias, CreateIndex, CreateView, Cte, CteBody, Ddl, Expr, Ident, IndexKey, NamedOption, Query, SequenceOption,
-    Statement, With,
+    Alias, CreateIndex, CreateView, Cte, CteBody, Ddl, Expr, Ident, IndexKey, NamedOption, Query,
+    SequenceOption, Statement, With,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};

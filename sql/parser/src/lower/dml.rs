@@ -183,7 +183,8 @@ impl Lowering<'_> {
                 all.push(Assignment::Subquery(self.whole_columns(target)?, self.query(value)?));
                 continue;
             }
-            let mut values: Vec<Expr> = value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;
+            let mut values: Vec<Expr> =
+                value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;
             if let [only] = &values[..]
                 && self.is_strict()
                 && !value.has(ROW_KW)

@@ -84,9 +84,14 @@ impl Lowering<'_> {
                         .collect::<Result<Vec<_>>>()?,
                     false => values.nodes().map(value).collect::<Result<_>>()?,
                 };
-                let takes_list = name.starts_with("trandb.") || LISTS.iter().any(|it| it.eq_ignore_ascii_case(name));
+                let takes_list =
+                    name.starts_with("trandb.") || LISTS.iter().any(|it| it.eq_ignore_ascii_case(name));
                 if texts.len() > 1 && !takes_list && self.is_strict() {
-                    return Err(ParseError::new("22023", format!("SET {name} takes only one argument"), values.offset()));
+                    return Err(ParseError::new(
+                        "22023",
+                        format!("SET {name} takes only one argument"),
+                        values.offset(),
+                    ));
                 }
                 Some(SetValue::Text(values.required(texts.first()).map(|_| texts.join(", "))?))
             }

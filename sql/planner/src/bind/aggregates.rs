@@ -308,7 +308,8 @@ fn is_argument((written, key): (&ast::Expr, &Expr), call: &ast::Call, args: &[Ex
         (arg, key) => arg.to_string() == key.to_string(),
     };
     let is_bound = |arg: &Expr| {
-        arg.kind == key.kind || matches!(&arg.kind, Kind::Cast { expr, is_explicit: false } if expr.kind == key.kind)
+        arg.kind == key.kind
+            || matches!(&arg.kind, Kind::Cast { expr, is_explicit: false } if expr.kind == key.kind)
     };
     args.iter().any(is_bound) || call.args.iter().any(is_written)
 }

@@ -116,7 +116,10 @@ impl Binder<'_> {
             }
             E::Array(elements) => {
                 if elements.is_empty() {
-                    self.refuse_if_strict(state::INDETERMINATE_DATATYPE, "cannot determine type of empty array")?;
+                    self.refuse_if_strict(
+                        state::INDETERMINATE_DATATYPE,
+                        "cannot determine type of empty array",
+                    )?;
                 }
                 self.array(bind_all(elements)?)?
             }

@@ -70,7 +70,11 @@ impl Binder<'_> {
             convert(literal.clone(), Type::Text)
                 .or_else(|error| convert(self.legacy_constant(literal, ty).ok_or(error)?, ty))
         };
-        if self.is_stored.get() && self.record.borrow().is_none() { OutputStyle::with_defaults(read) } else { read() }
+        if self.is_stored.get() && self.record.borrow().is_none() {
+            OutputStyle::with_defaults(read)
+        } else {
+            read()
+        }
     }
 
     /// Resolves the name of an object, or an array of them.

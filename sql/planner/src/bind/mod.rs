@@ -80,7 +80,9 @@ mod window;
 mod window_plan;
 
 pub use change::*;
-pub use deparse::{check_restorable, column_origins, shown_body, shown_expression, shown_policy, shown_query};
+pub use deparse::{
+    check_restorable, column_origins, shown_body, shown_expression, shown_policy, shown_query,
+};
 pub use dependencies::{
     columns_in, dependencies, derive_dependencies, map_definitions, migrate_dependencies,
 };

@@ -48,7 +48,9 @@ impl Binder<'_> {
     /// Whether an output lacks the length or precision of its operand, although it is bound as that operand.
     fn drops_modifier(&self, output: &ast::Expr) -> bool {
         match output.without_parens() {
-            ast::Expr::Cast { ty, .. } => self.data_type(ty).is_ok_and(|(_, modifier)| modifier == Modifier::NONE),
+            ast::Expr::Cast { ty, .. } => {
+                self.data_type(ty).is_ok_and(|(_, modifier)| modifier == Modifier::NONE)
+            }
             ast::Expr::Prefix { operator, .. } => operator == "+",
             _ => false,
         }

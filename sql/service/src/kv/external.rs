@@ -7,7 +7,8 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_backend::{
-    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, SqlPolicy, TableRows,
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, SqlPolicy,
+    TableRows,
 };
 use trandb_cluster::access::{Access, Acl, AclChange, Grantee, Rules, UserId, stored_role_name};
 use trandb_cluster::keyspace::{SQL_LARGE_VALUES, SQL_PREFIX};

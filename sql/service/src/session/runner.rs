@@ -169,7 +169,10 @@ impl Runner {
 
     /// Sends the rest of the last statement's result. Unless the statement has committed, a cancellation or its timeout ends the wait
     /// for a slow client, which would otherwise keep the transaction's locks.
-    pub(super) async fn deliver(&mut self, mut send: impl Future<Output = Result<(), Abort>> + Unpin) -> Result<(), Abort> {
+    pub(super) async fn deliver(
+        &mut self,
+        mut send: impl Future<Output = Result<(), Abort>> + Unpin,
+    ) -> Result<(), Abort> {
         loop {
             if let Some(sent) = self.timer.limit(|| DELIVERY_CHECK, &mut send).await {
                 return sent;

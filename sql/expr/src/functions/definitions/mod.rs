@@ -31,11 +31,16 @@ fn is_pretty(args: &[Value]) -> bool {
 fn check_dumped(text: StoredText<'_>, owner: Option<&Object>, environment: &Environment) -> Result<()> {
     let Some(layer) = environment.introspection.filter(|_| environment.is_dump()) else { return Ok(()) };
     layer.check_restorable(text, environment).map_err(|error| {
-        let (StoredText::Query(stored) | StoredText::Expression(stored, _) | StoredText::Condition(stored, _)) = text;
+        let (StoredText::Query(stored)
+        | StoredText::Expression(stored, _)
+        | StoredText::Condition(stored, _)) = text;
         let owner = owner.map_or_else(|| "a default".to_owned(), Object::description);
-        SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("{owner} cannot be dumped: {}", error.fields().message))
-            .detail(format!("This definition has a form that is no longer accepted: {stored}"))
-            .hint("Replace the definition, or exclude the object from the dump.")
+        SqlError::new(
+            state::FEATURE_NOT_SUPPORTED,
+            format!("{owner} cannot be dumped: {}", error.fields().message),
+        )
+        .detail(format!("This definition has a form that is no longer accepted: {stored}"))
+        .hint("Replace the definition, or exclude the object from the dump.")
     })
 }
 
@@ -82,10 +87,16 @@ fn constraint(args: &[Value], environment: &Environment) -> Result<Value> {
     let found = Constraint::find(int_at(args, 0) as u32, &environment.catalog);
     if let Some(Constraint { owner, rule, .. }) = found.filter(|_| environment.is_dump()) {
         match rule {
-            Rule::Check(table, rule) => check_dumped(StoredText::Expression(&rule.expression, Some(table)), Some(owner), environment)?,
+            Rule::Check(table, rule) => {
+                check_dumped(StoredText::Expression(&rule.expression, Some(table)), Some(owner), environment)?
+            }
             Rule::Domain(domain, rule) => {
                 let values = domain.value_table(&environment.catalog);
-                check_dumped(StoredText::Expression(&rule.expression, Some(&values)), Some(owner), environment)?;
+                check_dumped(
+                    StoredText::Expression(&rule.expression, Some(&values)),
+                    Some(owner),
+                    environment,
+                )?;
             }
             Rule::Key(..) | Rule::ForeignKey(..) | Rule::Trigger(_) => {}
         }
@@ -99,7 +110,11 @@ fn index(args: &[Value], environment: &Environment) -> Result<Value> {
     };
     let parts = index.columns.iter().map(|part| part.column).chain(index.only_if);
     for stored in parts.filter_map(|id| table.column(id).filter(|it| it.is_computed())?.generated.as_ref()) {
-        check_dumped(StoredText::Expression(stored, Some(table)), environment.catalog.object(table.id), environment)?;
+        check_dumped(
+            StoredText::Expression(stored, Some(table)),
+            environment.catalog.object(table.id),
+            environment,
+        )?;
     }
     let mut columns = index.columns.iter().map(|part| &part.column).chain(&index.options.include);
     optional(match usize::try_from(int_at(args, 1) - 1) {

@@ -165,11 +165,9 @@ impl Binder<'_> {
                 && keys.iter().zip(classes).all(|(key, class)| {
                     class.as_ref().is_none_or(|class| has_class(index, &parts, key, class))
                 })
-                && index.only_if.and_then(value).is_none_or(|required| {
-                    match predicate {
-                        Some(known) => self.implies(known.clone(), required),
-                        None => !self.is_strict() || required.as_const().is_some_and(|value| value.is_true()),
-                    }
+                && index.only_if.and_then(value).is_none_or(|required| match predicate {
+                    Some(known) => self.implies(known.clone(), required),
+                    None => !self.is_strict() || required.as_const().is_some_and(|value| value.is_true()),
                 })
         };
         let indexes: Vec<&Index> = table.all_indexes().filter(matches).collect();

@@ -10,7 +10,11 @@ use trandb_sql_types::parse::{Dialect, expression, script};
 ///
 /// # Errors
 /// Those that the restore would get.
-pub fn check_restorable((stored, shown): (&str, &str), kind: Stored<'_>, environment: &Environment) -> Result<()> {
+pub fn check_restorable(
+    (stored, shown): (&str, &str),
+    kind: Stored<'_>,
+    environment: &Environment,
+) -> Result<()> {
     let environment = &unrestricted(environment);
     // A client may pass any text to `pg_get_expr`.
     if kind.record(stored, environment).is_err() {

@@ -12,9 +12,9 @@ use trandb_sql_expr::functions::variables::Declared;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::routines::missing_field;
 use trandb_sql_planner::bind::{Binder, Scope};
-use trandb_sql_types::parse::Dialect;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::Dialect;
 use trandb_sql_types::parse::ast::Accessor;
 use trandb_sql_types::parse::plpgsql::{Program, Slot, Sql, Target, Variable, VariableType};
 use trandb_sql_types::value::{Array, Value, natural_type};
@@ -124,7 +124,9 @@ impl Interpreter<'_> {
         let (variable, dialect) = (&self.program.variables[slot], self.program.dialect);
         self.call.types[slot] = match variable.ty {
             VariableType::OfVariable(other) if !self.is_record[other] => self.call.types[other],
-            _ => self.call.declared_type(slot, |environment| declared_type(variable, dialect, environment))?,
+            _ => {
+                self.call.declared_type(slot, |environment| declared_type(variable, dialect, environment))?
+            }
         };
         self.is_record[slot] = self.call.types[slot].0 == Type::Record;
         let value = match value {

@@ -118,13 +118,15 @@ impl Sum {
                 unit = Unit::named(text.trim_end_matches('.')).ok_or(Invalid::Syntax)?;
             } else {
                 let read = self.field(sign, text, unit, prefers_minutes)?;
-                let has_fraction = text.split_once('.').is_some_and(|(_, digits)| digits.contains(|it| it != '0'));
+                let has_fraction =
+                    text.split_once('.').is_some_and(|(_, digits)| digits.contains(|it| it != '0'));
                 let covered = match read {
                     _ if text.contains(':') => &CLOCK_UNITS[..],
                     Unit::Second if has_fraction => &CLOCK_UNITS[2..],
                     _ => &[read],
                 };
-                Invalid::Syntax.unless(self.allows_repeats || !covered.iter().any(|unit| seen.contains(unit)))?;
+                Invalid::Syntax
+                    .unless(self.allows_repeats || !covered.iter().any(|unit| seen.contains(unit)))?;
                 seen.extend_from_slice(covered);
                 unit = if read == Unit::Hour { Unit::Day } else { read };
             }
@@ -151,7 +153,13 @@ impl Sum {
 
     fn negated(&self) -> Option<Self> {
         let [years, months, days] = [self.years, self.months, self.days].map(i32::checked_neg);
-        Some(Self { years: years?, months: months?, days: days?, micros: self.micros.checked_neg()?, ..*self })
+        Some(Self {
+            years: years?,
+            months: months?,
+            days: days?,
+            micros: self.micros.checked_neg()?,
+            ..*self
+        })
     }
 
     fn iso_8601(&mut self, text: &str) -> Decoded<()> {
