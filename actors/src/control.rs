@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::jobs::Destination;
 use trandb_cluster::span::Territory;
-use trandb_cluster::{EncodedKey, Error, PartitionId};
+use trandb_cluster::{EncodedKey, PartitionId};
 use trandb_runtime::backup::Repository;
 use trandb_runtime::fault::{NOTIFICATIONS_RECEIVED, dies};
 
@@ -70,7 +70,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlR
             Box::pin(crate::controller::copy_delegated(context, page)).await.map(ControlResponse::Copied)
         }
         ControlCall::Announce(_) if dies(context.node, NOTIFICATIONS_RECEIVED) => {
-            Err(Error::unavailable("a test has injected a fault"))
+            Err("a test has injected a fault".to_owned())
         }
         ControlCall::Announce(announcements) => {
             crate::notifications::deliver(context, &announcements);

@@ -99,10 +99,10 @@ async fn send(context: &NodeContext, node: NodeId, message: &[Announcement], dea
     let weight = message.iter().map(|one| 64 + one.channel.len() + one.payload.len()).sum();
     loop {
         let within = deadline.saturating_duration_since(Instant::now());
-        let Err(error) =
-            context.call_control(node, ControlCall::Announce(message.to_vec()), within, weight).await
-        else {
-            return true;
+        let call = ControlCall::Announce(message.to_vec());
+        let error = match context.call_control(node, call, within, weight).await {
+            Ok(response) => return response.is_ok(),
+            Err(error) => error,
         };
         if !linked_nodes(context).contains(&node) {
             return false;
