@@ -43,6 +43,10 @@ impl NodeContext {
     /// Whether any of these addresses sends anything in time, be it a TLS alert. A connection alone proves nothing: the kernel accepts
     /// one for a frozen process, and so does a proxy. The probe carries no credentials.
     pub(crate) async fn is_reachable_at(&self, addresses: &str, within: Duration) -> bool {
+        // A slow name server says nothing about the primary, so lookups do not count towards the time.
+        let names: Vec<String> = addresses.split(',').filter_map(|it| parse_address(it).ok()).collect();
+        join_all(names.iter().map(|name| self.jobs.net.resolve(name))).await;
+
         let answered = Arc::new(Notify::new());
         let client = |address: &str| {
             let dialer = ProbeDialer { net: self.jobs.net.clone(), answered: answered.clone(), within };

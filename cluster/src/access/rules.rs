@@ -334,6 +334,7 @@ impl Rules {
         };
         result.map_err(|right| {
             let on = match need {
+                Permission::Administrator => return Error::denied("permission denied: the role admin is required"),
                 Permission::Key(..) | Permission::Range(..) => "on these keys",
                 Permission::Keyspace(_) => "on the keyspace",
                 _ => "on the cluster",
