@@ -14,9 +14,6 @@ use trandb_cluster::calls::ClosedPartitions;
 use trandb_cluster::settings::FOLLOWER_READS;
 use trandb_cluster::{NodeId, PartitionId, Timestamp};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::closing";
-
 /// The minimum interval between two rounds, and the interval for each partition that this node leads.
 const ROUND: Duration = Duration::from_millis(500);
 const ROUND_PER_PARTITION: Duration = Duration::from_millis(1);
@@ -68,7 +65,7 @@ fn send_to_peers(context: &Arc<NodeContext>, call: &ControlCall, weight: usize) 
         let (context, call) = (context.clone(), call.clone());
         tokio::spawn(async move {
             if let Err(error) = context.call_control(node, call, WAIT_MAX, weight).await {
-                tracing::debug!(target: LOG_TARGET, %node, %error, "a message about closed timestamps was not delivered");
+                tracing::debug!(%node, %error, "a message about closed timestamps was not delivered");
             }
         });
     }

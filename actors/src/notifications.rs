@@ -21,9 +21,6 @@ use trandb_cluster::NodeId;
 use trandb_cluster::wire::Announcement;
 use trandb_runtime::fault::{NOTIFICATIONS_COMMITTED, Planted, is_planted, linger};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::announce";
-
 /// The channel of an announcement that reports a gap in its database. No client can listen to it.
 const GAP_CHANNEL: &str = "\0gap";
 
@@ -108,7 +105,7 @@ async fn send(context: &NodeContext, node: NodeId, message: &[Announcement], dea
             return false;
         }
         if !error.is_undelivered() || Instant::now() + RETRY_PAUSE >= deadline {
-            tracing::warn!(target: LOG_TARGET, %node, %error, "a node has not confirmed notifications");
+            tracing::warn!(%node, %error, "a node has not confirmed notifications");
             return false;
         }
         sleep(RETRY_PAUSE).await;

@@ -27,9 +27,6 @@ use trandb_runtime::descriptors::{self, Descriptor};
 use trandb_runtime::fault::{ACCEPT_TASK, killable};
 use trandb_sql_service::connection::{Session, SessionArguments, SessionMessage};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::door";
-
 /// The pause after a failed accept. Without free file descriptors, accept fails immediately until a connection closes.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -138,7 +135,7 @@ impl Actor for ListenerActor {
                     SessionArguments { pump, close, protocol: state.protocol.name(), peer: peer.to_string() };
                 // A session's startup cannot fail. If it did, only this connection would close.
                 if let Err(error) = Actor::spawn_linked(None, Session, arguments, myself.get_cell()).await {
-                    tracing::error!(target: LOG_TARGET, door = state.protocol.name(), %error, "session did not start");
+                    tracing::error!(door = state.protocol.name(), %error, "session did not start");
                 }
             }
             ListenerMessage::Drain => {
@@ -159,7 +156,7 @@ impl Actor for ListenerActor {
             }
             ListenerMessage::DrainExpired => {
                 tracing::warn!(
-                    target: LOG_TARGET, door = state.protocol.name(),
+                    door = state.protocol.name(),
                     connections = state.slots.used(),
                     "time to drain is up, connections are cut"
                 );
@@ -177,7 +174,7 @@ impl Actor for ListenerActor {
     ) -> Result<(), ActorProcessingErr> {
         match event {
             SupervisionEvent::ActorFailed(_, reason) => {
-                tracing::error!(target: LOG_TARGET, door = state.protocol.name(), %reason, "session failed");
+                tracing::error!(door = state.protocol.name(), %reason, "session failed");
                 stop_if_drained(&myself, state);
             }
             SupervisionEvent::ActorTerminated(..) => stop_if_drained(&myself, state),
@@ -230,7 +227,7 @@ async fn accept(
                     io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
                 ) => {}
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, door = protocol.name(), %error, "accept failed");
+                tracing::warn!(door = protocol.name(), %error, "accept failed");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -258,7 +255,7 @@ fn over_limit(
     let name = protocol.name();
     let record_refusal = move || {
         metrics::counter!("trandb_connections_refused_total", "door" => name).increment(1);
-        tracing::warn!(target: LOG_TARGET, door = name, %peer, connections_max, "connection over the limit refused");
+        tracing::warn!(door = name, %peer, connections_max, "connection over the limit refused");
     };
     let (Ok(permit), Some(descriptor)) =
         (Arc::clone(refusals).try_acquire_owned(), Descriptor::for_refusal())
@@ -300,7 +297,7 @@ pub(crate) async fn run(arguments: ListenerArguments) {
             // It is an error only when the actor's task was cancelled, which ends the listener as well.
             let _ = ended.await;
         }
-        Err(error) => tracing::error!(target: LOG_TARGET, door = name, %error, "listener did not start"),
+        Err(error) => tracing::error!(door = name, %error, "listener did not start"),
     }
 }
 

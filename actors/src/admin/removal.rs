@@ -14,9 +14,6 @@ use trandb_cluster::system::{SystemApplied, SystemCommand};
 use trandb_cluster::{Error, NodeId, PartitionId};
 use trandb_controller::removal::{Group, check};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::removal";
-
 impl ClusterAdmin<'_> {
     /// Removes a member that is down. The request is idempotent.
     ///
@@ -59,7 +56,7 @@ pub(crate) async fn remove(context: &Arc<NodeContext>, node: NodeId, within: Dur
     Box::pin(KeyspaceAdmin::of(&kv).abandon_dropped_on(node, &request)).await?;
     match tokio::time::timeout_at(request.deadline, propose(context, SystemCommand::Remove { node })).await {
         Ok(Ok(SystemApplied::Removed)) => {
-            tracing::info!(target: LOG_TARGET, %node, "a member was removed");
+            tracing::info!(%node, "a member was removed");
             Ok(())
         }
         Ok(Ok(other)) => Err(unexpected_response(&other)),

@@ -16,9 +16,6 @@ use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::upgrade";
-
 /// The size of a call, for the budget of calls to a peer.
 const CALL_BYTES: usize = 64;
 
@@ -84,7 +81,7 @@ impl ClusterAdmin<'_> {
                 SystemApplied::Finalized(epoch) => epoch,
                 other => return Err(unexpected_response(&other)),
             };
-        tracing::info!(target: LOG_TARGET, %version, "the upgrade is finalized");
+        tracing::info!(%version, "the upgrade is finalized");
 
         // The caller's next request may need the new version, on any node.
         let has_seen = |node: NodeId| {

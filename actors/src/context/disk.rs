@@ -7,9 +7,6 @@ use trandb_runtime::engine;
 use trandb_runtime::runs::RunStore;
 use trandb_runtime::wal::{WalError, WalReader, Writer};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::context::storage";
-
 /// See the [module](self).
 pub(crate) struct NodeDisk {
     /// The storage engine, on its own thread.
@@ -45,7 +42,7 @@ impl NodeDisk {
             let runs = self.runs.clone();
             self.runs.background.submit(move || {
                 if let Err(error) = runs.delete_garbage() {
-                    tracing::warn!(target: LOG_TARGET, %error, "an obsolete run could not be deleted");
+                    tracing::warn!(%error, "an obsolete run could not be deleted");
                 }
             });
         }

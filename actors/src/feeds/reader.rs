@@ -15,9 +15,6 @@ use trandb_cluster::feed_spans::{KeyRange, Spans, prefix_range};
 use trandb_cluster::history::{HistoryScan, ScanPosition};
 use trandb_cluster::{EncodedKey, Epoch, Error, PartitionId, Timestamp};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::feed_reader";
-
 /// The longest time between two rounds. It is below the interval of progress events, so that these need no round of their own.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -98,7 +95,7 @@ impl Reader {
                     Ok(true) => last_activity = now,
                     Ok(false) => {}
                     Err(error) => {
-                        return tracing::debug!(target: LOG_TARGET, %error, "the reader of change feeds has stopped");
+                        return tracing::debug!(%error, "the reader of change feeds has stopped");
                     }
                 }
             }

@@ -19,8 +19,6 @@ use trandb_runtime::peer::{
     BootstrapRequest, BootstrapResponse, Discovery, HandshakeError, PeerError, PeerHub, Refusal, Token,
 };
 
-const LOG_TARGET: &str = "trandb_actors::node::forming";
-
 /// The pause between rounds of queries.
 const ROUND: Duration = Duration::from_millis(100);
 
@@ -133,13 +131,13 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
         match waits {
             Delay::Soon(why) => {
                 if should_log {
-                    tracing::info!(target: LOG_TARGET, why, "waiting for a cluster");
+                    tracing::info!(why, "waiting for a cluster");
                 }
                 tokio::time::sleep(ROUND).await;
             }
             Delay::Uninvited(why) => {
                 if should_log {
-                    tracing::warn!(target: LOG_TARGET, "this node was not admitted, retrying: {why}");
+                    tracing::warn!("this node was not admitted, retrying: {why}");
                 }
                 tokio::time::sleep(UNINVITED_ROUND).await;
             }

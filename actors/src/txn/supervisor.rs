@@ -14,9 +14,6 @@ use std::time::Duration;
 use trandb_backend::RequestContext;
 use trandb_runtime::fault::pace;
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::coordinators";
-
 /// See the [module](self).
 pub(crate) struct CoordinatorsActor;
 
@@ -112,7 +109,7 @@ impl Actor for CoordinatorsActor {
     ) -> Result<(), ActorProcessingErr> {
         // The next tick ends its transaction.
         if let SupervisionEvent::ActorFailed(_, error) = event {
-            tracing::error!(target: LOG_TARGET, %error, "a transaction's coordinator died");
+            tracing::error!(%error, "a transaction's coordinator died");
         }
         Ok(())
     }

@@ -28,9 +28,6 @@ use trandb_runtime::foreign_clients::Places;
 use trandb_runtime::net::Net;
 use trandb_runtime::tls::Nets;
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::node::waiting";
-
 /// The interval between checks of the disk.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -104,7 +101,7 @@ impl DiskWaiter {
         let why = why(error, &self.directory);
         let failed = |error| StartError::Bind { protocol: "http", addr: self.addr.clone(), error };
         let listener = self.net.bind(&self.addr).await.map_err(failed)?;
-        tracing::error!(target: LOG_TARGET, "{why}");
+        tracing::error!("{why}");
         let closing = CancellationToken::new();
         // The guard also stops the server if this future is dropped.
         let close = closing.clone().drop_guard();
@@ -115,7 +112,7 @@ impl DiskWaiter {
         while !self.is_disk_writable() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        tracing::info!(target: LOG_TARGET, directory = %self.directory.display(), "the disk is writable again; the node starts");
+        tracing::info!(directory = %self.directory.display(), "the disk is writable again; the node starts");
         drop(close);
         // The next attempt needs the port. A listener that panicked has released it.
         let _ = serving.await;

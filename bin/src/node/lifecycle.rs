@@ -7,8 +7,6 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-const LOG_TARGET: &str = "trandb::node::drive";
-
 /// The exit code after a second signal, the same that shells report for Ctrl-C.
 pub(super) const EX_INTERRUPTED: u8 = 130;
 
@@ -100,7 +98,7 @@ pub(super) async fn run_service<S: Service, F: Future<Output = Result<S, Failure
         let started = tokio::select! {
             biased;
             signal = next(signals) => {
-                tracing::info!(target: LOG_TARGET, signal, "stopped during startup");
+                tracing::info!(signal, "stopped during startup");
                 return 0;
             }
             started = start() => started,
@@ -118,7 +116,7 @@ pub(super) async fn run_service<S: Service, F: Future<Output = Result<S, Failure
                 }
                 let may_restart = failure.rebuild || failure.exit_code == EX_DATAERR;
                 if may_restart && tokio::time::timeout(RELEASE_MAX, service.shutdown()).await.is_err() {
-                    tracing::warn!(target: LOG_TARGET, "the node still holds some of its resources");
+                    tracing::warn!("the node still holds some of its resources");
                 }
                 (failure, "fatal error")
             }
@@ -141,19 +139,19 @@ pub(super) async fn run_service<S: Service, F: Future<Output = Result<S, Failure
             return failed(&failure, what);
         }
         rebuilds.push_back(Instant::now());
-        tracing::error!(target: LOG_TARGET, count = rebuilds.len(), "the node restarts and recovers from disk: {failure}");
+        tracing::error!(count = rebuilds.len(), "the node restarts and recovers from disk: {failure}");
         tokio::time::sleep(REBUILD_PAUSE).await;
     };
-    tracing::info!(target: LOG_TARGET, signal, "shutting down; a second signal exits at once");
+    tracing::info!(signal, "shutting down; a second signal exits at once");
     tokio::select! {
         biased;
         signal = next(signals) => {
-            tracing::warn!(target: LOG_TARGET, signal, "exiting without draining");
+            tracing::warn!(signal, "exiting without draining");
             EX_INTERRUPTED
         }
         done = service.shutdown() => match done {
             Ok(()) => {
-                tracing::info!(target: LOG_TARGET, "shut down");
+                tracing::info!("shut down");
                 0
             }
             Err(failure) => failed(&failure, "shutdown was not clean"),
@@ -162,7 +160,7 @@ pub(super) async fn run_service<S: Service, F: Future<Output = Result<S, Failure
 }
 
 fn failed(failure: &Failure, what: &str) -> u8 {
-    tracing::error!(target: LOG_TARGET, exit_code = failure.exit_code, "{what}: {failure}");
+    tracing::error!(exit_code = failure.exit_code, "{what}: {failure}");
     failure.exit_code
 }
 

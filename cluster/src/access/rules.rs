@@ -334,7 +334,9 @@ impl Rules {
         };
         result.map_err(|right| {
             let on = match need {
-                Permission::Administrator => return Error::denied("permission denied: the role admin is required"),
+                Permission::Administrator => {
+                    return Error::denied("permission denied: the role admin is required");
+                }
                 Permission::Key(..) | Permission::Range(..) => "on these keys",
                 Permission::Keyspace(_) => "on the keyspace",
                 _ => "on the cluster",

@@ -3,8 +3,6 @@
 use super::SimDisk;
 use std::io;
 
-const LOG_TARGET: &str = "trandb_runtime::disk::sim_mishaps";
-
 /// A kind of call that can be made to fail once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Call {
@@ -135,6 +133,6 @@ impl DiskFaults {
 
 /// Logs an injected failure, so that failures can be counted.
 pub(super) fn failed(why: io::Error) -> io::Error {
-    tracing::debug!(target: LOG_TARGET, %why, "the disk fails a call");
+    tracing::debug!(%why, "the disk fails a call");
     why
 }

@@ -16,8 +16,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::{Instant, MissedTickBehavior};
 
-const LOG_TARGET: &str = "trandb_runtime::peer::beat";
-
 /// Maximum gossip size. Gossip is sent whole with a heartbeat, so it must fit in one session frame. This suffices for a node that leads all
 /// partitions of the largest cluster. Larger gossip is not sent, and an error is logged.
 pub const GOSSIP_BYTES_MAX: usize = 960 << 10;
@@ -70,7 +68,7 @@ impl Gossip {
         }
         if latest.len() > GOSSIP_BYTES_MAX {
             tracing::error!(
-                target: LOG_TARGET, bytes = latest.len(),
+                bytes = latest.len(),
                 bytes_max = GOSSIP_BYTES_MAX,
                 "gossip is too large to send"
             );
@@ -112,7 +110,7 @@ fn send_heartbeats(hub: &Hub, gossip: &Gossip) {
         let round_trip = link.timing().round_trip();
         let missed = hub.heartbeats_missed.saturating_add(round_trip.div_duration_f64(hub.heartbeat) as u32);
         if link.silent.fetch_add(1, Ordering::Relaxed) >= missed {
-            tracing::warn!(target: LOG_TARGET, peer = %peer.id, missed, "peer missed its heartbeats");
+            tracing::warn!(peer = %peer.id, missed, "peer missed its heartbeats");
             peer.metrics.up(false);
             hub.change_state(peer.id, |_| PeerState::Suspect { since: Instant::now() });
             link.cut();

@@ -15,9 +15,6 @@ use tokio::task::JoinHandle;
 use trandb_cluster::Error;
 use trandb_sql::store::{Activity, Signal};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::session";
-
 /// Why a connection ended.
 #[derive(Debug)]
 pub enum Closed {
@@ -193,22 +190,22 @@ impl Actor for Session {
 fn note(protocol: &'static str, peer: &str, closed: &Closed) {
     match closed {
         Closed::ByClient => {
-            tracing::debug!(target: LOG_TARGET, door = protocol, peer, "connection closed by its client")
+            tracing::debug!(door = protocol, peer, "connection closed by its client")
         }
         Closed::Ordered(reason) => {
-            tracing::debug!(target: LOG_TARGET, door = protocol, peer, %reason, "connection closed")
+            tracing::debug!(door = protocol, peer, %reason, "connection closed")
         }
         Closed::Fault(reason) => {
             let code = reason.code.row().name;
             metrics::counter!("trandb_connection_faults_total", "door" => protocol, "reason" => code)
                 .increment(1);
-            tracing::warn!(target: LOG_TARGET, door = protocol, peer, %reason, "connection refused");
+            tracing::warn!(door = protocol, peer, %reason, "connection refused");
         }
         Closed::Io(error) => {
-            tracing::debug!(target: LOG_TARGET, door = protocol, peer, %error, "connection lost")
+            tracing::debug!(door = protocol, peer, %error, "connection lost")
         }
         Closed::Panicked => {
-            tracing::error!(target: LOG_TARGET, door = protocol, peer, "connection ended by a panic")
+            tracing::error!(door = protocol, peer, "connection ended by a panic")
         }
     }
 }

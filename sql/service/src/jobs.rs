@@ -18,9 +18,6 @@ use trandb_backend::SqlJobs;
 use trandb_sql::session::{DueJob, JobRun, Schedule, Session, Shared};
 use trandb_sql::store::CATALOG;
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::sql_jobs";
-
 const TICK: Duration = Duration::from_secs(1);
 
 /// Further due jobs are left to other nodes, or wait.
@@ -130,7 +127,7 @@ impl Scheduler {
                 Ok(jobs) if jobs.is_empty() => {}
                 // If the actor has died, its successor polls again.
                 Ok(jobs) => drop(me.cast(SqlJobsMessage::Due(jobs))),
-                Err(error) => tracing::debug!(target: LOG_TARGET, %error, "cannot look for due SQL jobs"),
+                Err(error) => tracing::debug!(%error, "cannot look for due SQL jobs"),
             }
         })));
     }
@@ -166,11 +163,11 @@ async fn run(session: Session, job: DueJob) {
         Ok(JobRun::Succeeded) => "ok",
         Ok(JobRun::Failed(error)) => {
             // The message may contain users' data. `job_stats` shows it to the owner.
-            tracing::warn!(target: LOG_TARGET, job = %key, kind, state = error.state(), "a SQL job has failed");
+            tracing::warn!(job = %key, kind, state = error.state(), "a SQL job has failed");
             "failed"
         }
         Err(error) => {
-            tracing::info!(target: LOG_TARGET, job = %key, kind, %error, "cannot update the lease of a SQL job");
+            tracing::info!(job = %key, kind, %error, "cannot update the lease of a SQL job");
             return;
         }
     };

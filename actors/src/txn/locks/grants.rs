@@ -21,9 +21,6 @@ use trandb_cluster::txn::{
 use trandb_cluster::wire::Versioned;
 use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, Timestamp, TxnId};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::coordinators::grants";
-
 /// The bounds of how much earlier than its caller a waiter gives up, so that the response still arrives in time.
 pub(super) const MARGIN: Duration = Duration::from_millis(50);
 const MARGIN_MAX: Duration = Duration::from_millis(200);
@@ -77,7 +74,7 @@ impl Locks<'_> {
         }
 
         // Only a snapshot shows whether the statement has to wait, and afterwards how its row has changed.
-        tracing::debug!(target: LOG_TARGET, txn = %request.txn, "a lock request filters its rows on a snapshot");
+        tracing::debug!(txn = %request.txn, "a lock request filters its rows on a snapshot");
         let at = match snapshot {
             // A snapshot would wait for the commits that the request can follow.
             _ if *tries_latest && locks.iter().all(|lock| lock.accepts_pending) => None,
@@ -303,7 +300,7 @@ impl Locks<'_> {
                 Ok(Some(KeyOutcome { grant: Some((partition, grant)), found: Some(found) }))
             }
             LockResponse::TimedOut { holder } if until.is_none() => {
-                tracing::debug!(target: LOG_TARGET, %txn, %holder, "a key's lock was not had in time");
+                tracing::debug!(%txn, %holder, "a key's lock was not had in time");
                 let key = key.user_key();
                 let key = key.escape_ascii();
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
@@ -335,7 +332,7 @@ impl Locks<'_> {
             if !waits.is_empty() {
                 self.remove_edges(txn);
             }
-            tracing::debug!(target: LOG_TARGET, %txn, "locked keys are read at a new timestamp");
+            tracing::debug!(%txn, "locked keys are read at a new timestamp");
             let since = self.kv.timestamp(context).await?;
             let keys: Vec<_> = unread.iter().map(|(key, _)| (EncodedKey::clone(key), Some(since))).collect();
             for ((_, found), value) in unread.into_iter().zip(self.kv.read_values(keys, context).await?) {

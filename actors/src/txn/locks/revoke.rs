@@ -9,9 +9,6 @@ use trandb_cluster::system::{SystemApplied, SystemCommand};
 use trandb_cluster::txn::{REVOCATION_DELAY, Revocation};
 use trandb_cluster::{Error, NodeId, Timestamp};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_actors::database::coordinators::revoke";
-
 /// How long one attempt may take.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 
@@ -54,7 +51,7 @@ impl Locks<'_> {
             }
             self.propose_revocation(Revocation::Node(node, now)).await?;
             began.insert(node, start);
-            tracing::info!(target: LOG_TARGET, %node, "revoked the locks of a node that does not respond");
+            tracing::info!(%node, "revoked the locks of a node that does not respond");
             metrics::counter!("trandb_txn_lock_revocations_total").increment(1);
         }
         drop(began);

@@ -17,9 +17,6 @@ use trandb_sql::kv::translated;
 use trandb_sql::kv::{NODE_BYTES_MAX, page_bytes};
 use trandb_sql::store::{Page, Range, ReadMode};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::sql_kv::batch_scan";
-
 /// No encoded fragment begins with these bytes. The last one is the version of the format.
 pub(super) const MARKER: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffscan\x01";
 
@@ -89,7 +86,7 @@ async fn read_from(
         }
         let found = match leader {
             Some(node) => scan_remote(source, node, rest, at).await.unwrap_or_else(|error| {
-                tracing::debug!(target: LOG_TARGET, %node, %error, "a node did not read a batch of ranges");
+                tracing::debug!(%node, %error, "a node did not read a batch of ranges");
                 Vec::new()
             }),
             None => {

@@ -33,9 +33,6 @@ use trandb_sql::store::{Range, ReadMode};
 use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::sql_kv::pushdown";
-
 /// The rows processed without yielding, which bounds how long other tasks wait for a processor.
 const PAGE: usize = 2048;
 
@@ -341,7 +338,7 @@ impl Work {
             {
                 Ok(done) => done,
                 Err(error) => {
-                    tracing::debug!(target: LOG_TARGET, %node, %error, "another node did not execute a plan fragment");
+                    tracing::debug!(%node, %error, "another node did not execute a plan fragment");
                     break;
                 }
             };

@@ -33,9 +33,6 @@ use trandb_sql::session::{
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
 
-/// The released name of this module in logs and `RUST_LOG`.
-const LOG_TARGET: &str = "trandb_gateway::postgres::running";
-
 /// How often a long statement checks that its client is still connected.
 const CONNECTION_CHECK: Duration = Duration::from_secs(1);
 
@@ -407,7 +404,7 @@ impl Runner {
         self.meters.count(prepared.kind(), state, took);
         if self.session.settings().known().slow_after.is_some_and(|limit| took >= limit) {
             let took_ms = took.as_millis() as u64;
-            tracing::warn!(target: LOG_TARGET, statement = %prepared.text().text, took_ms, state, "slow statement");
+            tracing::warn!(statement = %prepared.text().text, took_ms, state, "slow statement");
         }
     }
 

@@ -2,9 +2,9 @@
 
 use super::{Stored, unrestricted};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_parser::{Dialect, expression, script};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::token::significant;
-use trandb_sql_parser::{Dialect, expression, script};
 
 /// Reads a definition as a restore will. `shown` is the text that the dump has for the `stored` one.
 ///
