@@ -153,7 +153,7 @@ impl Places {
             }
             Protocol::Postgres => format!("{here}; the PostgreSQL protocol is at {postgres}"),
             Protocol::Redis | Protocol::Text => format!(
-                "{here}; the Redis protocol is not built yet: use HTTP at {http}, or the program trandb, which connects to {native}"
+                "{here}; there is no Redis protocol: use HTTP at {http}, or the program trandb, which connects to {native}"
             ),
         }
     }

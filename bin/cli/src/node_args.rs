@@ -49,9 +49,6 @@ pub struct NodeArgs {
     /// Listen address for health probes, without TLS or authentication [default: off]
     #[arg(long, value_name = "ADDR")]
     probe: Option<String>,
-    /// Listen address for the Redis protocol (not implemented)
-    #[arg(long, value_name = "ADDR", hide = true)]
-    resp: Option<String>,
     /// First port: native N, peer N+1, HTTP N+2, gRPC N+4, PostgreSQL N+5; 0 picks free ports
     #[arg(long, value_name = "N")]
     port_base: Option<u16>,
@@ -143,7 +140,6 @@ impl NodeArgs {
             ("--http", "http.addr", self.http),
             ("--pg", "postgres.addr", self.pg),
             ("--grpc", "grpc.addr", self.grpc),
-            ("--resp", "resp.addr", self.resp),
             ("--advertise", "node.advertise", self.advertise),
             ("--group", "node.group", self.group),
             ("--region", "node.region", self.region),
@@ -210,10 +206,6 @@ mod tests {
         assert_eq!(
             config("trandb-node --partitions many").expect_err("no number"),
             "--partitions: node.partitions: \"many\" is not an integer"
-        );
-        assert_eq!(
-            config("trandb-node --resp 127.0.0.1:7403").expect_err("not built"),
-            "resp.addr is 127.0.0.1:7403: the Redis protocol is not built yet"
         );
         assert_eq!(
             config("trandb-node --memory-limit 1MiB").expect_err("too little"),

@@ -1,6 +1,6 @@
 //! Errors. They have a small, stable set of codes, each of which implies how the caller should react.
 //!
-//! One table ([`ErrorCode::row`]) maps every code to its HTTP status, Redis error and exit code, so that all
+//! One table ([`ErrorCode::row`]) maps every code to its HTTP status and exit code, so that all
 //! protocols are consistent. A variant exists only if some caller handles it differently.
 
 use crate::{Reason, wire};
@@ -42,8 +42,6 @@ pub struct Row {
     pub name: &'static str,
     /// HTTP status.
     pub http: u16,
-    /// First word of a Redis error.
-    pub resp: &'static str,
     /// Exit code of `trandb` (sysexits).
     pub exit: u8,
     /// Whether the request may be resent unchanged: it certainly had no effect, and may succeed later.
@@ -87,30 +85,21 @@ impl ErrorCode {
 
     /// The one table of codes.
     pub const fn row(self) -> Row {
-        const fn row(
-            name: &'static str,
-            http: u16,
-            resp: &'static str,
-            exit: u8,
-            retryable: bool,
-            title: &'static str,
-        ) -> Row {
-            Row { name, http, resp, exit, retryable, title }
+        const fn row(name: &'static str, http: u16, exit: u8, retryable: bool, title: &'static str) -> Row {
+            Row { name, http, exit, retryable, title }
         }
         match self {
-            Self::Invalid => row("invalid", 400, "ERR", 2, false, "Invalid request"),
-            Self::TooLarge => row("too_large", 413, "ERR", 2, false, "Size limit exceeded"),
-            Self::NotFound => row("not_found", 404, "ERR", 1, false, "Not found"),
-            Self::ConditionFailed => row("condition_failed", 412, "CONDITION", 1, false, "Condition failed"),
-            Self::Conflict => row("conflict", 409, "CONFLICT", 75, false, "Transaction conflict"),
-            Self::Unavailable => row("unavailable", 503, "TRYAGAIN", 69, true, "Service unavailable"),
-            Self::Unknown => row("unknown", 504, "UNKNOWN", 75, false, "Outcome unknown"),
-            Self::Overloaded => row("overloaded", 429, "BUSY", 75, true, "Overloaded"),
-            Self::Denied => row("denied", 403, "NOPERM", 77, false, "Permission denied"),
-            Self::Internal => row("internal", 500, "ERR", 1, false, "Internal error"),
-            Self::Unauthenticated => {
-                row("unauthenticated", 401, "NOAUTH", 77, false, "Authentication required")
-            }
+            Self::Invalid => row("invalid", 400, 2, false, "Invalid request"),
+            Self::TooLarge => row("too_large", 413, 2, false, "Size limit exceeded"),
+            Self::NotFound => row("not_found", 404, 1, false, "Not found"),
+            Self::ConditionFailed => row("condition_failed", 412, 1, false, "Condition failed"),
+            Self::Conflict => row("conflict", 409, 75, false, "Transaction conflict"),
+            Self::Unavailable => row("unavailable", 503, 69, true, "Service unavailable"),
+            Self::Unknown => row("unknown", 504, 75, false, "Outcome unknown"),
+            Self::Overloaded => row("overloaded", 429, 75, true, "Overloaded"),
+            Self::Denied => row("denied", 403, 77, false, "Permission denied"),
+            Self::Internal => row("internal", 500, 1, false, "Internal error"),
+            Self::Unauthenticated => row("unauthenticated", 401, 77, false, "Authentication required"),
         }
     }
 }

@@ -3,11 +3,12 @@
 use super::error::ConfigError;
 use super::secret::Secret;
 use super::sections::Config;
+use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use toml::de::DeTable;
+use toml::de::{DeTable, Deserializer};
 use toml::{Table, Value};
 
 /// The prefix of TranDB's environment variables.
@@ -344,14 +345,24 @@ fn read_as(default: &Value, text: &str) -> Result<Value, String> {
 
 /// Parses a file's text, and checks its keys and value types. The validation rules are checked later.
 fn parse(text: &str, name: &str) -> Result<Table, ConfigError> {
-    let fail = |error: &toml::de::Error| {
-        let at = error.span().map_or(0, |span| span.start);
+    let fail_at = |at: usize, message: &str| {
         let key = DeTable::parse(text).map_or_else(|_| String::new(), |table| key_at(table.get_ref(), at));
         let line = text.as_bytes().iter().take(at).filter(|byte| **byte == b'\n').count() + 1;
-        ConfigError::File { file: name.into(), line, key, message: error.message().into() }
+        ConfigError::File { file: name.into(), line, key, message: message.into() }
     };
-    toml::from_str::<Config>(text).map_err(|error| fail(&error))?;
-    toml::from_str(text).map_err(|error| fail(&error))
+    let fail = |error: toml::de::Error| fail_at(error.span().map_or(0, |span| span.start), error.message());
+    let mut document = DeTable::parse(text).map_err(fail)?;
+    // Copies of the annotated file of 0.1.4 have this section, with an empty address.
+    if let Some(removed) = document.get_mut().remove("resp")
+        && removed.get_ref().get("addr").is_some_and(|addr| addr.get_ref().as_str() != Some(""))
+    {
+        return Err(fail_at(
+            removed.span().start,
+            "there is no Redis protocol: use native.addr or http.addr",
+        ));
+    }
+    Config::deserialize(Deserializer::from(document.clone())).map_err(fail)?;
+    Table::deserialize(Deserializer::from(document)).map_err(fail)
 }
 
 /// The dotted key at a position of the text: the last key that starts at or before it. That is the innermost one, because a key precedes

@@ -32,7 +32,7 @@ pub use secret::Secret;
 pub use sections::{
     AuditConfig, AuthConfig, ClientCertificates, CompactionStrategy, Config, EngineChoice, EngineKind,
     GrpcConfig, HttpConfig, JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig,
-    PeerConfig, PostgresConfig, ProbeConfig, RaftConfig, RespConfig, ShutdownConfig, StorageConfig,
-    TlsConfig, Transport, TxnConfig,
+    PeerConfig, PostgresConfig, ProbeConfig, RaftConfig, ShutdownConfig, StorageConfig, TlsConfig, Transport,
+    TxnConfig,
 };
 pub use size::MemorySize;

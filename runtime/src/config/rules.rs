@@ -206,12 +206,6 @@ pub enum Violation {
         /// How to fix it.
         remedy: &'static str,
     },
-    /// The Redis protocol is enabled, but is not implemented.
-    #[error("resp.addr is {addr}: the Redis protocol is not built yet")]
-    RespNotBuilt {
-        /// Its value.
-        addr: String,
-    },
     /// No data directory is set.
     #[error("node.data_dir is empty")]
     DataDirEmpty,
@@ -505,9 +499,6 @@ impl Config {
         };
         if let Some(host) = self.http.hosts.iter().find(reports_divergence) {
             return Err(Violation::HostInvalid { host: host.clone() });
-        }
-        if !self.resp.addr.is_empty() {
-            return Err(Violation::RespNotBuilt { addr: self.resp.addr.clone() });
         }
         Ok(())
     }

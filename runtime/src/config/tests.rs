@@ -219,7 +219,6 @@ fn every_rule_reports_its_violation() {
             "peer.addr=10.0.0.1:7401",
             "peer.addr is 10.0.0.1:7401, which other machines can reach without authentication: encrypt with certificates (--tls-dir), set peer.secret (--peer-secret-file), or allow it with --insecure",
         ),
-        ("resp.addr=127.0.0.1:7403", "resp.addr is 127.0.0.1:7403: the Redis protocol is not built yet"),
         ("node.advertise=host:7400", "node.advertise: \"host:7400\" is not a host without a port"),
         (
             "http.hosts=db.example,*.svc,*,<local>,h:7402",
@@ -365,4 +364,12 @@ fn a_new_cluster_gets_partitions_for_its_nodes_and_their_threads() {
     assert_eq!(with(8, 0), [12, 12, 20]);
     assert_eq!(with(4096, 0), [4096; 3]);
     assert_eq!(with(8, 16), [16; 3], "as configured");
+}
+
+#[test]
+fn a_removed_section_is_accepted_only_while_it_is_empty() {
+    assert_eq!(Config::from_toml("[resp]\naddr = \"\"", "node.toml").expect("is valid"), Config::default());
+    let error =
+        Config::from_toml("[resp]\naddr = \":7403\"", "node.toml").expect_err("was removed").to_string();
+    assert!(error.contains("resp") && error.contains("native.addr"), "{error}");
 }

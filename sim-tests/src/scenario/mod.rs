@@ -160,31 +160,9 @@ pub const SCENARIOS: &[Scenario] = &[
     regions::STALE_READS,
 ];
 
-/// Former names of scenarios, which the command line still accepts.
-const ALIASES: &[(&str, Scenario)] = &[
-    ("ahead", timestamps_ahead::SCENARIO),
-    ("blank", blackout_with_disk_loss::SCENARIO),
-    ("chase", overlapping_address_changes::SCENARIO),
-    ("demoted", voter_demotion::SCENARIO),
-    ("flicker", flapping_link::SCENARIO),
-    ("forsaken", followers_crash::SCENARIO),
-    ("heir", leader_disk_full::SCENARIO),
-    ("lenders", followers_restart_in_lease::SCENARIO),
-    ("movers", address_changes::SCENARIO),
-    ("newcomers", crash_after_join::SCENARIO),
-    ("orphans", panic_with_entries_in_flight::SCENARIO),
-    ("reborn", panic_during_startup::SCENARIO),
-    ("relapse", old_disk_image::SCENARIO),
-    ("strangers", uninvited_nodes::SCENARIO),
-    ("transfer", leadership_transfer::SCENARIO),
-    ("uneven", mixed_election_timeouts::SCENARIO),
-    ("unseated", crash_during_demotion::SCENARIO),
-];
-
-/// The scenario with this name or alias.
+/// The scenario with this name.
 pub fn find(name: &str) -> Option<Scenario> {
-    let by_alias = || ALIASES.iter().find(|(alias, _)| *alias == name).map(|(_, scenario)| *scenario);
-    SCENARIOS.iter().copied().find(|scenario| scenario.name == name).or_else(by_alias)
+    SCENARIOS.iter().copied().find(|scenario| scenario.name == name)
 }
 
 /// Returns the system group's leader, and a different node that leads a partition. Isolating the latter leaves timestamps available.

@@ -122,11 +122,3 @@ pub struct ProbeConfig {
     /// `host:port`. Empty or `off`: there is no probe listener.
     pub addr: String,
 }
-
-/// The Redis protocol, which is not built yet.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RespConfig {
-    /// `host:port`. Anything but empty is refused until the protocol is built.
-    pub addr: String,
-}

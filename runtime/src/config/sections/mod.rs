@@ -8,7 +8,7 @@ mod storage;
 
 pub use limits::{LimitsConfig, TxnConfig};
 pub use listeners::{
-    GrpcConfig, HttpConfig, NativeConfig, PeerConfig, PostgresConfig, ProbeConfig, RespConfig, Transport,
+    GrpcConfig, HttpConfig, NativeConfig, PeerConfig, PostgresConfig, ProbeConfig, Transport,
 };
 pub use node::{LogFormat, NodeConfig, RaftConfig, ShutdownConfig};
 pub use security::{AuditConfig, AuthConfig, ClientCertificates, JwtConfig, TlsConfig};
@@ -34,8 +34,6 @@ pub struct Config {
     pub grpc: GrpcConfig,
     /// Health probes.
     pub probe: ProbeConfig,
-    /// The Redis protocol.
-    pub resp: RespConfig,
     /// Encryption of all connections.
     pub tls: TlsConfig,
     /// The first administrator.
