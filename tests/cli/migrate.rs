@@ -263,7 +263,7 @@ fn a_killed_runner_is_succeeded_by_the_next() {
 
 #[test]
 #[ignore = "ci"]
-fn a_migration_that_an_earlier_release_left_incomplete_is_completed() {
+fn a_migration_that_an_earlier_release_left_incomplete_is_refused() {
     let cluster = Cluster::single(&[]);
     let project = Project::new(&cluster);
     let mut client = connect(&project.pg);
@@ -273,10 +273,8 @@ fn a_migration_that_an_earlier_release_left_incomplete_is_completed() {
     run(&mut client, &format!("INSERT INTO trandb_migrations.unconfirmed VALUES (1, 1, '{missing}')"));
     assert_eq!(project.ok("status", "state"), "incomplete");
     project.fails("up", 1, "version 1 is committed, but incomplete");
-    run(&mut client, "DELETE FROM t");
+    run(&mut client, "DELETE FROM trandb_migrations.unconfirmed");
     assert_eq!(project.ok("up", "version"), "");
-    assert_eq!(project.ok("status", "state"), "applied");
-    assert_eq!(ask(&mut client, "INSERT INTO t VALUES (2), (2)"), "23505");
 }
 
 #[test]

@@ -67,7 +67,7 @@ pub(super) struct History {
     pub(super) exists: bool,
     pub(super) applied: BTreeMap<i64, Record>,
     /// The versions that have rows in `trandb_migrations.unconfirmed`.
-    pub(super) unconfirmed: BTreeSet<i64>,
+    unconfirmed: BTreeSet<i64>,
 }
 
 impl History {
@@ -134,7 +134,10 @@ impl History {
         let problem = |(version, state): (i64, State)| {
             let (file, name) = (|| migrations[&version].up.display(), || &self.applied[&version].name);
             Some(match state {
-                State::Pending | State::Applied | State::Incomplete => return None,
+                State::Pending | State::Applied => return None,
+                State::Incomplete => {
+                    format!("version {version} is committed, but incomplete: run `trandb migrate up` of release 0.1.4")
+                }
                 State::Edited => {
                     format!("{} was edited after it was applied: restore it, and add a new migration", file())
                 }

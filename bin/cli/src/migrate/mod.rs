@@ -5,7 +5,6 @@ mod error;
 mod history;
 mod runner;
 mod statements;
-mod unconfirmed;
 
 use crate::args::{Format, Global};
 use crate::confirm::Confirm;
@@ -87,7 +86,7 @@ pub(crate) fn run(command: Command, global: &Global) -> Result<ExitCode, Failure
             let plan: Vec<&Migration> =
                 migrations.values().filter(|migration| is_due(migration.version)).collect();
             check_files(&plan, Direction::Up)?;
-            execute(&run.runner(&migrations, Direction::Up, global), &plan, &history)
+            execute(&run.runner(&migrations, Direction::Up, global), &plan)
         }
         Command::Down { run, to, all, confirm } => {
             let (migrations, history) = run.read(to, global)?;
@@ -106,7 +105,7 @@ pub(crate) fn run(command: Command, global: &Global) -> Result<ExitCode, Failure
                     run.source.target.database
                 ))?;
             }
-            execute(&run.runner(&migrations, Direction::Down, global), &plan, &history)
+            execute(&run.runner(&migrations, Direction::Down, global), &plan)
         }
     }?;
     Ok(ExitCode::SUCCESS)
@@ -158,10 +157,7 @@ fn check_files(plan: &[&Migration], direction: Direction) -> Result<(), Failure>
 }
 
 /// Prints the migrations that it has run, also if a later one fails.
-fn execute(runner: &Runner<'_>, plan: &[&Migration], history: &History) -> Result<(), Failure> {
-    if plan.is_empty() && !history.unconfirmed.is_empty() {
-        runner.recover()?;
-    }
+fn execute(runner: &Runner<'_>, plan: &[&Migration]) -> Result<(), Failure> {
     let (mut rows, mut is_idle) = (Rows::new(&["version", "name", "action", "seconds"]), true);
     let action = runner.direction.past_tense();
     let result = plan.iter().try_for_each(|migration| -> Result<(), Failure> {

@@ -11,7 +11,6 @@ use super::directory::{self, Migration, Migrations};
 use super::error::{Error, TEMPORARY, pause};
 use super::history::History;
 use super::statements::Statements;
-use super::unconfirmed;
 use crate::args::Global;
 use crate::failure::{FAILED, Failure};
 use crate::sql::Target;
@@ -67,11 +66,6 @@ pub(super) struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Completes the migrations that the runner of an earlier release left incomplete.
-    pub(super) fn recover(&self) -> Result<(), Failure> {
-        with_retries(|| self.session().map(drop))
-    }
-
     /// Returns false if another runner was first.
     pub(super) fn run(&self, migration: &Migration) -> Result<bool, Failure> {
         let (statements, mut may_have_committed) = (self.direction.statements(migration)?, false);
@@ -89,7 +83,7 @@ impl Runner<'_> {
         })
     }
 
-    /// Opens a session that holds the lock, in a database whose earlier migrations are complete.
+    /// Opens a session that holds the lock.
     fn session(&self) -> Result<(Client, History), Error> {
         // The first connection of the command has succeeded, so a failure here is that of a node.
         let mut client = self.target.connect(self.global).map_err(Error::transient)?.0;
@@ -98,9 +92,6 @@ impl Runner<'_> {
         history.check(self.migrations)?;
         if !history.exists {
             History::create(&mut client)?;
-        }
-        for version in &history.unconfirmed {
-            unconfirmed::complete(*version, self.wait, &mut client)?;
         }
         Ok((client, history))
     }
