@@ -114,7 +114,6 @@ impl JobAdmin<'_> {
                     now: self.kv.timestamp(context).await?,
                 })
             }
-            JobRequest::Promote => Box::pin(self.promote_irreversibly(context)).await,
             JobRequest::Promotion(request) => Box::pin(self.promotion(request, context)).await,
         }
     }

@@ -14,12 +14,6 @@ use trandb_cluster::switchover::{Awaited, Goal, PromotionRequest, Reverse, RoleC
 use trandb_cluster::system::SystemState;
 use trandb_cluster::{Error, Timestamp};
 
-/// How long a standby may take to advance, or its primary to answer, before a promotion that cannot be undone.
-const ADVANCE_MAX: Duration = Duration::from_secs(3);
-
-/// Between two reads of the standby's position.
-const ADVANCE_POLL: Duration = Duration::from_millis(50);
-
 /// How long an administrator waits for a switchover that is in doubt.
 const DOUBT_MS: u64 = 30_000;
 
@@ -153,41 +147,4 @@ impl JobAdmin<'_> {
         }))
     }
 
-    /// The promotion that earlier clients request. It cannot fail once it has begun, so the primary is checked first.
-    pub(super) async fn promote_irreversibly(self, context: &RequestContext) -> Result<JobResponse, Error> {
-        let state = self.context.system();
-        let (id, primary) = primary_of(&state)?;
-        if state.jobs.roles.pending().is_some() {
-            return Err(Error::condition_failed("a promotion or switchover is in progress"));
-        }
-        if let Some((_, job)) = state.jobs.standby()
-            && job.is_published
-            && job.state == JobState::Running
-        {
-            let within = ADVANCE_MAX.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
-            let (responses, advanced) = tokio::join!(
-                biased;
-                self.context.is_reachable_at(&primary.addresses, within),
-                timeout(within, self.until_advanced(context)),
-            );
-            if responses && !matches!(advanced, Ok(Ok(()))) {
-                return Err(Error::condition_failed(format!(
-                    "the primary answers, but cannot be drained ({}); this cluster remains a standby: repair the connection, stop the \
-                    primary, or use `trandb standby promote --accept-loss`",
-                    job.progress.message
-                )));
-            }
-        }
-
-        let state = SystemClient::of(self.kv).change_jobs(JobCommand::Promote, context).await?;
-        state.jobs.jobs.get(&id).map(|job| JobResponse::Job(job.view(id))).ok_or_else(not_a_standby)
-    }
-
-    async fn until_advanced(self, context: &RequestContext) -> Result<(), Error> {
-        let first = Replication::of(self.kv).standby_position(context).await?;
-        while Replication::of(self.kv).standby_position(context).await? == first {
-            sleep(ADVANCE_POLL).await;
-        }
-        Ok(())
-    }
 }

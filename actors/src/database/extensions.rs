@@ -127,8 +127,7 @@ impl Database {
                 let action = if change.is_resync { "resync" } else { "update" };
                 (format!("{action} standby {:.256}", change.addresses.as_deref().unwrap_or_default()), true)
             }
-            JobRequest::Promote
-            | JobRequest::Promotion(PromotionRequest::Promote { accepts_loss: false, .. }) => {
+            JobRequest::Promotion(PromotionRequest::Promote { accepts_loss: false, .. }) => {
                 ("promote".to_owned(), true)
             }
             JobRequest::Promotion(PromotionRequest::Promote { .. }) => {

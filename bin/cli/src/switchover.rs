@@ -8,7 +8,7 @@ use super::failure::{FAILED, Failure};
 use super::job;
 use std::path::PathBuf;
 use std::time::Duration;
-use trandb_client::{Client, Credentials, ErrorCode, Hidden};
+use trandb_client::{Client, Credentials, Hidden};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobState};
 use trandb_cluster::switchover::{Awaited, PromotionRequest, Reverse, explain_old_release};
 
@@ -60,16 +60,8 @@ impl Promote {
     pub(super) async fn run(self, global: &Global, client: &Client) -> Result<(), Failure> {
         self.confirm.ask("Promote this standby? Stop all writes to the primary first.")?;
         let request = PromotionRequest::Promote { token: token(), accepts_loss: self.accept_loss };
-        match job::long_timeout(client, global).job(JobRequest::Promotion(request)).await {
-            // Nodes of earlier releases know only this request, which always accepts the loss.
-            Err(error) if error.code == ErrorCode::Invalid => {
-                let JobResponse::Job(job) = client.job(JobRequest::Promote).await? else {
-                    return Err(job::unexpected());
-                };
-                job::wait(client, JobRequest::List, job.id, |_| false, global.output).await
-            }
-            response => wait(response?, Awaited::Promotion, global, client).await,
-        }
+        let response = job::long_timeout(client, global).job(JobRequest::Promotion(request)).await?;
+        wait(response, Awaited::Promotion, global, client).await
     }
 }
 

@@ -19,6 +19,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use trandb_client::{Batch, Client, Error, ErrorCode, Page, ScanRequest, Timestamp, WatchEvent};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec, JobState, JobView, Primary};
+use trandb_cluster::switchover::PromotionRequest;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -201,7 +202,8 @@ impl Run {
         written?;
         injected?;
 
-        self.retry(self.standby_nodes(), async |client| match client.job(JobRequest::Promote).await {
+        let promote = || JobRequest::Promotion(PromotionRequest::Promote { token: 1, accepts_loss: true });
+        self.retry(self.standby_nodes(), async |client| match client.job(promote()).await {
             Err(error) if error.code != ErrorCode::NotFound => Err(error),
             _ => Ok(()),
         })

@@ -28,8 +28,6 @@ pub enum JobRequest {
     Backups(Destination),
     /// Returns the state of this standby.
     Standby,
-    /// Starts the promotion of this standby, and returns its job.
-    Promote,
     /// Changes how this standby reaches its primary, or copies the primary again. Returns its job.
     ChangeStandby(Box<StandbyChange>),
     /// [`Self::Submit`] with options, which a node of an earlier release refuses.
@@ -43,7 +41,7 @@ pub enum JobRequest {
         /// The options.
         options: JobOptions,
     },
-    /// Promotes this standby or switches over, with a result that can be a failure. Earlier releases know only [`Self::Promote`].
+    /// Promotes this standby or switches over.
     Promotion(PromotionRequest),
 }
 
