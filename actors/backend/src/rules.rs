@@ -6,7 +6,7 @@ use trandb_cluster::change::Change;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::limits::{TXN_OPS_MAX, VALUE_BYTES_MAX};
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Blocker, SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
+use trandb_cluster::txn::{Blocker, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::wire::{KeyResult, Response};
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, Timestamp};
 
@@ -100,24 +100,10 @@ fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
         TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) => check(key),
         TxnOp::Write(write) => check_write(write),
         TxnOp::Writes(writes) => writes.iter().try_for_each(check_write),
-        TxnOp::GetAll(keys) => keys.iter().try_for_each(check),
-        TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan))
-            if scan.at.is_some() =>
-        {
-            Err(Error::invalid(
-                "a scan within a transaction reads at the transaction's timestamp and cannot specify another",
-            ))
-        }
-        TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
-            backend.keyspace(scan.keyspace.as_deref()).map(drop)
-        }
-        TxnOp::Sql(op) => op.keys().iter().try_for_each(check),
-        TxnOp::Checked(op) if matches!(**op, TxnOp::Get(_) | TxnOp::GetAll(_) | TxnOp::Scan(_)) => {
-            txn_op(op, backend)
-        }
-        TxnOp::Checked(_) => Err(Error::invalid("only a get or a scan can be checked")),
-        TxnOp::Close(keyspace) => backend.keyspace(Some(keyspace)).map(drop),
-        TxnOp::Statement => Ok(()),
+        TxnOp::Scan(scan) if scan.at.is_some() => Err(Error::invalid(
+            "a scan within a transaction reads at the transaction's timestamp and cannot specify another",
+        )),
+        TxnOp::Scan(scan) => backend.keyspace(scan.keyspace.as_deref()).map(drop),
     }
 }
 

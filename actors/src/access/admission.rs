@@ -15,7 +15,7 @@ use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::KEYSPACE_BYTES_MAX;
 use trandb_cluster::system::DEFAULT_KEYSPACE;
-use trandb_cluster::txn::{LockMode, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{LockMode, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
 use trandb_coordinator::scan_request;
@@ -73,7 +73,6 @@ fn response_bytes(response: &TxnResponse) -> usize {
     match response {
         TxnResponse::Value(Some(found)) => found.value.len(),
         TxnResponse::Page(page) => page_bytes(page),
-        TxnResponse::Values(values) => values.iter().flatten().map(|found| found.value.len()).sum(),
         _ => 0,
     }
 }
@@ -450,29 +449,10 @@ impl Admission<'_> {
         let one = match op {
             TxnOp::Get(read) => key(read, "get", 0),
             TxnOp::GetForUpdate(read) => key(read, "get for update", 0),
-            TxnOp::GetAll(keys) => return keys.iter().map(|read| key(read, "get", 0)).collect(),
             TxnOp::Lock(lock) => key(lock, "lock", 0),
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => return writes.iter().map(write).collect(),
-            TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
-                self.requested_scan(scan)
-            }
-            TxnOp::Sql(op) => {
-                let action = if op.blocks_updates() { "get for update" } else { "get" };
-                return op.keys().iter().map(|read| key(read, action, 0)).collect();
-            }
-            TxnOp::Checked(op) => return self.requested_in_txn(op),
-            // These operations name no keys.
-            TxnOp::Statement => {
-                let (keyspace, key) = (KeyspaceId::INTERNAL, Bytes::new());
-                Ok(RequestedOp { keyspace, action: "statement", key, bytes: 0 })
-            }
-            TxnOp::Close(name) => self.kv.keyspace(Some(name)).map(|keyspace| RequestedOp {
-                keyspace,
-                action: "close",
-                key: Bytes::new(),
-                bytes: 0,
-            }),
+            TxnOp::Scan(scan) => self.requested_scan(scan),
         };
         one.map(|one| vec![one])
     }

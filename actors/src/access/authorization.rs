@@ -8,7 +8,7 @@ use trandb_cluster::access::{
 };
 use trandb_cluster::cursor::Cursor;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG};
-use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
+use trandb_cluster::txn::{TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::wire::{KeyOp, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, Timestamp};
 
@@ -245,43 +245,14 @@ impl Authorizer<'_> {
         match op {
             TxnOp::Get(key) => check(key, &[Read]),
             TxnOp::GetForUpdate(key) => check(key, &[Read, Write]),
-            TxnOp::GetAll(keys) => keys.iter().try_for_each(|key| check(key, &[Read])),
             TxnOp::Lock(key) => check(key, &[Write]),
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => writes.iter().try_for_each(write),
-            TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
-                self.allow_scan(rules, user, scan, at)
-            }
-            TxnOp::Sql(SqlOp::DoubleBounds) => {
-                Err(Error::denied("only SQL raises the limits of a transaction"))
-            }
-            TxnOp::Sql(op) if op.needs_session() => Err(Error::denied("only SQL requests this operation")),
-            TxnOp::Sql(SqlOp::Discard(keyspace)) => rules.protect_sql(*keyspace),
-            TxnOp::Sql(op) => {
-                let rights: &[Right] = if op.blocks_updates() { &[Read, Write] } else { &[Read] };
-                op.keys().iter().try_for_each(|key| {
-                    check(key, rights)?;
-                    rules.protect_sql(self.kv.keyspace(key.keyspace.as_deref())?)
-                })
-            }
-            TxnOp::Checked(op) => self.allow_txn_op(rules, user, op, at),
-            TxnOp::Close(name) => {
-                let keyspace = self.kv.keyspace(Some(name))?;
-                rules.check(user, &Permission::Keyspace(keyspace))?;
-                rules.protect_sql(keyspace)
-            }
-            TxnOp::Statement => Ok(()),
+            TxnOp::Scan(scan) => self.allow_scan(rules, user, scan, at),
         }
     }
 }
 
 fn writes_or_locks(op: &TxnOp) -> bool {
-    matches!(
-        op,
-        TxnOp::Write(_)
-            | TxnOp::Writes(_)
-            | TxnOp::Lock(_)
-            | TxnOp::GetForUpdate(_)
-            | TxnOp::Sql(SqlOp::Lock { .. })
-    )
+    matches!(op, TxnOp::Write(_) | TxnOp::Writes(_) | TxnOp::Lock(_) | TxnOp::GetForUpdate(_))
 }

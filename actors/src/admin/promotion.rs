@@ -146,5 +146,4 @@ impl JobAdmin<'_> {
             is_published: false,
         }))
     }
-
 }

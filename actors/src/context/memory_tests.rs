@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
 use trandb_cluster::command::{Condition, Write};
-use trandb_cluster::txn::{Isolation, SqlOp, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Isolation, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, ErrorCode, InstanceId, KeyspaceId, Timestamp};
 use trandb_runtime::datadir::Identity;
@@ -135,27 +135,6 @@ async fn full_node_rejects_only_puts() {
     assert!(
         StatusReader::of(node.kv()).health().details.iter().all(|detail| !detail.contains("rejects puts"))
     );
-    node.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_value_client_cannot_raise_the_size_limits_of_its_transaction() {
-    let node = testing::start(testing::options(&SimDisk::new(), |_| {}))
-        .await
-        .unwrap_or_else(|error| panic!("{error}"));
-    testing::wait_ready(&node).await;
-    let backend = node.backend();
-    let ask = |asked| backend.txn(asked, request());
-    let begin = TxnRequest::Begin {
-        isolation: Isolation::default(),
-        read_only: false,
-        at: None,
-        idle_timeout_ms: 0,
-        run: 0,
-    };
-    let TxnResponse::Begun { txn, .. } = ask(begin).await.unwrap() else { panic!("not begun") };
-    let refused = ask(TxnRequest::Op { txn, op: TxnOp::Sql(SqlOp::DoubleBounds) }).await.unwrap_err();
-    assert!(refused.message.contains("only SQL raises"), "{refused}");
     node.shutdown().await;
 }
 

@@ -10,7 +10,7 @@ use crate::kv::KvClient;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_backend::RequestContext;
-use trandb_cluster::txn::{Coordinator, SqlOp, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Coordinator, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
 use trandb_coordinator::native;
 use trandb_memory::{Charge, Exhausted};
@@ -85,7 +85,7 @@ impl OpenTransaction {
     /// Executes a client's operation, unless the client aborts the transaction meanwhile.
     pub(super) async fn run(&mut self, op: TxnOp, request: &RequestContext) -> Result<TxnResponse, Error> {
         self.idle.begin_request(self.context().time.uptime_ms());
-        self.survives_deadlock = matches!(op, TxnOp::Sql(_));
+        self.survives_deadlock = false;
         let result = self.run_op(op, request).await;
         self.announce_locks(request).await;
         self.finish_operation(result)
@@ -112,18 +112,13 @@ impl OpenTransaction {
     }
 
     async fn run_op(&mut self, op: TxnOp, request: &RequestContext) -> Result<TxnResponse, Error> {
-        if !matches!(op, TxnOp::Sql(SqlOp::RollBack)) {
-            self.spill(request).await?;
-        }
+        self.spill(request).await?;
         self.check_memory_limit(|| match &op {
             TxnOp::Write(write) => write.weight(),
             TxnOp::Writes(writes) => writes.iter().map(TxnWrite::weight).sum(),
             _ => 0,
         })?;
         let queued = self.stop_queued().await?;
-        if op == TxnOp::Statement && self.core.wants_statement_snapshots() {
-            self.keyspaces = SnapshotKeyspaces::new(&self.kv, &self.core);
-        }
         let mut storage = ClusterStorage { kv: &self.kv, request, keyspaces: &mut self.keyspaces };
         let wanted = match &op {
             TxnOp::Lock(key) | TxnOp::GetForUpdate(key) => native::encode(&mut storage, key).ok(),
@@ -134,9 +129,6 @@ impl OpenTransaction {
             Locks::of(&self.kv).lower_locks(self.core.txn(), vec![(key, held)], request).await;
         }
 
-        let siblings =
-            if let TxnOp::Sql(SqlOp::Lock { siblings, .. }) = &op { siblings.clone() } else { Vec::new() };
-        let _siblings = Siblings::of(&self.kv.context, self.core.txn(), &siblings);
         self.is_running = true;
         let result = tokio::select! {
             biased;

@@ -255,7 +255,7 @@ impl Client {
                 write.value.as_ref().map_or(Ok(()), check_value)?;
                 &mut write.key
             }
-            TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::Sql(_) => {
+            TxnOp::Writes(_) => {
                 return Err(Error::invalid("a batch cannot contain compound operations"));
             }
             TxnOp::Scan(scan) => {
@@ -264,8 +264,6 @@ impl Client {
                 }
                 return Ok(());
             }
-            TxnOp::Checked(op) => return self.check(op),
-            TxnOp::Close(_) | TxnOp::Statement => return Ok(()),
         };
         key.keyspace.clone_from(&self.keyspace);
         self.dispatch.routes().locate(key.keyspace.as_deref(), &key.key).map(drop)

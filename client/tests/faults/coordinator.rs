@@ -130,14 +130,13 @@ fn op_of(state: &mut State, txn: TxnId, op: &TxnOp) -> Result<TxnResponse, Error
         TxnOp::Get(key) | TxnOp::GetForUpdate(key) => {
             Ok(TxnResponse::Value(state.read(txn, key.key.clone())))
         }
-        TxnOp::Lock(_) | TxnOp::Statement => Ok(TxnResponse::Done),
-        TxnOp::Checked(op) => op_of(state, txn, op),
+        TxnOp::Lock(_) => Ok(TxnResponse::Done),
         TxnOp::Write(write) => {
             let open = state.open.get_mut(&txn).expect("checked above");
             open.writes.insert(write.key.key.clone(), write.value.clone());
             Ok(TxnResponse::Done)
         }
-        TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::Sql(_) | TxnOp::Close(_) => {
+        TxnOp::Writes(_) => {
             panic!("the client does not ask for {op:?}")
         }
         TxnOp::Scan(scan) => {

@@ -83,8 +83,8 @@ async fn run_together(
 
     let mut values = Vec::new().into_iter();
     if !gets.is_empty() {
-        match native::run(storage, core, TxnOp::GetAll(gets)).await {
-            Ok(TxnResponse::Values(found)) => values = found.into_iter(),
+        match native::get_together(storage, core, &gets).await {
+            Ok(found) => values = found.into_iter(),
             Err(error) if error.is_retryable() => return Err(error),
             _ => return Ok(Vec::new()),
         }

@@ -136,7 +136,9 @@ impl History {
             Some(match state {
                 State::Pending | State::Applied => return None,
                 State::Incomplete => {
-                    format!("version {version} is committed, but incomplete: run `trandb migrate up` of release 0.1.4")
+                    format!(
+                        "version {version} is committed, but incomplete: run `trandb migrate up` of release 0.1.4"
+                    )
                 }
                 State::Edited => {
                     format!("{} was edited after it was applied: restore it, and add a new migration", file())

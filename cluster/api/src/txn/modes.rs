@@ -10,7 +10,7 @@ pub enum Isolation {
     /// Each statement sees the data that was committed when it began.
     #[serde(alias = "read_uncommitted")]
     ReadCommitted,
-    /// Read committed for statements that consist of several operations. `TxnOp::Statement` starts the next one.
+    /// Read committed for statements that consist of several operations. Only SQL starts further statements.
     Statements,
     /// All statements see one snapshot. Of two concurrent writers of a key, one is aborted. Also `repeatable_read`.
     #[serde(alias = "repeatable_read")]

@@ -1,31 +1,28 @@
 //! Runs an operation through the interface of SQL instead of the native protocol, and gives the result in the form that the judge knows.
 
+use super::operations::{KEYS, Op, Outcome};
+use crate::Storage;
 use crate::memory::MemoryCluster;
 use crate::sql;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_api::txn::{
-    CommitCondition, Control, Lock, LockRequest, LockResult, Mutation, Range, ReadMode, ScanKind, Values,
-};
+use trandb_api::txn::{CommitCondition, Lock, LockRequest, LockResult, Mutation, Range, ReadMode, ScanKind};
+use trandb_cluster::Error;
 use trandb_cluster::command::Condition;
-use trandb_cluster::txn::{Coordinator, Keep, LockMode, SqlOp, TxnKey, TxnOp, TxnResponse};
-use trandb_cluster::wire::{Entry, Page, Versioned};
-use trandb_cluster::{Error, Timestamp};
+use trandb_cluster::txn::{Coordinator, TxnOp, TxnResponse};
+use trandb_cluster::wire::{Entry, Page};
 
 /// The ways to request a lock.
 pub(super) const VARIANTS: usize = 5;
 
 const KEYSPACE: &str = "default";
 
-fn keys_of(keys: &[TxnKey]) -> Vec<Bytes> {
-    keys.iter().map(|key| key.key.clone()).collect()
-}
+const DONE: Outcome = Outcome::Response(TxnResponse::Done);
 
-fn versioned(values: Values) -> TxnResponse {
-    let version = |value| Versioned { value, version: Timestamp::ZERO, ends: None };
-    TxnResponse::Values(values.into_iter().map(|value| value.map(version)).collect())
+fn keys_of(numbers: &[usize]) -> Vec<Bytes> {
+    numbers.iter().map(|number| KEYS[*number].into()).collect()
 }
 
 fn all_keys(read_mode: ReadMode) -> Range {
@@ -39,11 +36,11 @@ struct Driver<'a> {
 }
 
 impl Driver<'_> {
-    async fn read(self, keys: &[TxnKey], mode: ReadMode) -> Result<TxnResponse, Error> {
-        sql::read(self.memory, self.core, (KEYSPACE, &keys_of(keys)), mode).await.map(versioned)
+    async fn read(self, keys: &[usize], mode: ReadMode) -> Result<Outcome, Error> {
+        sql::read(self.memory, self.core, (KEYSPACE, &keys_of(keys)), mode).await.map(Outcome::Values)
     }
 
-    async fn scan(self, mode: ReadMode, kind: ScanKind) -> Result<TxnResponse, Error> {
+    async fn scan(self, mode: ReadMode, kind: ScanKind) -> Result<Outcome, Error> {
         let adds_condition = mode == ReadMode::Checked && self.variant.is_multiple_of(2);
         let range = [all_keys(if adds_condition { ReadMode::Current } else { mode })];
         let (page, at) = sql::scan(self.memory, self.core, &range[0], kind).await?;
@@ -52,15 +49,11 @@ impl Driver<'_> {
         }
         let entries =
             page.entries.into_iter().map(|(key, value)| Entry { key, value, version: at }).collect();
-        Ok(TxnResponse::Page(Page { entries, cursor: None, at }))
-    }
-
-    async fn control(self, control: Control) -> Result<TxnResponse, Error> {
-        sql::control(self.memory, self.core, control).await.map(|()| TxnResponse::Done)
+        Ok(Outcome::Response(TxnResponse::Page(Page { entries, cursor: None, at })))
     }
 
     /// Like a statement, it asks for a lock again after locking ahead.
-    async fn lock(self, keys: &[TxnKey], lock: Lock) -> Result<TxnResponse, Error> {
+    async fn lock(self, keys: &[usize], lock: Lock) -> Result<Outcome, Error> {
         let (keyspace, keys, wait) = (&Arc::<str>::from(KEYSPACE), &keys_of(keys), Duration::ZERO);
         let pair = [keys[0].clone(), "other".into()].map(|key| (keyspace.clone(), key, lock));
         let ahead = match (self.variant % VARIANTS, lock) {
@@ -79,55 +72,45 @@ impl Driver<'_> {
             _ => LockRequest::Keys { keyspace, keys, lock, wait },
         };
         match sql::lock(self.memory, self.core, request).await? {
-            LockResult::Values(values) => Ok(versioned(values)),
+            LockResult::Values(values) => Ok(Outcome::Values(values)),
             other => panic!("{other:?}"),
         }
     }
 
-    async fn run(self, op: &TxnOp) -> Option<Result<TxnResponse, Error>> {
+    async fn run(self, op: &Op) -> Option<Result<Outcome, Error>> {
         Some(match op {
-            TxnOp::GetAll(keys) => self.read(keys, ReadMode::Snapshot).await,
-            TxnOp::Scan(_) if self.variant.is_multiple_of(2) => {
+            Op::Client(TxnOp::Scan(_)) if self.variant.is_multiple_of(2) => {
                 self.scan(ReadMode::Snapshot, ScanKind::Reverse).await
             }
-            TxnOp::Scan(_) => self.scan(ReadMode::Snapshot, ScanKind::Forward).await,
-            TxnOp::Checked(op) => match &**op {
-                TxnOp::GetAll(keys) => self.read(keys, ReadMode::Checked).await,
-                TxnOp::Scan(_) => self.scan(ReadMode::Checked, ScanKind::Forward).await,
-                _ => return None,
-            },
-            TxnOp::Write(write) if matches!(write.condition, Condition::Any | Condition::Absent) => {
+            Op::Client(TxnOp::Scan(_)) => self.scan(ReadMode::Snapshot, ScanKind::Forward).await,
+            Op::Client(TxnOp::Write(write))
+                if matches!(write.condition, Condition::Any | Condition::Absent) =>
+            {
                 let is_new = write.condition == Condition::Absent;
                 let mutation =
                     Mutation::new(KEYSPACE.into(), write.key.key.clone(), write.value.clone(), is_new);
                 match sql::write(self.memory, self.core, &[mutation]).await {
                     Ok(0) => Err(Error::condition_failed("the key exists")),
-                    written => written.map(|_| TxnResponse::Done),
+                    written => written.map(|_| DONE),
                 }
             }
-            TxnOp::Close(name) => sql::require(self.memory, self.core, CommitCondition::Close(name))
-                .await
-                .map(|()| TxnResponse::Done),
-            TxnOp::Sql(SqlOp::GetCurrent(keys)) => self.read(keys, ReadMode::Current).await,
-            TxnOp::Sql(SqlOp::ScanCurrent(_)) => self.scan(ReadMode::Current, ScanKind::Forward).await,
-            TxnOp::Sql(SqlOp::Written(_)) => self.scan(ReadMode::Current, ScanKind::Written).await,
-            TxnOp::Sql(SqlOp::Savepoints(count)) => self.control(Control::Savepoints(*count)).await,
-            TxnOp::Sql(SqlOp::RollBack) => self.control(Control::RollBack).await,
-            TxnOp::Sql(SqlOp::Discard(keyspace)) => self.control(Control::Discard(keyspace.0)).await,
-            TxnOp::Sql(SqlOp::ForbidReferences(key)) => {
-                let condition = CommitCondition::NoReferences {
-                    keyspace: KEYSPACE,
-                    keys: std::slice::from_ref(&key.key),
-                };
-                sql::require(self.memory, self.core, condition).await.map(|()| TxnResponse::Done)
+            Op::Client(_) => return None,
+            Op::Statement if self.core.wants_statement_snapshots() => {
+                self.memory.timestamp().await.map(|now| self.core.set_statement_snapshot(now)).map(|()| DONE)
             }
-            TxnOp::Sql(SqlOp::Lock { keys, mode, keep, .. }) => match (*mode, keep) {
-                (mode, Keep::Present) => self.lock(keys, Lock::Present(mode)).await,
-                (mode, Keep::All) => self.lock(keys, Lock::Any(mode)).await,
-                (LockMode::Update, Keep::Absent) => self.lock(keys, Lock::Absent).await,
-                (_, Keep::Absent) => return None,
-            },
-            _ => return None,
+            Op::Statement => Ok(DONE),
+            Op::Read(keys, mode) => self.read(keys, *mode).await,
+            Op::Scan(mode) => self.scan(*mode, ScanKind::Forward).await,
+            Op::Written => self.scan(ReadMode::Current, ScanKind::Written).await,
+            Op::Close => {
+                sql::require(self.memory, self.core, CommitCondition::Close(KEYSPACE)).await.map(|()| DONE)
+            }
+            Op::Lock(key, lock) => self.lock(&[*key], *lock).await,
+            Op::ForbidReferences(key) => {
+                let condition = CommitCondition::NoReferences { keyspace: KEYSPACE, keys: &keys_of(&[*key]) };
+                sql::require(self.memory, self.core, condition).await.map(|()| DONE)
+            }
+            Op::Control(control) => sql::control(self.memory, self.core, *control).await.map(|()| DONE),
         })
     }
 }
@@ -136,8 +119,8 @@ impl Driver<'_> {
 pub(super) fn execute(
     memory: &mut MemoryCluster,
     core: &mut Coordinator,
-    op: &TxnOp,
+    op: &Op,
     variant: usize,
-) -> Option<Result<TxnResponse, Error>> {
+) -> Option<Result<Outcome, Error>> {
     Driver { memory, core, variant }.run(op).now_or_never().expect("nothing waits")
 }

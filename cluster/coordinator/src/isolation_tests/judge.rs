@@ -1,8 +1,10 @@
 //! The definitions of the isolation levels, in terms of the values that clients see.
 
-use super::operations::KEYS;
+use super::operations::{KEYS, Op, Outcome};
+use bytes::Bytes;
+use trandb_api::txn::{Control, ReadMode};
 use trandb_cluster::command::Condition;
-use trandb_cluster::txn::{Isolation, Keep, LockMode, SqlOp, TxnKey, TxnOp, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Isolation, Keep, LockMode, TxnKey, TxnOp, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{Page, Versioned};
 use trandb_cluster::{Error, ErrorCode};
 
@@ -112,6 +114,16 @@ enum Read {
     Checked,
 }
 
+impl Read {
+    fn of(mode: ReadMode) -> Self {
+        match mode {
+            ReadMode::Checked => Self::Checked,
+            ReadMode::Current => Self::Current,
+            ReadMode::Snapshot | ReadMode::Latest => Self::Plain,
+        }
+    }
+}
+
 impl Txn {
     pub(super) fn new(isolation: Isolation, read_only: bool, now: State, began: usize) -> Self {
         Self {
@@ -132,76 +144,81 @@ impl Txn {
     /// Checks and records the result of an operation.
     pub(super) fn observe(
         &mut self,
-        op: &TxnOp,
-        result: &Result<TxnResponse, Error>,
+        op: &Op,
+        result: &Result<Outcome, Error>,
         now: State,
     ) -> Result<(), String> {
-        let (op, how) = match op {
-            TxnOp::Checked(op) => (&**op, Read::Checked),
-            op @ TxnOp::Sql(_) => (op, Read::Current),
-            op => (op, Read::Plain),
-        };
+        let byte = |found: &Option<Bytes>| found.as_ref().map(|value| value[0]);
         match (op, result) {
-            (_, Err(error)) if error.code == ErrorCode::Invalid => {
-                require(self.read_only || *op == TxnOp::Sql(SqlOp::RollBack), "a valid operation was refused")
-            }
-            (TxnOp::Get(key), Ok(TxnResponse::Value(found))) => {
-                self.read(number(key), value(found.as_ref()), how, now)
-            }
-            (TxnOp::GetAll(keys) | TxnOp::Sql(SqlOp::GetCurrent(keys)), Ok(TxnResponse::Values(found))) => {
-                keys.iter()
-                    .zip(found)
-                    .try_for_each(|(key, found)| self.read(number(key), value(found.as_ref()), how, now))
-            }
-            (TxnOp::Scan(_) | TxnOp::Sql(SqlOp::ScanCurrent(_)), Ok(TxnResponse::Page(page))) => {
-                values_of(page)
-                    .into_iter()
-                    .enumerate()
-                    .try_for_each(|(key, found)| self.read(key, found, how, now))
-            }
-            (TxnOp::GetForUpdate(key), Ok(TxnResponse::Value(found))) => {
-                self.read_newest(number(key), value(found.as_ref()), now)?;
-                self.lock(number(key), now);
-                Ok(())
-            }
-            (TxnOp::Lock(key), Ok(TxnResponse::Done)) => {
-                self.lock(number(key), now);
-                Ok(())
-            }
-            (TxnOp::Sql(SqlOp::Lock { keys, mode, keep, .. }), Ok(TxnResponse::Values(found))) => {
-                self.sql_lock(number(&keys[0]), (*mode, *keep), value(found[0].as_ref()), now)
-            }
-            (TxnOp::Write(write), Ok(TxnResponse::Done)) => self.write(write, true),
-            (TxnOp::Write(write), Err(error)) if error.code == ErrorCode::ConditionFailed => {
+            (_, Err(error)) if error.code == ErrorCode::Invalid => require(
+                self.read_only || *op == Op::Control(Control::RollBack),
+                "a valid operation was refused",
+            ),
+            (Op::Client(TxnOp::Write(write)), Err(error)) if error.code == ErrorCode::ConditionFailed => {
                 self.write(write, false)
             }
-            (TxnOp::Writes(writes), Ok(TxnResponse::Upto(done))) => writes
+            (Op::Client(op), Ok(Outcome::Response(response))) => self.observe_client(op, response, now),
+            (Op::Read(keys, mode), Ok(Outcome::Values(found))) => keys
                 .iter()
-                .take(done + 1)
-                .enumerate()
-                .try_for_each(|(at, write)| self.write(write, at < *done)),
-            (TxnOp::Sql(SqlOp::Written(_)), Ok(TxnResponse::Page(page))) => require(
+                .zip(found)
+                .try_for_each(|(key, found)| self.read(*key, byte(found), Read::of(*mode), now)),
+            (Op::Scan(mode), Ok(Outcome::Response(TxnResponse::Page(page)))) => {
+                self.scan(page, Read::of(*mode), now)
+            }
+            (Op::Lock(key, lock), Ok(Outcome::Values(found))) => {
+                self.sql_lock(*key, lock.parts(), byte(&found[0]), now)
+            }
+            (Op::Written, Ok(Outcome::Response(TxnResponse::Page(page)))) => require(
                 page.entries.len() == self.pending.writes.iter().flatten().count(),
                 "wrong written keys",
             ),
-            (op, Ok(TxnResponse::Done)) => self.control(op, now),
+            (op, Ok(Outcome::Response(TxnResponse::Done))) => self.control(op, now),
             _ => Err(format!("unexpected result {result:?}")),
         }
     }
 
-    fn control(&mut self, op: &TxnOp, now: State) -> Result<(), String> {
+    fn observe_client(&mut self, op: &TxnOp, response: &TxnResponse, now: State) -> Result<(), String> {
+        match (op, response) {
+            (TxnOp::Get(key), TxnResponse::Value(found)) => {
+                self.read(number(key), value(found.as_ref()), Read::Plain, now)
+            }
+            (TxnOp::Scan(_), TxnResponse::Page(page)) => self.scan(page, Read::Plain, now),
+            (TxnOp::GetForUpdate(key), TxnResponse::Value(found)) => {
+                self.read_newest(number(key), value(found.as_ref()), now)?;
+                self.lock(number(key), now);
+                Ok(())
+            }
+            (TxnOp::Lock(key), TxnResponse::Done) => {
+                self.lock(number(key), now);
+                Ok(())
+            }
+            (TxnOp::Write(write), TxnResponse::Done) => self.write(write, true),
+            (TxnOp::Writes(writes), TxnResponse::Upto(done)) => writes
+                .iter()
+                .take(done + 1)
+                .enumerate()
+                .try_for_each(|(at, write)| self.write(write, at < *done)),
+            _ => Err(format!("unexpected response {response:?}")),
+        }
+    }
+
+    fn control(&mut self, op: &Op, now: State) -> Result<(), String> {
         match op {
-            TxnOp::Statement => self.statement = now,
-            TxnOp::Close(_) | TxnOp::Sql(SqlOp::ForbidReferences(_) | SqlOp::DoubleBounds) => {}
-            TxnOp::Sql(SqlOp::Savepoints(0)) => self.savepoint = None,
-            TxnOp::Sql(SqlOp::Savepoints(_)) => drop(self.savepoint.get_or_insert(self.pending.clone())),
-            TxnOp::Sql(SqlOp::RollBack) => {
+            Op::Statement => self.statement = now,
+            Op::Close | Op::ForbidReferences(_) | Op::Control(Control::DoubleLimits) => {}
+            Op::Control(Control::Savepoints(0)) => self.savepoint = None,
+            Op::Control(Control::Savepoints(_)) => drop(self.savepoint.get_or_insert(self.pending.clone())),
+            Op::Control(Control::RollBack) => {
                 self.pending = self.savepoint.clone().ok_or("there is no savepoint")?
             }
-            TxnOp::Sql(SqlOp::Discard(_)) => self.pending = Pending::default(),
+            Op::Control(Control::Discard(_)) => self.pending = Pending::default(),
             other => return Err(format!("the judge does not know {other:?}")),
         }
         Ok(())
+    }
+
+    fn scan(&mut self, page: &Page, how: Read, now: State) -> Result<(), String> {
+        values_of(page).into_iter().enumerate().try_for_each(|(key, found)| self.read(key, found, how, now))
     }
 
     fn read(&mut self, key: usize, found: Value, how: Read, now: State) -> Result<(), String> {

@@ -15,7 +15,7 @@ use crate::native;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use judge::{State, Txn, has_serial_order};
-use operations::KEYS;
+use operations::{KEYS, Op, Outcome};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use trandb_cluster::txn::{Coordinator, Isolation, TxnOp, TxnResponse};
@@ -40,8 +40,8 @@ fn execute(memory: &mut MemoryCluster, core: &mut Coordinator, op: TxnOp) -> Res
 struct Program<'a> {
     isolation: Isolation,
     read_only: bool,
-    ops: Vec<&'a TxnOp>,
-    /// Set if it uses the interface of SQL. It selects among the ways to request a lock.
+    ops: Vec<&'a Op>,
+    /// Set if it uses the interface of SQL, which it must for the operations that only SQL has. It selects among the ways to request a lock.
     sql_variant: Option<usize>,
 }
 
@@ -54,11 +54,11 @@ fn initial() -> (MemoryCluster, Timestamp) {
     (memory, version)
 }
 
-fn with_value(op: &TxnOp, value: u8) -> TxnOp {
+fn with_value(op: &Op, value: u8) -> Op {
     let mut op = op.clone();
     let writes = match &mut op {
-        TxnOp::Write(write) => std::slice::from_mut(write),
-        TxnOp::Writes(writes) => writes,
+        Op::Client(TxnOp::Write(write)) => std::slice::from_mut(write),
+        Op::Client(TxnOp::Writes(writes)) => writes,
         _ => &mut [],
     };
     writes.iter_mut().filter_map(|write| write.value.as_mut()).for_each(|old| *old = vec![value].into());
@@ -82,7 +82,11 @@ fn run(programs: &[Program<'_>], schedule: impl Iterator<Item = usize>) -> Resul
             let sql =
                 sql_variant.and_then(|variant| interface::execute(&mut memory, core, &op, variant + step));
             txn.may_reuse_values = sql.is_some();
-            match sql.unwrap_or_else(|| execute(&mut memory, core, op.clone())) {
+            let natively = || match &op {
+                Op::Client(op) => execute(&mut memory, core, op.clone()).map(Outcome::Response),
+                other => panic!("only SQL has {other:?}"),
+            };
+            match sql.unwrap_or_else(natively) {
                 Err(error) if error.code == ErrorCode::Conflict => is_refused = true,
                 result => txn.observe(&op, &result, now).map_err(|why| format!("step {step}: {why}"))?,
             }
@@ -146,6 +150,7 @@ fn pairs_of_transactions_keep_their_level_in_every_interleaving() {
 #[test]
 fn random_programs_of_all_operations_keep_their_level() {
     let all = operations::all(initial().1);
+    let native: Vec<&Op> = all.iter().filter(|op| matches!(op, Op::Client(_))).collect();
     let ops = prop::collection::vec(0..all.len(), 1..7);
     let programs = prop::collection::vec(
         (0..LEVELS.len(), prop::bool::weighted(0.1), ops, prop::option::of(0..interface::VARIANTS)),
@@ -159,11 +164,12 @@ fn random_programs_of_all_operations_keep_their_level() {
     };
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::XorShift));
     let result = runner.run(&(programs, schedule), |(drawn, schedule)| {
-        let program = |(level, read_only, ops, variant): &(usize, bool, Vec<usize>, Option<usize>)| Program {
-            isolation: LEVELS[*level],
-            read_only: *read_only,
-            ops: ops.iter().map(|&op| &all[op]).collect(),
-            sql_variant: variant.filter(|_| LEVELS[*level] != Isolation::ReadCommitted),
+        let program = |(level, read_only, ops, variant): &(usize, bool, Vec<usize>, Option<usize>)| {
+            let sql_variant = variant.filter(|_| LEVELS[*level] != Isolation::ReadCommitted);
+            let ops = ops
+                .iter()
+                .map(|&op| if sql_variant.is_some() { &all[op] } else { native[op % native.len()] });
+            Program { isolation: LEVELS[*level], read_only: *read_only, ops: ops.collect(), sql_variant }
         };
         let programs: Vec<_> = drawn.iter().map(program).collect();
         run(&programs, schedule.into_iter())

@@ -1,12 +1,35 @@
 //! The operations that programs are made of, on two keys in different partitions.
 
 use bytes::Bytes;
+use trandb_api::txn::{Control, Lock, ReadMode};
 use trandb_cluster::command::Condition;
-use trandb_cluster::txn::{Keep, LockMode, SqlOp, TxnKey, TxnOp, TxnWrite};
+use trandb_cluster::txn::{LockMode, TxnKey, TxnOp, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{KeyspaceId, Timestamp};
 
 pub(super) const KEYS: [&str; 2] = ["k0", "k1"];
+
+/// An operation of a program. Only SQL has those other than [`Op::Client`].
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Op {
+    Client(TxnOp),
+    Statement,
+    /// Reads the keys with these numbers.
+    Read(Vec<usize>, ReadMode),
+    Scan(ReadMode),
+    Written,
+    Close,
+    Lock(usize, Lock),
+    ForbidReferences(usize),
+    Control(Control),
+}
+
+/// The result of an operation.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Response(TxnResponse),
+    Values(Vec<Option<Bytes>>),
+}
 
 fn key(number: usize) -> TxnKey {
     TxnKey { key: Bytes::from_static(KEYS[number].as_bytes()), keyspace: None }
@@ -22,56 +45,52 @@ fn scan() -> ScanRequest {
 }
 
 /// The operations that the client library and HTTP offer. `version` is the initial version of the first key.
-pub(super) fn of_clients(version: Timestamp) -> Vec<TxnOp> {
+pub(super) fn of_clients(version: Timestamp) -> Vec<Op> {
     let mut ops = vec![TxnOp::Scan(scan()), TxnOp::Write(write(0, true, Condition::Version(version)))];
     for number in 0..KEYS.len() {
         ops.extend([TxnOp::Get(key(number)), TxnOp::GetForUpdate(key(number)), TxnOp::Lock(key(number))]);
         let writes = [(true, Condition::Any), (false, Condition::Any), (true, Condition::Absent)];
         ops.extend(writes.map(|(is_put, condition)| TxnOp::Write(write(number, is_put, condition))));
     }
-    ops
+    ops.into_iter().map(Op::Client).collect()
 }
 
 /// The client operations, and every other kind of operation.
-pub(super) fn all(version: Timestamp) -> Vec<TxnOp> {
-    let both = || vec![key(0), key(1)];
+pub(super) fn all(version: Timestamp) -> Vec<Op> {
     let mut ops = of_clients(version);
     ops.extend([
-        TxnOp::Statement,
-        TxnOp::GetAll(both()),
-        TxnOp::Checked(Box::new(TxnOp::GetAll(both()))),
-        TxnOp::Checked(Box::new(TxnOp::Scan(scan()))),
-        TxnOp::Writes(vec![write(0, true, Condition::Present), write(1, true, Condition::Any)]),
-        TxnOp::Close("default".to_owned()),
+        Op::Client(TxnOp::Writes(vec![write(0, true, Condition::Present), write(1, true, Condition::Any)])),
+        Op::Statement,
+        Op::Read(vec![0, 1], ReadMode::Snapshot),
+        Op::Read(vec![0, 1], ReadMode::Checked),
+        Op::Scan(ReadMode::Checked),
+        Op::Scan(ReadMode::Current),
+        Op::Written,
+        Op::Close,
     ]);
-    let mut sql = vec![
-        SqlOp::ScanCurrent(scan()),
-        SqlOp::Written(scan()),
-        SqlOp::Savepoints(1),
-        SqlOp::Savepoints(0),
-        SqlOp::RollBack,
-        SqlOp::Discard(KeyspaceId::DEFAULT),
-        SqlOp::DoubleBounds,
+    let controls = [
+        Control::Savepoints(1),
+        Control::Savepoints(0),
+        Control::RollBack,
+        Control::Discard(KeyspaceId::DEFAULT.0),
+        Control::DoubleLimits,
     ];
+    ops.extend(controls.map(Op::Control));
     for number in 0..KEYS.len() {
-        ops.push(TxnOp::Checked(Box::new(TxnOp::Get(key(number)))));
-        ops.push(TxnOp::Write(write(number, false, Condition::Present)));
-        sql.extend([SqlOp::GetCurrent(vec![key(number)]), SqlOp::ForbidReferences(key(number))]);
+        ops.extend([
+            Op::Client(TxnOp::Write(write(number, false, Condition::Present))),
+            Op::Read(vec![number], ReadMode::Checked),
+            Op::Read(vec![number], ReadMode::Current),
+            Op::ForbidReferences(number),
+        ]);
         let locks = [
-            (LockMode::KeyShare, Keep::Present),
-            (LockMode::Share, Keep::Present),
-            (LockMode::Update, Keep::Absent),
-            (LockMode::Exclusive, Keep::All),
+            Lock::Present(LockMode::KeyShare),
+            Lock::Present(LockMode::Share),
+            Lock::Absent,
+            Lock::Any(LockMode::Exclusive),
         ];
-        sql.extend(locks.map(|(mode, keep)| SqlOp::Lock {
-            keys: vec![key(number)],
-            mode,
-            keep,
-            wait_ms: 0,
-            siblings: Vec::new(),
-        }));
+        ops.extend(locks.map(|lock| Op::Lock(number, lock)));
     }
-    ops.extend(sql.into_iter().map(TxnOp::Sql));
     ops
 }
 
@@ -83,17 +102,10 @@ fn variants<T: serde::de::DeserializeOwned + std::fmt::Debug>() -> Vec<String> {
 }
 
 #[test]
-fn every_kind_of_operation_is_generated() {
-    let ops = all(Timestamp(1));
-    let mut shown: Vec<String> = ops.iter().map(|op| format!("{op:?}")).collect();
-    shown.extend(
-        ops.iter().filter_map(|op| if let TxnOp::Sql(op) = op { Some(format!("{op:?}")) } else { None }),
-    );
-    let kinds = [variants::<TxnOp>(), variants::<SqlOp>()].concat();
-    assert!(kinds.len() > 15, "{kinds:?}");
-    // The node refuses `Unlock` and `ForbidWrites`.
-    for kind in kinds.into_iter().filter(|kind| kind != "Unlock" && kind != "ForbidWrites") {
-        let is_kind = |op: &String| op.split(|c: char| !c.is_alphabetic()).next() == Some(&kind);
-        assert!(shown.iter().any(is_kind), "no program contains {kind}");
+fn every_operation_of_clients_is_generated() {
+    let (ops, kinds) = (format!("{:?}", all(Timestamp(1))), variants::<TxnOp>());
+    assert!(kinds.len() > 5, "{kinds:?}");
+    for kind in kinds {
+        assert!(ops.contains(&format!("Client({kind}(")), "no program contains {kind}");
     }
 }

@@ -2,10 +2,8 @@
 
 mod range_delete;
 mod request;
-mod sql_op;
 
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
-pub use sql_op::SqlOp;
 pub use trandb_api::txn::{Isolation, Keep, LockMode, TxnId};
 
 use crate::timestamp::Timestamp;

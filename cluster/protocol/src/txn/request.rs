@@ -1,6 +1,6 @@
 //! Requests and responses between a client and a transaction's coordinator.
 
-use super::{Isolation, SqlOp, TxnId, TxnOutcome};
+use super::{Isolation, TxnId, TxnOutcome};
 use crate::condition::Condition;
 use crate::limits::TXN_OPS_MAX;
 use crate::read::{Page, ScanRequest, Versioned};
@@ -84,33 +84,8 @@ pub enum TxnOp {
     Write(TxnWrite),
     /// One page of keys as the transaction sees them.
     Scan(ScanRequest),
-    /// A get, multi-get or scan whose result is validated at the commit, regardless of the isolation level.
-    Checked(#[serde(deserialize_with = "checked_read")] Box<TxnOp>),
-    /// Starts the next statement. At the level [`Isolation::Statements`], it sees the data committed up to now.
-    Statement,
     /// Applies writes in order until a condition fails. The response is [`TxnResponse::Upto`]. After an error, none is applied.
     Writes(Vec<TxnWrite>),
-    /// The values of several keys. Answered with [`TxnResponse::Values`].
-    GetAll(Vec<TxnKey>),
-    /// Closes a keyspace to writes when the transaction commits, provided that [checked](Self::Checked) scans have read all of it.
-    Close(String),
-    /// An operation that only SQL needs.
-    Sql(SqlOp),
-}
-
-/// Decodes the operand of [`TxnOp::Checked`]. It must not recurse, because rmp-serde does not limit the depth of enums.
-fn checked_read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<TxnOp>, D::Error> {
-    #[derive(Deserialize)]
-    enum Read {
-        Get(TxnKey),
-        GetAll(Vec<TxnKey>),
-        Scan(ScanRequest),
-    }
-    Ok(Box::new(match Read::deserialize(deserializer)? {
-        Read::Get(key) => TxnOp::Get(key),
-        Read::GetAll(keys) => TxnOp::GetAll(keys),
-        Read::Scan(scan) => TxnOp::Scan(scan),
-    }))
 }
 
 /// Operations that are executed atomically, in one request.
@@ -153,12 +128,6 @@ impl TxnResponse {
             }
             Self::Begun { .. } | Self::Outcome(_) | Self::Names { .. } => 2 * FIELDS,
             Self::Upto(_) => 16,
-            Self::Values(values) => {
-                16 + values
-                    .iter()
-                    .map(|found| 16 + found.as_ref().map_or(0, |found| FIELDS + found.value.len()))
-                    .sum::<usize>()
-            }
             Self::Batch { results, .. } => 2 * FIELDS + results.iter().map(Self::weight).sum::<usize>(),
         }
     }
@@ -292,8 +261,6 @@ pub enum TxnResponse {
     },
     /// The number of writes that were applied.
     Upto(usize),
-    /// The values of several keys.
-    Values(Vec<Option<Versioned>>),
 }
 
 #[cfg(test)]
@@ -328,13 +295,6 @@ mod tests {
         let results = vec![TxnResponse::Value(None); TXN_OPS_MAX];
         let batch = TxnResponse::Batch { txn, committed: version, results };
         assert!(generic::encode(&batch).len() <= batch.weight());
-    }
-
-    #[test]
-    fn checks_do_not_nest() {
-        let checked = TxnOp::Checked(Box::new(TxnOp::Scan(ScanRequest::default())));
-        assert_eq!(generic::decode(&generic::encode(&checked)), Ok(checked));
-        assert!(generic::decode::<TxnOp>(&b"\x81\xa7Checked".repeat(100_000)).is_err());
     }
 
     #[test]

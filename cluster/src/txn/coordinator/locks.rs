@@ -79,7 +79,8 @@ impl Coordinator {
         self.check_of(key).lock
     }
 
-    /// See [`SqlOp::Unlock`](crate::txn::SqlOp::Unlock). Only the remaining locks count against its [`Bounds`](super::Bounds), so it can last as long as its session.
+    /// Weakens or releases a lock of a transaction that only holds locks and never commits.
+    /// Only the remaining locks count against its [`Bounds`](super::Bounds), so it can last as long as its session.
     pub fn unlock(&mut self, key: &EncodedKey, to: Option<LockMode>) {
         self.known.forget(key);
         match to {

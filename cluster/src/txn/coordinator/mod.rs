@@ -9,7 +9,7 @@
 //! | snapshot | the snapshot, or its lock if it was never read at the snapshot or written before | is not checked |
 //! | serializable | the snapshot, or its lock if it was not written before | since its earliest read |
 //!
-//! At every level, a locked key is checked from the time of its lock, and so is a key read by [`TxnOp::Checked`](super::TxnOp). Checks apply
+//! At every level, a locked key is checked from the time of its lock, and so is a key of a checked read. Checks apply
 //! whether or not the transaction writes, unless all it has observed is its snapshot.
 
 mod locked_values;
@@ -188,7 +188,7 @@ impl Coordinator {
         Self { bounds, ..self }
     }
 
-    /// See [`SqlOp::DoubleBounds`](super::SqlOp::DoubleBounds).
+    /// Doubles the size limits, to allow for automatic indexes. Repeating it has no effect.
     pub fn double_bounds(&mut self) {
         if !std::mem::replace(&mut self.has_doubled_bounds, true) {
             let Bounds { ops, bytes } = self.bounds;

@@ -231,15 +231,7 @@ enum Shape {
 impl Shape {
     fn of(op: &TxnOp) -> Self {
         match op {
-            TxnOp::Get(_)
-            | TxnOp::GetForUpdate(_)
-            | TxnOp::Lock(_)
-            | TxnOp::Checked(_)
-            | TxnOp::Writes(_)
-            | TxnOp::GetAll(_)
-            | TxnOp::Sql(_)
-            | TxnOp::Close(_)
-            | TxnOp::Statement => Self::Read,
+            TxnOp::Get(_) | TxnOp::GetForUpdate(_) | TxnOp::Lock(_) | TxnOp::Writes(_) => Self::Read,
             TxnOp::Write(write) => Self::Write { deletes: write.value.is_none() },
             TxnOp::Scan(scan) => Self::Scan { keys_only: scan.keys_only },
         }

@@ -174,7 +174,6 @@ fn mismatch(response: &TxnResponse) -> Failure {
         TxnResponse::Batch { .. } => "a batch",
         TxnResponse::Names { .. } => "names",
         TxnResponse::Upto(_) => "a count of completed operations",
-        TxnResponse::Values(_) => "values",
     };
     Error::internal(format!("unexpected response to the transaction's request: {kind}")).into()
 }
