@@ -73,6 +73,7 @@ impl AuditLog {
                 if !std::mem::replace(&mut is_reported, true) {
                     tracing::error!(%error, file = %file.path.display(), "the audit log cannot be written");
                 }
+                #[expect(clippy::disallowed_methods, reason = "the queue has a thread of its own")]
                 std::thread::sleep(RETRY_PAUSE);
             }
             Ok(())

@@ -239,9 +239,9 @@ impl Admission<'_> {
             TxnRequest::Batch(batch) => &batch.ops[..],
             _ => &[],
         };
-        let involves_sql = rules.has_sql_keyspaces() || ops.iter().any(|op| matches!(op, TxnOp::Sql(_)));
-        let is_harmless =
-            || !involves_sql || Authorizer::of(self.kv).allow_txn(&rules, None, &request).is_ok();
+        let is_harmless = || {
+            !rules.has_sql_keyspaces() || Authorizer::of(self.kv).allow_txn(&rules, None, &request).is_ok()
+        };
         if rules.need_no_checks() && is_harmless() {
             return execute(request).await;
         }

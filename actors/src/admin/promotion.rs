@@ -2,10 +2,7 @@
 
 use super::JobAdmin;
 use super::jobs::not_a_standby;
-use crate::replication::Replication;
 use crate::system::SystemClient;
-use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
 use trandb_backend::RequestContext;
 use trandb_cluster::jobs::{
     JobCommand, JobResponse, JobSpec, JobState, JobView, Primary, Progress, StandbyAlert,

@@ -2,7 +2,7 @@
 
 use super::commit;
 use super::commit::Origin;
-use super::locks::{Locks, QueuedLock, Releases, Siblings};
+use super::locks::{Locks, QueuedLock, Releases};
 use super::spill::Spiller;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use crate::context::{CoordinatorRef, Idle, IdleTimeout, NodeContext, OpenSnapshot};
