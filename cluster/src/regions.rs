@@ -2,7 +2,6 @@
 
 pub use trandb_protocol::regions::*;
 
-use crate::alterations::PolicyAlteration;
 use crate::ids::{Epoch, KeyspaceId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

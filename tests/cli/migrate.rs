@@ -271,8 +271,7 @@ fn a_migration_that_an_earlier_release_left_incomplete_is_refused() {
     assert_eq!(project.ok("up", "version"), "1");
     let missing = "ALTER TABLE public.t ADD CONSTRAINT t_n UNIQUE (n)";
     run(&mut client, &format!("INSERT INTO trandb_migrations.unconfirmed VALUES (1, 1, '{missing}')"));
-    assert_eq!(project.ok("status", "state"), "incomplete");
-    project.fails("up", 1, "version 1 is committed, but incomplete");
+    ["status", "up"].iter().for_each(|command| project.fails(command, 1, "version 1 is committed, but incomplete"));
     run(&mut client, "DELETE FROM trandb_migrations.unconfirmed");
     assert_eq!(project.ok("up", "version"), "");
 }

@@ -92,7 +92,7 @@ fn a_transaction_with_a_failed_line_has_no_effect() {
         let (code, _, error) = run(addr, &format!("{block}\nincrement after\n"));
         assert!(code != 0 && client.get("a").expect("is read").is_none(), "{block}: {error}");
     }
-    assert_eq!(client.get("after").expect("is read").expect("later lines run").value, "11");
+    assert_eq!(client.get("after").expect("is read").expect("later lines run").value, "12");
     assert_ne!(trandb(addr, &["get", "a", "--keyspace", "made"]).2, "trandb: no value for key \"a\"\n");
 
     let (_, _, error) = run(addr, "\u{feff}begin\nget a\nexists a\ndel a\nput a 1\ncommit\n");

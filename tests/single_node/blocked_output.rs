@@ -33,9 +33,9 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
     let mut node = Node::start_by(wrapper, folder.path(), Ports::free(1).remove(0), &arguments, environment);
     node.wait_ready();
 
-    // The first event stalls the audit log. Later audited actions are refused, and others are served.
+    // The first session creates the catalog's keyspace, which stalls the audit log. Later audited actions are refused, and others are served.
     let create = |name: &str| node.http("PUT", &format!("/admin/keyspaces/{name}"), &[], b"").status;
-    assert!(create("first") < 300);
+    drop(connect(&node.ports.postgres));
     assert_eq!(create("second"), 503);
     let mut client = connect(&node.ports.postgres);
     let refused =
@@ -61,7 +61,7 @@ fn a_node_serves_and_stops_while_its_logs_are_blocked() {
         assert!(reader.join().expect("has not panicked"));
     };
     find(&output, "log records were dropped");
-    find(&audit, "first");
+    find(&audit, trandb_cluster::keyspace::SQL_CATALOG);
     eventually("an audited action", || (create("second") < 300).then_some(()).ok_or("refused"));
     run(&mut connect(&node.ports.postgres), "DO $$ BEGIN GRANT USAGE ON SCHEMA public TO PUBLIC; END $$");
     find(&audit, "GRANT USAGE");

@@ -86,10 +86,15 @@ fn transactions_push_down_what_their_snapshot_allows() {
         run(&mut reader, &format!("BEGIN ISOLATION LEVEL {level}"));
         assert_eq!(ask(&mut reader, total), "3000", "{level}");
         run(&mut writer, "UPDATE t SET n = 2 WHERE id = 1");
-        let (before, seen) = (sent(), 3000 + i32::from(sees_commits));
+        let (before, mut seen) = (sent(), 3000 + i32::from(sees_commits));
         assert_eq!(ask(&mut reader, total), seen.to_string(), "{level}");
         assert_eq!(sent() > before, is_pushed, "{level}");
 
+        if level == "SERIALIZABLE" {
+            // A row that it has read has changed, so its first write may already fail.
+            run(&mut reader, "ROLLBACK; BEGIN ISOLATION LEVEL SERIALIZABLE");
+            seen += 1;
+        }
         if !level.ends_with("READ ONLY") {
             run(&mut reader, "INSERT INTO other VALUES (1)");
             assert_eq!(ask(&mut reader, total), seen.to_string(), "{level}");

@@ -61,7 +61,7 @@ fn the_deepest_statements_run_and_deeper_ones_are_refused() {
     bound(1000, "1", "54001", |count| format!("SELECT 1 FROM {}", list("(SELECT 1) a#", ",", count)));
     bound(1000, "1", "54001", |count| format!("WITH {} SELECT 1", list("a# AS (SELECT 1)", ",", count)));
     bound(1664, "0", "54011", |count| format!("SELECT {}", list("#", ",", count)));
-    bound(16, "{}", "54001", |count| format!("SELECT (ARRAY[1]){}", "[1:1]".repeat(count)));
+    bound(6, "{}", "54000", |count| format!("SELECT (ARRAY[1]){}", "[1:1]".repeat(count)));
     bound(1000, "2000", "54001", |depth| {
         format!("SELECT length('{}'::jsonb::text)", nested("[", "", "]", depth))
     });

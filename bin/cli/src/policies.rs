@@ -9,8 +9,7 @@ use std::io::{IsTerminal, Write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::Client;
-use trandb_cluster::alterations::{PolicyAlteration, PolicyOption};
-use trandb_cluster::regions::{Compliance, Policy, PolicyReport, PolicyRequest};
+use trandb_cluster::regions::{Compliance, Policy, PolicyAlteration, PolicyOption, PolicyReport, PolicyRequest};
 
 /// The interval between polls of the policy reports.
 const POLL: Duration = Duration::from_millis(250);

@@ -1,9 +1,8 @@
-//! Changes that name some settings of a keyspace or a policy, and keep the others.
+//! Changes that name some settings of a keyspace, and keep the others.
 //!
 //! The system group merges a change with the settings that it has, so concurrent changes of different settings all take effect.
 
 use crate::keyspace::KeyspaceSettings;
-use crate::regions::Policy;
 use serde::{Deserialize, Serialize};
 
 /// A keyspace's setting that has a default.
@@ -64,46 +63,6 @@ impl KeyspaceAlteration {
             requests_per_second: set.requests_per_second.or(old.requests_per_second),
             bytes_per_second: set.bytes_per_second.or(old.bytes_per_second),
             audit: set.audit || old.audit,
-        }
-    }
-}
-
-/// An option of a placement policy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PolicyOption {
-    /// [`Policy::regions`].
-    Regions,
-    /// [`Policy::replicas`].
-    Replicas,
-    /// [`Policy::leader_region`].
-    LeaderRegion,
-}
-
-/// A change of a placement policy.
-#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PolicyAlteration {
-    /// The new values. Unset fields change nothing.
-    pub set: Policy,
-    /// The options that are removed.
-    pub reset: Vec<PolicyOption>,
-}
-
-impl PolicyAlteration {
-    /// The policy after the change.
-    pub fn apply(&self, mut old: Policy) -> Policy {
-        for option in &self.reset {
-            match option {
-                PolicyOption::Regions => old.regions.clear(),
-                PolicyOption::Replicas => old.replicas = None,
-                PolicyOption::LeaderRegion => old.leader_region = None,
-            }
-        }
-
-        let Policy { regions, replicas, leader_region } = self.set.clone();
-        Policy {
-            regions: if regions.is_empty() { old.regions } else { regions },
-            replicas: replicas.or(old.replicas),
-            leader_region: leader_region.or(old.leader_region),
         }
     }
 }

@@ -3,7 +3,6 @@
 //! A policy applies to a ring: a [colocation group](crate::colocation), or the partitions of one keyspace. A keyspace that wants another policy
 //! than the rest of its ring is relocated to a new group. The shared ring has the cluster's policy.
 
-use crate::alterations::PolicyAlteration;
 use crate::ids::{NodeId, PartitionId};
 use crate::keyspace::check_name;
 use crate::limits::REPLICATION_MAX;
@@ -137,4 +136,44 @@ pub struct PolicyReport {
     pub nodes: BTreeSet<NodeId>,
     /// Their leaders.
     pub leaders: BTreeSet<NodeId>,
+}
+
+/// An option of a placement policy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PolicyOption {
+    /// [`Policy::regions`].
+    Regions,
+    /// [`Policy::replicas`].
+    Replicas,
+    /// [`Policy::leader_region`].
+    LeaderRegion,
+}
+
+/// A change of a placement policy.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyAlteration {
+    /// The new values. Unset fields change nothing.
+    pub set: Policy,
+    /// The options that are removed.
+    pub reset: Vec<PolicyOption>,
+}
+
+impl PolicyAlteration {
+    /// The policy after the change.
+    pub fn apply(&self, mut old: Policy) -> Policy {
+        for option in &self.reset {
+            match option {
+                PolicyOption::Regions => old.regions.clear(),
+                PolicyOption::Replicas => old.replicas = None,
+                PolicyOption::LeaderRegion => old.leader_region = None,
+            }
+        }
+
+        let Policy { regions, replicas, leader_region } = self.set.clone();
+        Policy {
+            regions: if regions.is_empty() { old.regions } else { regions },
+            replicas: replicas.or(old.replicas),
+            leader_region: leader_region.or(old.leader_region),
+        }
+    }
 }

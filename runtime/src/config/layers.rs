@@ -358,7 +358,7 @@ fn parse(text: &str, name: &str) -> Result<Table, ConfigError> {
     {
         return Err(fail_at(
             removed.span().start,
-            "there is no Redis protocol: use native.addr or http.addr",
+            "resp.addr must be empty, because there is no Redis protocol: use native.addr or http.addr",
         ));
     }
     Config::deserialize(Deserializer::from(document.clone())).map_err(fail)?;

@@ -1,4 +1,5 @@
-//! All members are off. A new node starts with one seed, a name for all machines with its own address first. Then two of the three members
+//! All members are off. A new node starts with one seed, a name for all machines with its own address first,
+//! without and with the join token. Then two of the three members
 //! start with empty disks. None of them may found a cluster, and the new node joins once the members are back with their data.
 //!
 //! Finds `first-address-only`, where the new node takes itself for its only seed, and `majority-founds`, where the two empty nodes replace
@@ -51,7 +52,14 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let addresses = cluster.names().iter().rev().map(|name| turmoil::lookup(name.as_str())).collect();
     cluster.name_service().set(SHARED_NAME, Duration::ZERO, addresses);
     cluster.host(FOUNDERS).set_seed(SHARED_NAME);
+    cluster.host(FOUNDERS).invite(false);
     cluster.host(FOUNDERS).arrive();
+    sleep(ALONE).await;
+    expect_only(&cluster, original)?;
+
+    cluster.crash(FOUNDERS).await;
+    cluster.host(FOUNDERS).invite(true);
+    cluster.bounce(FOUNDERS).await;
     sleep(ALONE).await;
     expect_only(&cluster, original)?;
 

@@ -252,7 +252,7 @@ impl Schema<'_> {
     async fn alter_other(&mut self, id: ObjectId, action: &Action) -> Result<()> {
         let Some(object) = self.catalog.object(id).cloned() else { return Ok(()) };
         match (&object, action) {
-            (_, Action::Rename(name)) => self.move_relation(&object, object.schema(), name.name()),
+            (_, Action::Rename(name)) => self.move_relation(&object, object.schema(), &name.name),
             (_, Action::SetOwner(owner)) => self.change_owner(id, owner).await,
             (Object::View(view), _) => self.alter_view(view, action),
             (Object::Sequence(sequence), Action::SetLogged(is_logged)) => {
@@ -269,7 +269,7 @@ impl Schema<'_> {
         let index = table.all_indexes().find(is_same).unwrap_or(index);
         let mut parameters = index.options.parameters.clone();
         match action {
-            Action::Rename(name) => return self.rename_index(table, index, name.name()),
+            Action::Rename(name) => return self.rename_index(table, index, &name.name),
             Action::AttachPartition { name, bound: None } if table.is_partitioned() => {
                 return self.attach_index(table, index, name);
             }

@@ -101,7 +101,7 @@ impl Schema<'_> {
                 Ddl::DropPolicy { table, name, if_exists } => self.drop_policy(table, name, *if_exists),
 
                 Ddl::Rename { kind, name, if_exists, to } => {
-                    self.rename(*kind, name, *if_exists, &to.last).await
+                    self.rename(*kind, name, *if_exists, to).await
                 }
                 Ddl::SetSchema { kind, name, if_exists, schema } => {
                     self.set_schema(*kind, name, *if_exists, &schema.name).await

@@ -120,7 +120,7 @@ fn views_and_functions_keep_the_forms_that_clients_lose() {
 #[test]
 fn the_expressions_of_a_table_keep_their_meaning() {
     let statements = [
-        "CREATE TABLE u (name text CHECK (name <> '@check'), span text DEFAULT '@default', initial text GENERATED ALWAYS AS (name || '@generated') STORED)",
+        "CREATE TABLE u (name text CHECK (name ~ '@check'), span text DEFAULT '@default', initial text GENERATED ALWAYS AS (name || '@generated') STORED)",
         "CREATE UNIQUE INDEX ON u ((name || '@index'))",
         "CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'",
         "CREATE TRIGGER skip BEFORE INSERT ON u FOR EACH ROW WHEN (NEW.name = '@when') EXECUTE FUNCTION skip()",

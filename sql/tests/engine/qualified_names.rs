@@ -51,14 +51,11 @@ fn qualifiers_must_match_the_table() {
         ("DROP SCHEMA shop.other CASCADE", "ERROR:  42601\n"),
         ("CREATE SCHEMA shop.new", "ERROR:  42601\n"),
         // PostgreSQL allows no qualifier in these names.
-        ("SELECT 'trandb.other'::regnamespace", "ERROR:  0A000\n"),
-        ("SELECT 'shop.other'::regnamespace", "other\n"),
-        ("CREATE INDEX trandb.public.i ON t (n)", "ERROR:  0A000\n"),
-        ("CREATE INDEX shop.public.i ON t (n)", ""),
-        ("ALTER INDEX i RENAME TO trandb.public.j", "ERROR:  0A000\n"),
-        ("ALTER INDEX i RENAME TO shop.public.j", ""),
-        ("ALTER TABLE t RENAME TO trandb.public.u", "ERROR:  0A000\n"),
-        ("ALTER TABLE t RENAME TO shop.public.u", ""),
+        ("SELECT 'shop.other'::regnamespace", "ERROR:  42602\n"),
+        ("CREATE INDEX public.i ON t (n)", "ERROR:  42601\n"),
+        ("CREATE INDEX i ON t (n)", ""),
+        ("ALTER INDEX i RENAME TO public.j", "ERROR:  42601\n"),
+        ("ALTER TABLE t RENAME TO shop.public.u", "ERROR:  42601\n"),
     ] {
         assert_eq!(shown(&mut session, statement), answer, "{statement}");
     }

@@ -220,7 +220,7 @@ fn key_value_reads_need_the_rights_of_both_moments() {
 
     assert_eq!(http(node, "ada", "POST", "/admin/checkpoint", ""), 200);
     cluster.nodes.iter_mut().for_each(Node::kill9);
-    cluster.nodes.iter_mut().for_each(Node::restart);
+    cluster.nodes.iter_mut().for_each(|node| node.restart_with(&[]));
     cluster.nodes.iter_mut().for_each(Node::wait_ready);
     check(&cluster.nodes);
 }

@@ -131,7 +131,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             let busy =
                 lowest(async || count(&board, repeat(work, (&cluster, node), &mut session, &client)).await)
                     .await?;
-            let idle = lowest(async || count(&board, async { Ok(()) }).await).await?;
+            // Measured at once, because groups that have fallen asleep would send no heartbeats.
+            let idle = count(&board, async { Ok(()) }).await?;
             let [allocations, messages] = [0, 1].map(|kind| (busy[kind] - idle[kind]) / f64::from(RUNS));
             let [allocations_max, messages_max] = budgets[place];
             println!(

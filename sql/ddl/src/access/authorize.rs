@@ -18,7 +18,6 @@ use trandb_sql_types::parse::ast::{
 /// Returns the authority for the statement's environment.
 pub fn authorize(ddl: &Ddl, environment: &Environment) -> Result<Arc<Authority>> {
     let Environment { authority, catalog, .. } = environment;
-    check_new_name(ddl, catalog)?;
     let check = Check { environment, authority, catalog };
     if !authority.owns_everything(catalog) {
         check.statement(ddl)?;
@@ -34,20 +33,6 @@ pub fn authorize(ddl: &Ddl, environment: &Environment) -> Result<Arc<Authority>>
         _ => None,
     };
     Ok(authority.for_definitions(maintained, catalog))
-}
-
-/// Refuses another database in a new name whose qualifiers the statement does not use.
-fn check_new_name(ddl: &Ddl, catalog: &Catalog) -> Result<()> {
-    let check = |name: &QualifiedName| catalog.object_name(name).map(drop);
-    match ddl {
-        Ddl::CreateIndex(index) => index.name.iter().try_for_each(check),
-        Ddl::Rename { to, .. } => check(to),
-        Ddl::AlterTable(alter) => alter.actions.iter().try_for_each(|action| match action {
-            AlterTableAction::Rename(to) => check(to),
-            _ => Ok(()),
-        }),
-        _ => Ok(()),
-    }
 }
 
 struct Check<'a> {

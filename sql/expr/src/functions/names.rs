@@ -110,8 +110,10 @@ fn look_up(text: &str, ty: Type, environment: Option<&Environment>, authorize: A
             Ok(catalog.collation_named(&qualified_name(text, catalog)?, &environment.path)?.id.into())
         }
         Type::Regnamespace => {
-            let (databases, name) = name_parts(text)?;
-            databases.iter().try_for_each(|database| catalog.check_database(database, &name))?;
+            let (qualifiers, name) = name_parts(text)?;
+            if !qualifiers.is_empty() {
+                return Err(SqlError::new("42602", "invalid name syntax"));
+            }
             catalog.schema(&name).map(i64::from).ok_or_else(|| missing("schema"))
         }
         Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),

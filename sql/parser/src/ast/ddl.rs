@@ -164,7 +164,7 @@ pub enum Ddl {
         kind: ObjectKind,
         name: QualifiedName,
         if_exists: bool,
-        to: QualifiedName,
+        to: Ident,
     },
     /// `ALTER … OWNER TO` of anything but a table.
     SetOwner {

@@ -300,7 +300,7 @@ pub enum AlterTableAction {
         from: Ident,
         to: Ident,
     },
-    Rename(QualifiedName),
+    Rename(Ident),
     SetOwner(Ident),
     ValidateConstraint(Ident),
     AlterConstraint {

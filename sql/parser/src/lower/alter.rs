@@ -54,7 +54,7 @@ impl Lowering<'_> {
                 Ddl::SetOwner { kind, name, if_exists, owner: self.role(action.single()?)? }
             }
             _ if is_generic && renames => {
-                Ddl::Rename { kind, name, if_exists, to: self.name(action.single()?)? }
+                Ddl::Rename { kind, name, if_exists, to: self.new_name(action.single()?)? }
             }
             (ObjectKind::PropertyGraph, _) => {
                 Ddl::AlterGraph { name, if_exists, action: self.graph_action(action)? }

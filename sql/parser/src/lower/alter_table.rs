@@ -33,7 +33,7 @@ impl Lowering<'_> {
             DROP_CONSTRAINT => Action::DropConstraint { name: name()?, if_exists, cascade },
             RENAME_COLUMN | RENAME_ATTRIBUTE => Action::RenameColumn { from: name()?, to: name()? },
             RENAME_CONSTRAINT => Action::RenameConstraint { from: name()?, to: name()? },
-            TABLE_RENAME_TO => Action::Rename(self.name(node.required(operands(node).next())?)?),
+            TABLE_RENAME_TO => Action::Rename(self.new_name(node.required(operands(node).next())?)?),
             OWNER_TO => Action::SetOwner(self.role(node.single()?)?),
             ADD_COLUMN | ADD_ATTRIBUTE => Action::AddColumn {
                 column: Box::new(self.column(node)?),

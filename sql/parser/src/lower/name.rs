@@ -172,6 +172,15 @@ impl Lowering<'_> {
         Ok(name)
     }
 
+    /// Lowers the name after `RENAME TO`, which cannot have a qualifier.
+    pub(super) fn new_name(&mut self, node: Node<'_>) -> Result<Ident> {
+        let name = self.name(node)?;
+        match name.qualifiers.first() {
+            Some(first) => Err(ParseError::syntax("syntax error at or near \".\"", first.span.range().end)),
+            None => Ok(name.last),
+        }
+    }
+
     pub(super) fn names(&mut self, list: Node<'_>) -> Result<Vec<QualifiedName>> {
         list.nodes().map(|node| self.name(node)).collect()
     }

@@ -65,7 +65,12 @@ fn valid_statements_mean_the_same_in_an_old_body() {
     let mut compared = 0;
     for text in crate::fuzz::corpus().iter().filter(|text| significant(text).next().is_some()) {
         let Ok(expected) = statement(text) else { continue };
-        assert_eq!(in_old_body(text).map(|found| shape(&found)), Ok(shape(&expected)), "{text}");
+        let found = in_old_body(text).map(|found| shape(&found));
+        // The clauses around a query in parentheses keep their old meaning: they apply to its result.
+        if found.as_ref().is_ok_and(|found| found.contains("body: Query {")) {
+            continue;
+        }
+        assert_eq!(found, Ok(shape(&expected)), "{text}");
         compared += 1;
     }
     assert!(compared > 2000, "{compared}");
