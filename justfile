@@ -4,7 +4,7 @@ default:
 
 # Both programs, optimised
 build:
-    cargo build --release --bin trandb-node --bin trandb
+    cargo build --release -p trandb --bin trandb-node --bin trandb
 
 # The first tier of tests
 test *ARGS:
@@ -36,12 +36,12 @@ differential SEED="1" COUNT="10000" NODES="1":
 
 # Real PostgreSQL applications on three nodes: all of them, or the named ones (docs/internals/testing.md)
 applications *NAMES:
-    cargo build --release --bin trandb-node
-    tests/applications/run.py {{NAMES}}
+    cargo build --release -p trandb --bin trandb-node
+    python3 -m tests.postgres.applications.run {{NAMES}}
 
 # A data model, compared with another system. MODE is quick, full or race (docs/internals/testing.md)
 models TOPIC MODE="full" *ARGS:
-    cargo build --release --bin trandb-node
+    cargo build --release -p trandb --bin trandb-node
     .ci/models install
     .ci/models {{TOPIC}} {{MODE}} {{ARGS}}
 
@@ -67,16 +67,16 @@ proof *PATTERN:
 
 # Profiles nodes under a workload with perf: puts, gets, pgbench, pgbench-select and others (--help lists the options)
 profile WORKLOAD *ARGS:
-    tests/bench/profile_nodes.py {{WORKLOAD}} {{ARGS}}
+    python3 -m tests.bench.profile_nodes {{WORKLOAD}} {{ARGS}}
 
 # The throughput of two trandb-node programs, in alternating runs (--help lists the options)
 compare BASELINE CANDIDATE *ARGS:
-    tests/bench/compare.py {{BASELINE}} {{CANDIDATE}} {{ARGS}}
+    python3 -m tests.bench.compare {{BASELINE}} {{CANDIDATE}} {{ARGS}}
 
 # Profiles the release build, and rewrites the list of functions that the linker places together
 hot-functions *ARGS:
     cargo build --release
-    tests/bench/hot_functions.py {{ARGS}}
+    python3 -m tests.bench.hot_functions {{ARGS}}
 
 # Measures one commit, and regenerates docs/benchmarks.md and the README's table (--help lists the sections and options)
 benchmarks *ARGS:
@@ -84,8 +84,8 @@ benchmarks *ARGS:
 
 # An hour of mixed load with backups, restarts, kills, sick disks and a user who hoards memory (--help lists the options)
 endurance *ARGS:
-    cargo build --release --bin trandb-node --bin trandb
-    tests/bench/endurance.py target/release {{ARGS}}
+    cargo build --release -p trandb --bin trandb-node --bin trandb
+    python3 -m tests.bench.endurance target/release {{ARGS}}
 
 # TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (tests/bench/race has the options)
 race *ARGS:
@@ -93,20 +93,20 @@ race *ARGS:
 
 # SQL workloads on a running TranDB and a running PostgreSQL (--help lists the options)
 sql-race *ARGS:
-    tests/bench/sql/race.py {{ARGS}}
+    python3 -m tests.bench.sql.race {{ARGS}}
 
 # Bulk jobs of applications and migrations at two sizes, on a running TranDB and a running PostgreSQL
 sql-bulk *ARGS:
-    tests/bench/sql/bulk.py {{ARGS}}
+    python3 -m tests.bench.sql.bulk {{ARGS}}
 
 # Migrations of real applications on TranDB and PostgreSQL
 sql-migrations *ARGS:
-    tests/applications/time_migrations.py {{ARGS}}
+    python3 -m tests.postgres.applications.time_migrations {{ARGS}}
 
 # Data larger than memory, and sustained overwrites (--help lists the workloads)
 storage *ARGS:
-    cargo build --release --bin trandb-node --bin trandb
-    tests/bench/storage.py {{ARGS}}
+    cargo build --release -p trandb --bin trandb-node --bin trandb
+    python3 -m tests.bench.storage {{ARGS}}
 
 # What a person downloads, in target/dist: an archive, a Debian package, checksums; installed and run once
 dist:
@@ -115,20 +115,20 @@ dist:
 
 # Builds the image with buildah on a stand-in for its base, and queries every protocol; needs root
 image:
-    cargo build --release --bin trandb-node --bin trandb
+    cargo build --release -p trandb --bin trandb-node --bin trandb
     .ci/cloud image
 
 # Installs, upgrades and scales the Helm chart on a local Kubernetes control plane; needs root
 kubernetes *ARGS:
-    cargo build --release --bin trandb-node --bin trandb
+    cargo build --release -p trandb --bin trandb-node --bin trandb
     .ci/kubernetes full {{ARGS}}
 
 # Checks the Terraform modules and the CDK stack offline, and boots a local cluster with their script; needs root
 cloud:
-    cargo build --release --bin trandb-node --bin trandb
+    cargo build --release -p trandb --bin trandb-node --bin trandb
     .ci/cloud full
 
-# Reliability runs on real processes, with figures, all optimised (tests/chaos/mod.rs lists the variables)
+# Reliability runs on real processes, with figures, all optimised (tests/processes/faults/chaos/mod.rs lists the variables)
 chaos NAME="" *ARGS:
     cargo test --release -p trandb --test processes -- --ignored --nocapture --test-threads=1 chaos::{{NAME}} {{ARGS}}
 
@@ -136,7 +136,7 @@ chaos NAME="" *ARGS:
 histories *ARGS:
     .ci/run histories {{ARGS}}
 
-# A thousand power cuts of each recording of a node under load (tests/power_cuts/mod.rs)
+# A thousand power cuts of each recording of a node under load (tests/processes/faults/power_cuts/mod.rs)
 power-cuts *ARGS:
     TRANDB_POWER_CUTS=1000 TRANDB_POWER_CUT_MS=12000 cargo test --workspace --test processes -- --nocapture --include-ignored --test-threads=1 no_cut {{ARGS}}
 
@@ -154,7 +154,7 @@ advisories:
 
 # Load against a node that is already running
 bench *ARGS:
-    cargo run --release --bin trandb -- bench {{ARGS}}
+    cargo run --release -p trandb --bin trandb -- bench {{ARGS}}
 
 # Formatting, lints, documentation and the first tier of tests
 check:

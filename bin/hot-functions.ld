@@ -1483,8 +1483,8 @@ SECTIONS {
 .text._ZN18trandb_sql_session13introspection8activity54_$LT$impl$u20$trandb_sql_session..session..Session$GT$5audit17h*
 .text._ZN18trandb_sql_session13introspection8activity9shortened17h*
 .text._ZN18trandb_sql_session16statement_result4done17h*
-.text._ZN18trandb_sql_session4jobs13modified_rows12ModifiedRows3add17h*
-.text._ZN18trandb_sql_session4jobs13modified_rows12ModifiedRows7publish17h*
+.text._ZN18trandb_sql_session11maintenance13modified_rows12ModifiedRows3add17h*
+.text._ZN18trandb_sql_session11maintenance13modified_rows12ModifiedRows7publish17h*
 .text._ZN18trandb_sql_session6access13renamed_roles54_$LT$impl$u20$trandb_sql_session..session..Session$GT$20follow_renamed_roles17h*
 .text._ZN18trandb_sql_session6access8identity54_$LT$impl$u20$trandb_sql_session..session..Session$GT$11follow_role17h*
 .text._ZN18trandb_sql_session6access9databases52_$LT$impl$u20$trandb_sql_session..shared..Shared$GT$11of_database17h*

@@ -5,14 +5,14 @@
 #
 # `.ci/cloud image` builds and runs it with buildah, on local stand-ins for the two base images.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 # There is no repository inside the build, so the commit is handed in.
 ARG TRANDB_COMMIT=unknown
 ENV TRANDB_COMMIT=${TRANDB_COMMIT}
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --release --locked --bin trandb-node --bin trandb \
+    cargo build --release --locked -p trandb --bin trandb-node --bin trandb \
     && install -D -t /out/bin target/release/trandb-node target/release/trandb \
     && install -d -m 0700 /out/data
 

@@ -24,11 +24,13 @@
 //! partition, oracle, router        the actors for a partition, for timestamps, and for routing
 //! context                          the state shared by all actors of a node
 //! mailboxes                        the actors' message types
+//! checkpointed                     a partition's checkpoint, with its runs open
 //! ```
 
 mod access;
 mod admin;
 mod alarms;
+mod checkpointed;
 mod closed_timestamps;
 mod context;
 mod control;

@@ -23,9 +23,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
 use trandb_protocol::NodeId;
 use trandb_protocol::codec;
-use trandb_protocol::extension::{Extension, ExtensionFrame};
+use trandb_protocol::extension::Extension;
 use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_protocol::wire::{Request, RequestFrame, Response, ServerFrame, TraceContext};
+use trandb_protocol::wire::{ClientFrame, Request, RequestFrame, Response, ServerFrame, TraceContext};
 
 /// The limit of requests in flight on one connection, even if the node allows more. It bounds the requests that are lost with a connection.
 const IN_FLIGHT_MAX: usize = 4096;
@@ -193,9 +193,13 @@ impl Channel {
         let deadline_ms = u32::try_from(deadline_ms).unwrap_or(u32::MAX).max(1);
         let frame = Bytes::from(match body {
             Body::Request(body) => codec::encode(&RequestFrame { id, deadline_ms, trace, body }),
-            Body::Extension(extension) => {
-                codec::encode(&ExtensionFrame { id, deadline_ms, extension: *extension })
-            }
+            Body::Extension(extension) => codec::encode(&ClientFrame {
+                id,
+                deadline_ms,
+                trace,
+                extension: Some(extension),
+                ..ClientFrame::default()
+            }),
         });
         if frame.len() > CLIENT_FRAME_BYTES_MAX {
             return Err(CallError::TooLarge(frame.len()));

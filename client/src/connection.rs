@@ -23,7 +23,7 @@ use trandb_protocol::ErrorCode;
 use trandb_protocol::access::Credentials;
 use trandb_protocol::codec;
 use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_protocol::wire::{Hello, PROTOCOL, Request, RequestFrame, ServerFrame, Welcome};
+use trandb_protocol::wire::{ClientFrame, Hello, PROTOCOL, Request, RequestFrame, ServerFrame, Welcome};
 
 /// The capacity reserved for a read. It is large enough that a pipelined burst costs one system call.
 const READ_BYTES: usize = 32 << 10;
@@ -70,7 +70,7 @@ impl ConnectionError {
                     ErrorCode::Denied | ErrorCode::Invalid | ErrorCode::Unauthenticated
                 ) =>
             {
-                Error { message: self.to_string(), ..error.clone() }
+                Error::new(error.code, self.to_string())
             }
             _ => Error::unavailable(self.to_string()),
         }
@@ -173,7 +173,7 @@ impl Connection {
     #[cfg(feature = "sql")]
     pub(crate) async fn into_sql(mut self) -> Result<BoxedStream, ConnectionError> {
         self.queue_encoded(
-            codec::encode(&trandb_protocol::extension::SqlFrame { id: 0, postgres: 3 }).into(),
+            codec::encode(&ClientFrame { postgres: Some(3), ..ClientFrame::default() }).into(),
         )?;
         match self.expect_success().await {
             Err(ConnectionError::Refused { error, .. }) if error.code == ErrorCode::Invalid => {

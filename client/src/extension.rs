@@ -95,25 +95,25 @@ impl Client {
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn job(&self, request: JobRequest) -> Result<JobResponse, Error> {
-        Ok(codec::decode(&self.extension(Extension::Job(request), None).await?)?)
+        codec::decode(&self.extension(Extension::Job(request), None).await?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn layout(&self, request: LayoutRequest) -> Result<LayoutReport, Error> {
-        Ok(codec::decode(&self.extension(Extension::Layout(request), None).await?)?)
+        codec::decode(&self.extension(Extension::Layout(request), None).await?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn databases(&self, request: DatabaseRequest) -> Result<Vec<DatabasePlacement>, Error> {
-        Ok(codec::decode(&self.extension(Extension::Databases(request), None).await?)?)
+        codec::decode(&self.extension(Extension::Databases(request), None).await?)
     }
 
     /// For the command line; not a stable interface.
     #[doc(hidden)]
     pub async fn policies(&self, request: PolicyRequest) -> Result<Vec<PolicyReport>, Error> {
-        Ok(codec::decode(&self.extension(Extension::Policies(request), None).await?)?)
+        codec::decode(&self.extension(Extension::Policies(request), None).await?)
     }
 
     /// For the command line; not a stable interface.
@@ -123,7 +123,7 @@ impl Client {
         name: String,
         alteration: KeyspaceAlteration,
     ) -> Result<KeyspaceView, Error> {
-        Ok(codec::decode(&self.extension(Extension::AlterKeyspace(name, alteration), None).await?)?)
+        codec::decode(&self.extension(Extension::AlterKeyspace(name, alteration), None).await?)
     }
 
     /// For the command line; not a stable interface.
@@ -148,7 +148,7 @@ impl Client {
             key: Bytes::copy_from_slice(key.as_ref()),
             staleness_ms: millis(staleness),
         };
-        Ok(codec::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)?)
+        codec::decode(&self.frame_to(Extension::Read(read), Target::FirstSeed).await?)
     }
 
     /// Returns one page of a range, through the same node as [`get_nearby`](Self::get_nearby). All pages of a scan read the same
@@ -163,9 +163,7 @@ impl Client {
         if scan.keyspace.is_none() {
             scan.keyspace.clone_from(&self.keyspace);
         }
-        Ok(codec::decode(
-            &self.frame_to(Extension::StaleScan(scan, millis(staleness)), Target::FirstSeed).await?,
-        )?)
+        codec::decode(&self.frame_to(Extension::StaleScan(scan, millis(staleness)), Target::FirstSeed).await?)
     }
 
     /// All pages of a [`scan_nearby`](Self::scan_nearby), fetched one by one. The request's `limit` is the page size.
@@ -175,9 +173,7 @@ impl Client {
 
     /// A snapshot that the nearest replicas can serve, if one is recent enough.
     pub(crate) async fn stale_snapshot(&self, staleness: Duration) -> Result<Option<Timestamp>, Error> {
-        Ok(codec::decode(
-            &self.frame_to(Extension::StaleSnapshot(millis(staleness)), Target::FirstSeed).await?,
-        )?)
+        codec::decode(&self.frame_to(Extension::StaleSnapshot(millis(staleness)), Target::FirstSeed).await?)
     }
 
     /// For standby clusters; not a stable interface.
@@ -187,6 +183,6 @@ impl Client {
         request: ReplicationRequest,
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
-        Ok(codec::decode(&self.extension(Extension::Replication(request), node).await?)?)
+        codec::decode(&self.extension(Extension::Replication(request), node).await?)
     }
 }

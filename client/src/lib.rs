@@ -82,6 +82,7 @@ pub use txn::{Batch, BatchResult, Committed, Txn, TxnOptions};
 pub use value::{FromValue, ToValue};
 pub use watch::{Watch, WatchEvent};
 
+pub use trandb_protocol::Reason;
 pub use trandb_protocol::access::{
     AccessRequest, AccessResponse, AccessView, Credentials, Grant, Hidden, Right, TokenView, UserLimits,
     UserView,

@@ -10,27 +10,7 @@ use crate::system::SystemState;
 use crate::version::ClusterVersion;
 use serde::{Deserialize, Serialize};
 
-/// An operator's request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum UpgradeRequest {
-    /// Return the status.
-    Status,
-    /// Raise the cluster version to [`ClusterVersion::CURRENT`], and return the status. Idempotent.
-    Finalize,
-}
-
-/// An [`UpgradeRequest`] in the native protocol. It is a frame of its own, because [`Request`](crate::wire::Request) is public and
-/// cannot get new variants. The response is a [`Response::Value`](crate::wire::Response::Value) that holds the encoded
-/// [`UpgradeStatus`]. Earlier releases answer `invalid`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UpgradeFrame {
-    /// Repeated in the response.
-    pub id: u64,
-    /// How long the client will wait, in milliseconds; zero means the node's default.
-    pub deadline_ms: u32,
-    /// The request.
-    pub upgrade: UpgradeRequest,
-}
+pub use trandb_protocol::extension::UpgradeRequest;
 
 /// The progress of an upgrade, as one node sees it. Versions are numbers, so that a client of any release can read them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +61,7 @@ impl UpgradeStatus {
     }
 }
 
-crate::messages!(rare: UpgradeFrame, UpgradeStatus);
+crate::messages!(rare: UpgradeStatus);
 
 #[cfg(test)]
 mod tests {

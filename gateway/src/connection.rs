@@ -54,7 +54,7 @@ impl Slots {
     pub(crate) fn take(self: &Arc<Self>, max: usize) -> Option<Slot> {
         let descriptor = Descriptor::for_connection()?;
         self.used
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < max).then_some(used + 1))
+            .try_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < max).then_some(used + 1))
             .ok()?;
         self.gauge.increment(1.0);
         Some(Slot { slots: Arc::clone(self), _descriptor: descriptor, _reserved: None })

@@ -286,13 +286,6 @@ impl Cipher {
         }
         Err(damaged())
     }
-
-    /// Returns a deterministic pseudonym for `of` that reveals nothing about it.
-    pub fn name(&self, of: &[u8]) -> [u8; 16] {
-        // Uses the first data key, which key rotation never removes.
-        let name = mac(&self.keys[0].key, &[b"name", of]);
-        name[..16].try_into().expect("there are 32")
-    }
 }
 
 #[cfg(test)]
@@ -319,7 +312,6 @@ mod tests {
         let third = open(folder.path(), OTHER, "", false).expect("the new one opens").expect("encrypted");
         for cipher in [&first, &second, &third] {
             assert_eq!(cipher.open(b"here", &sealed).as_deref(), Ok(&b"a secret"[..]));
-            assert_eq!(cipher.name(b"key"), first.name(b"key"));
             assert!(cipher.open(b"there", &sealed).is_err());
             assert!(cipher.open(b"here", &sealed[..sealed.len() - 1]).is_err());
         }

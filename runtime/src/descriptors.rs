@@ -39,8 +39,7 @@ impl Descriptor {
     }
 
     fn below(max: usize) -> Option<Self> {
-        USED.fetch_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < max).then_some(used + 1))
-            .ok()?;
+        USED.try_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < max).then_some(used + 1)).ok()?;
         Some(Self(()))
     }
 }

@@ -100,6 +100,18 @@ pub const SWITCHOVER_STEPS: &[&str] = &[
     "switchover-final",
 ];
 
+/// Points after the steps of the migration of a data directory. `TRANDB_ABORT_AT` makes a node abort at one of them.
+pub const MIGRATION_STEPS: &[&str] = &[
+    "migration-marked",
+    "migration-runs-moved",
+    "migration-run-copied",
+    "migration-run-written",
+    "migration-partition-copied",
+    "migration-copied",
+    "migration-group-converted",
+    "migration-finished",
+];
+
 /// A fault that a test can inject at a point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InjectedFault {

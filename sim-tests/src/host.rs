@@ -434,7 +434,6 @@ impl Host {
         let boot = self.boots.load(Ordering::Relaxed);
         let media = self.media();
         media.disk.crash(self.seed.rotate_left(17) ^ boot);
-        media.engine.crash();
     }
 
     fn options(&self, boot: u64) -> NodeOptions {
@@ -452,7 +451,6 @@ impl Host {
                 identity,
                 work: self.work.clone(),
             },
-            conversion: Arc::new(|_| ()),
             status: Arc::default(),
             process: ProcessInfo {
                 machine: String::new(),

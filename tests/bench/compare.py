@@ -1,15 +1,17 @@
-#!/usr/bin/env python3
 """Runs workloads on two trandb-node programs or configurations in turn, and prints the ratios of the candidate to the baseline."""
 
 import argparse
 import os
 import statistics
+import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from workloads import NEXT_NODE, WORKLOADS, Workload, argument_parser, cluster, positive, require, require_tools, run_script
+from tests.lab.node import NEXT_NODE, Node
+
+from .workloads import WORKLOADS, Workload, argument_parser, cluster, positive, require, require_tools, run_script
 
 
 class Measurement(NamedTuple):
@@ -21,16 +23,20 @@ class Measurement(NamedTuple):
         return f"{self.per_second:,.0f}/s at {self.cpu_microseconds:,.1f} µs of CPU, {self.disk_bytes >> 20} MiB on disk"
 
 
+def disk_bytes(node: Node) -> int:
+    return int(subprocess.run(["du", "-s", "-B1", node.data], capture_output=True, text=True).stdout.split()[0])
+
+
 def measure(program: Path, settings: list[tuple[str, str]], name: str, options: argparse.Namespace) -> Measurement:
     flags = ["--partitions", str(options.partitions)] if options.partitions else []
-    with cluster(program, options, *flags, settings=dict(settings)) as nodes:
+    with cluster(program, options.nodes, options.port, *flags, settings=dict(settings)) as nodes:
         workload = Workload(name, nodes, options.cli, options)
         workload.prepare()
 
         before = sum(node.cpu_seconds() for node in nodes)
         rate = workload.run(options.seconds)
         used = sum(node.cpu_seconds() for node in nodes) - before
-        return Measurement(rate, 1e6 * used / (rate * options.seconds), sum(node.disk_bytes() for node in nodes))
+        return Measurement(rate, 1e6 * used / (rate * options.seconds), sum(disk_bytes(node) for node in nodes))
 
 
 def measure_together(sides: list[tuple[Path, list[tuple[str, str]]]], name: str, options: argparse.Namespace) -> list[Measurement]:

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs SQL and key-value load on three nodes, with backups, a rolling restart, kills, hung and slow disks, and a user who hoards memory.
 
 Prints the share of requests that succeeded within a second. Exits with 1 if a write is lost, a refused one appears, a backup does not restore, a
@@ -23,13 +22,16 @@ from functools import partial
 from pathlib import Path
 
 import psycopg
-from longrun import disks, latency, memory, verify
-from longrun.hoarder import Hoarder
-from longrun.kv_client import KvClient
-from longrun.load import REQUEST_SECONDS_MAX, Client
-from longrun.nodes import Cluster, Step
-from longrun.sql_client import SCHEMA, SqlClient, connect
-from workloads import HTTP, NEXT_NODE, POSTGRES, output, positive, require, run_script
+
+from tests.lab.node import HTTP, NEXT_NODE, POSTGRES
+
+from .longrun import disks, latency, memory, verify
+from .longrun.hoarder import Hoarder
+from .longrun.kv_client import KvClient
+from .longrun.load import REQUEST_SECONDS_MAX, Client
+from .longrun.nodes import Cluster, Step
+from .longrun.sql_client import SCHEMA, SqlClient, connect
+from .workloads import output, positive, require, run_script
 
 NODES = 3
 CLIENTS_PER_INTERFACE = 6
@@ -174,7 +176,7 @@ class Run:
     def check_data(self) -> dict[str, int | bool]:
         finished = datetime.now(UTC)
         expected = verify.expected_contents(self.sql_clients, self.kv_clients)
-        wrong = sorted({difference for port in self.cluster.ports for difference in verify.differences(port, expected)})
+        wrong = sorted({difference for node in self.cluster.nodes for difference in verify.differences(node, expected)})
         invariant = all(verify.invariant_holds(port) for port in self.cluster.ports)
         self.cluster.command("cluster", "verify")
 
@@ -182,7 +184,7 @@ class Run:
         last = self._await_backup(finished)
         with self._fresh_node("restored") as node:
             node.command("restore", self.destination, "--backup", str(last))
-            wrong_in_backup = verify.differences(node.ports[0], expected)
+            wrong_in_backup = verify.differences(node.nodes[0], expected)
         with self._fresh_node("restored-under-load") as node:
             node.command("restore", self.destination, "--backup", str(last - 1))
             invariant_in_backup = verify.invariant_holds(node.ports[0])

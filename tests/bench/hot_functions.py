@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Profiles a release build on one node and on three, and rewrites the linker script that places its hot functions together."""
 
 import argparse
@@ -7,8 +6,10 @@ import tempfile
 from collections import defaultdict
 from pathlib import Path
 
-from profile_nodes import ROOT, TARGET, record
-from workloads import output, positive, require, require_tools, run_script
+from tests.lab import ROOT
+
+from .profile_nodes import TARGET, record
+from .workloads import output, positive, require, require_tools, run_script
 
 SCRIPT = ROOT / "bin" / "hot-functions.ld"
 RUNS = [

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Takes three small nodes through the life of a table that is many times their memory, and prints the time of each step.
 
 It loads the table, kills a node and deletes its data, replaces it, takes a backup, and restores that into three new nodes. Exits with 1 if
@@ -13,10 +12,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from storage import PEAK_MAX, READY_SECONDS_MAX, Checksum, Node, dump, has_identical_replicas, load, rows, scratch_nodes
+from tests.lab import ROOT, eventually
+from tests.lab.node import PEER, wait_ready
+
+from .storage import PEAK_MAX, READY_SECONDS_MAX, Checksum, Node, dump, has_identical_replicas, load, rows, scratch_nodes
 
 
 @contextlib.contextmanager
@@ -29,24 +31,15 @@ def step(name: str, nodes: Sequence[Node], limit_mib: int) -> Iterator[None]:
         sys.exit("a node exceeded its limit")
 
 
-def wait_until(what: str, is_done: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + READY_SECONDS_MAX
-    while not is_done():
-        if time.monotonic() > deadline:
-            sys.exit(f"timed out waiting until {what}")
-        time.sleep(2)
-
-
 def trandb(node: Node, *arguments: str) -> str:
     return subprocess.run(node.cli("--yes", "-o", "json", *arguments), stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def found(nodes: Sequence[Node]) -> None:
-    seeds = ",".join(f"127.0.0.1:{node.port + 1}" for node in nodes)
+    seeds = ",".join(f"127.0.0.1:{node.port + PEER}" for node in nodes)
     for node in nodes:
         node.spawn("--seeds", seeds)
-    for node in nodes:
-        node.wait_until_ready()
+    wait_ready(nodes, READY_SECONDS_MAX)
 
 
 def require_rows(node: Node, expected: Checksum) -> None:
@@ -59,11 +52,11 @@ def replace(lost: Node, survivor: Node, new: Node) -> None:
     lost.kill()
     shutil.rmtree(lost.data)
     removal = survivor.cli("--yes", "cluster", "remove", f"n{lost_id}")
-    wait_until("the node is removed", lambda: subprocess.run(removal, capture_output=True, check=False).returncode == 0)
+    eventually("the removal", lambda: subprocess.run(removal, capture_output=True, check=False).returncode == 0, READY_SECONDS_MAX, pause=2)
 
     token = json.loads(survivor.http("/admin/invitations", b""))["token"]
-    new.start("--join", token, "--seeds", f"127.0.0.1:{survivor.port + 1}")
-    wait_until("all partitions have three equal replicas", lambda: has_identical_replicas(survivor, 3))
+    new.start("--join", token, "--seeds", f"127.0.0.1:{survivor.port + PEER}")
+    eventually("three equal replicas of all partitions", lambda: has_identical_replicas(survivor, 3), READY_SECONDS_MAX, pause=2)
 
 
 def run(options: argparse.Namespace, backups: str) -> None:
@@ -92,7 +85,7 @@ def run(options: argparse.Namespace, backups: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--programs", type=Path, default=Path(__file__).resolve().parents[2] / "target/release")
+    parser.add_argument("--programs", type=Path, default=ROOT / "target/release")
     parser.add_argument("--port", type=int, default=21600, help="the first of 40 ports")
     parser.add_argument("--limit-mib", type=int, default=512)
     parser.add_argument("--gigabytes", type=float, default=8)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Builds the `profiling` profile, runs a workload on temporary nodes, and prints perf's report."""
 
 import argparse
@@ -8,9 +7,10 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from workloads import WORKLOADS, Workload, argument_parser, cluster, output, require, require_tools, run_script
+from tests.lab import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
+from .workloads import WORKLOADS, Workload, argument_parser, cluster, output, require, require_tools, run_script
+
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 
 
@@ -25,7 +25,7 @@ def record(programs: Path, options: argparse.Namespace) -> float:
     """Returns the operations per second."""
     # Each sample with a stack takes 8 KiB.
     sampling = ["--freq=199", "--call-graph=dwarf"] if options.call_graph else ["--freq=1999"]
-    with cluster(programs / "trandb-node", options) as nodes, ThreadPoolExecutor() as pool:
+    with cluster(programs / "trandb-node", options.nodes, options.port) as nodes, ThreadPoolExecutor() as pool:
         workload = Workload(options.workload, nodes, programs / "trandb", options)
         workload.prepare()
 

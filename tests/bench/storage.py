@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures storage with nodes of its own, on loopback.
 
   kv          imports far more data than the memory limit, kills the node, exports it, and adds a replica
@@ -14,15 +13,15 @@ import contextlib
 import json
 import os
 import random
-import re
 import subprocess
 import sys
-import tempfile
 import time
-import urllib.request
 import zlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
+
+from tests import lab
+from tests.lab.node import NEXT_NODE, PEER, wait_ready
 
 MIB = 1 << 20
 PEAK_MAX = 1.15
@@ -32,50 +31,17 @@ IMPORT = ("import", "-", "--format", "csv", "--no-header")
 Checksum = tuple[int, int]
 
 
-class Node:
-    def __init__(self, options: argparse.Namespace, home: Path, nth: int, settings: dict[str, str]) -> None:
-        self.programs: Path = options.programs
-        self.port: int = options.port + 10 * nth
-        self.data, self.log = home / f"node{nth}", home / f"node{nth}.log"
-        self.environment = os.environ | settings
-        self.process: subprocess.Popen[bytes] | None = None
-
-    def start(self, *arguments: str) -> float:
+class Node(lab.Node):
+    def start(self, *flags: str) -> float:
         """Returns the seconds until the node was ready."""
-        self.spawn(*arguments)
-        return self.wait_until_ready()
-
-    def spawn(self, *arguments: str) -> None:
-        command = [str(self.programs / "trandb-node"), "--data-dir", str(self.data), "--port-base", str(self.port), *arguments]
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
-
-    def wait_until_ready(self) -> float:
-        assert self.process
-        began = time.monotonic()
-        while self.process.poll() is None and time.monotonic() - began < READY_SECONDS_MAX:
-            with contextlib.suppress(OSError):
-                self.http("/readyz")
-                return time.monotonic() - began
-            time.sleep(0.05)
-        sys.exit(f"the node did not start:\n{self.log.read_text()[-4000:]}")
-
-    def kill(self) -> None:
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def http(self, path: str, body: bytes | None = None) -> str:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://127.0.0.1:{self.port + 2}{path}", body, timeout=30) as answer:
-            return str(answer.read().decode())
+        self.spawn(*flags)
+        return wait_ready([self], READY_SECONDS_MAX)
 
     def cli(self, *arguments: str) -> list[str]:
-        return [str(self.programs / "trandb"), "--addr", f"127.0.0.1:{self.port}", *arguments]
+        return [str(self.program.with_name("trandb")), "--addr", f"127.0.0.1:{self.port}", *arguments]
 
     def psql(self, *statements: str) -> list[str]:
-        server = ["-h", "127.0.0.1", "-p", str(self.port + 5), "-U", "trandb", "trandb"]
-        return ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", *server, *(f"--command={statement}" for statement in statements)]
+        return ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", self.url(), *(f"--command={statement}" for statement in statements)]
 
     def bench(self, *arguments: str) -> float:
         """Returns the requests per second."""
@@ -84,15 +50,10 @@ class Node:
             sys.exit(f"requests failed: {report['errors']}")
         return float(report["results"][-1]["ops_per_second"])
 
-    def memory_mib(self, field: str) -> float:
-        """`VmRSS` is the resident memory, and `VmHWM` its peak."""
-        assert self.process
-        return int(re.findall(rf"{field}:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[0]) / 1024
-
     def disk_mib(self) -> float:
         """Without the write-ahead log."""
         total = 0
-        for path in self.data.glob("engine*/**/*"):
+        for path in (*self.data.glob("sled/**/*"), *self.data.glob("runs/*")):
             with contextlib.suppress(FileNotFoundError):
                 total += path.stat().st_blocks * 512
         return total / MIB
@@ -100,13 +61,12 @@ class Node:
 
 @contextlib.contextmanager
 def scratch_nodes(options: argparse.Namespace, *settings: dict[str, str]) -> Iterator[list[Node]]:
-    with tempfile.TemporaryDirectory() as home:
-        nodes = [Node(options, Path(home), nth, each) for nth, each in enumerate(settings)]
-        try:
-            yield nodes
-        finally:
-            for node in nodes:
-                node.kill()
+    with lab.Processes() as scratch:
+        nodes = []
+        for nth, each in enumerate(settings):
+            nodes.append(Node(options.programs / "trandb-node", scratch.folder / f"node{nth}", options.port + NEXT_NODE * nth, os.environ | each))
+            scratch.callback(nodes[-1].kill)
+        yield nodes
 
 
 def row(number: int, generator: random.Random, options: argparse.Namespace) -> bytes:
@@ -172,7 +132,7 @@ def beyond_memory(options: argparse.Namespace) -> None:
         report("read of all rows", first, dump(dumper) == written)
 
         token = json.loads(first.http("/admin/invitations", b""))["token"]
-        second.start("--join", token, "--seeds", f"127.0.0.1:{first.port + 1}")
+        second.start("--join", token, "--seeds", f"127.0.0.1:{first.port + PEER}")
         while not has_identical_replicas(first, 2):
             if time.monotonic() - began > READY_SECONDS_MAX:
                 sys.exit(f"the replica did not catch up:\n{second.log.read_text()[-4000:]}")
@@ -225,7 +185,7 @@ def main() -> None:
     workloads = {"kv": beyond_memory, "sql": beyond_memory, "overwrites": overwrites, "ycsb": ycsb}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("workload", choices=workloads)
-    parser.add_argument("--programs", type=Path, default=Path(__file__).resolve().parents[2] / "target/release")
+    parser.add_argument("--programs", type=Path, default=lab.ROOT / "target/release")
     parser.add_argument("--port", type=int, default=21600, help="the first of 20 ports")
     parser.add_argument("--value-bytes", type=int, default=100)
     parser.add_argument("--limit-mib", type=int, default=512, help="for kv, sql and ycsb")

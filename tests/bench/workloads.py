@@ -3,18 +3,16 @@
 import argparse
 import contextlib
 import json
-import os
 import re
 import shutil
 import subprocess
 import sys
-import tempfile
-import time
-import urllib.request
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+
+from tests.lab import Cluster, Node
 
 MIXES = {"puts": "put:100", "gets": "get:100", "mixed": "get:80,put:20", "scans": "scan:100", "transactions": "rmw:100"}
 PGBENCH_SCRIPTS = {"pgbench": "tpcb-like", "pgbench-select": "select-only"}
@@ -23,8 +21,6 @@ WORKLOADS = [*MIXES, *PGBENCH_SCRIPTS, "tpcc"]
 
 READY_SECONDS_MAX = 60
 WARM_UP_SECONDS = 2
-# Offsets from --port-base.
-PEER, HTTP, POSTGRES, NEXT_NODE = 1, 2, 5, 10
 
 
 def positive(text: str) -> int:
@@ -71,52 +67,11 @@ def output(*command: str | Path) -> str:
     return result.stdout
 
 
-@dataclass
-class Node:
-    process: subprocess.Popen[bytes]
-    port: int
-    log: Path
-
-    def wait_ready(self) -> None:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        deadline = time.monotonic() + READY_SECONDS_MAX
-        while self.process.poll() is None and time.monotonic() < deadline:
-            # The node prints a line once it listens. Until then, the port may belong to another database.
-            if self.log.with_suffix(".out").stat().st_size:
-                with contextlib.suppress(OSError), opener.open(f"http://127.0.0.1:{self.port + HTTP}/readyz", timeout=5):
-                    return
-            time.sleep(0.1)
-        sys.exit(f"the node did not start:\n{self.log.read_text()[-4000:]}")
-
-    def url(self) -> str:
-        return f"postgresql://trandb@127.0.0.1:{self.port + POSTGRES}/trandb"
-
-    def disk_bytes(self) -> int:
-        return int(subprocess.run(["du", "-s", "-B1", self.log.with_suffix("")], capture_output=True, text=True).stdout.split()[0])
-
-    def cpu_seconds(self) -> float:
-        user, system = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
-
-
 @contextlib.contextmanager
-def cluster(program: Path, options: argparse.Namespace, *flags: str, settings: Mapping[str, str] | None = None) -> Iterator[list[Node]]:
-    ports = [options.port + NEXT_NODE * nth for nth in range(options.nodes)]
-    seeds = ["--seeds", ",".join(f"127.0.0.1:{port + PEER}" for port in ports)] if len(ports) > 1 else []
-
-    with tempfile.TemporaryDirectory() as home, contextlib.ExitStack() as stack:
-        nodes = []
-        for port in ports:
-            log = Path(home, f"{port}.log")
-            command = [str(program), "--data-dir", f"{home}/{port}", "--port-base", str(port), "--end-with-parent", *seeds, *flags]
-            with log.with_suffix(".out").open("wb") as out, log.open("wb") as errors:
-                process = stack.enter_context(subprocess.Popen(command, stdout=out, stderr=errors, env={**os.environ, **(settings or {})}))
-            stack.callback(process.kill)
-            nodes.append(Node(process, port, log))
-
-        for node in nodes:
-            node.wait_ready()
-        yield nodes
+def cluster(program: Path, size: int, port: int, *flags: str, settings: Mapping[str, str] | None = None) -> Iterator[list[Node]]:
+    flags = ("--end-with-parent", *flags)
+    with Cluster(program, size, flags=flags, environment=settings, first_port=port, password=None, ready_seconds=READY_SECONDS_MAX) as servers:
+        yield servers.nodes
 
 
 @dataclass

@@ -36,7 +36,7 @@ pub fn ending(write: Write, lifetime: Option<Lifetime>) -> Result<Write, Error> 
 }
 
 fn check_lifetime(lifetime: Option<Lifetime>) -> Result<(), Error> {
-    Ok(lifetime.map_or(Ok(()), Lifetime::check)?)
+    lifetime.map_or(Ok(()), Lifetime::check)
 }
 
 /// Checks and builds a write. A condition on version zero is refused: it would look like "absent" but never hold.
@@ -88,9 +88,7 @@ pub fn txn(request: &TxnRequest, backend: &dyn Backend) -> Result<(), Error> {
 }
 
 fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
-    let check = |TxnKey { key, keyspace }: &TxnKey| {
-        backend.keyspace(keyspace.as_deref())?.keys().check(key).map_err(Error::from)
-    };
+    let check = |TxnKey { key, keyspace }: &TxnKey| backend.keyspace(keyspace.as_deref())?.keys().check(key);
     let check_write = |write: &TxnWrite| {
         check(&write.key)?;
         check_lifetime(write.lifetime)?;

@@ -9,7 +9,9 @@ use trandb_backend::{RequestContext, SqlPolicy};
 use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::partition_map::PartitionMap;
-use trandb_cluster::regions::{Compliance, Policy, PolicyAlteration, PolicyOption, PolicyReport, PolicyRequest, RegionCommand};
+use trandb_cluster::regions::{
+    Compliance, Policy, PolicyAlteration, PolicyOption, PolicyReport, PolicyRequest, RegionCommand,
+};
 use trandb_cluster::version::Feature;
 use trandb_cluster::{Error, KeyspaceId, NodeId, PartitionId};
 use trandb_controller::{Scope, Status, keyspace_scopes};

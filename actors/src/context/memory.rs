@@ -179,13 +179,13 @@ impl Memory {
             return true;
         }
         let take = |left: u64| left.checked_sub(cost(count, bytes));
-        !self.is_full() && self.allowance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
+        !self.is_full() && self.allowance.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 
     /// Counts values that must be accepted even if they exceed the allowance.
     pub(crate) fn charge(&self, count: usize, bytes: usize) {
         let take = |left: u64| Some(left.saturating_sub(cost(count, bytes)));
-        let _ = self.allowance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        let _ = self.allowance.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
     }
 
     /// Records a reading, and returns whether the node became full or stopped being full.
@@ -196,7 +196,7 @@ impl Memory {
         self.allowance.store(reading.allowance, Ordering::Relaxed);
 
         let count_down = |left: u32| left.checked_sub(1);
-        let has_refused = self.refused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok();
+        let has_refused = self.refused.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok();
         // The allowance is a quarter of the free memory.
         let (free_bytes, limit) = (reading.allowance.saturating_mul(4), budget.limit());
         self.short.store(free_bytes < limit / 32 || has_refused && free_bytes < limit / 4, Ordering::Relaxed);

@@ -56,6 +56,6 @@ impl NodeContext {
             Some(Credentials::Token(token)) => builder.token(&token.0),
             None => builder,
         };
-        Ok(builder.build(primary.addresses.as_str())?)
+        builder.build(primary.addresses.as_str())
     }
 }

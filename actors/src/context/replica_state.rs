@@ -46,8 +46,7 @@ pub(crate) struct ReplicaState {
     input_queue: ArcSwapOption<InputQueue>,
     /// The last two checkpoints, newest last. The log may be truncated up to the older one.
     durable: Mutex<[Option<MembershipAt>; 2]>,
-    generation: AtomicU32,
-    /// The last checkpoint, if it consists of runs.
+    /// The last checkpoint, if there is one.
     runs: ArcSwapOption<Checkpointed>,
     /// Held while this replica is written to the engine or loaded from it, so that a superseded writer cannot write after its successor has
     /// deleted or read the data.
@@ -68,7 +67,6 @@ impl ReplicaState {
             long_uses: AtomicU32::new(0),
             input_queue: ArcSwapOption::empty(),
             durable: Mutex::new([None, None]),
-            generation: AtomicU32::new(1),
             runs: ArcSwapOption::empty(),
             writing: Arc::default(),
             load: Load::default(),
@@ -134,15 +132,7 @@ impl ReplicaState {
         None
     }
 
-    pub(crate) fn generation(&self) -> u16 {
-        self.generation.load(Ordering::Acquire) as u16
-    }
-
-    pub(crate) fn set_generation(&self, generation: u16) {
-        self.generation.store(u32::from(generation), Ordering::Release);
-    }
-
-    /// The last checkpoint, if it consists of runs.
+    /// The last checkpoint, if there is one.
     pub(crate) fn checkpointed_runs(&self) -> Option<Arc<Checkpointed>> {
         self.runs.load_full()
     }

@@ -2,6 +2,7 @@
 
 use super::turns::Turn;
 use super::{LeaderResponse, LockResponse};
+use crate::checkpointed::Checkpointed;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use trandb_cluster::audit::Report;
@@ -10,7 +11,7 @@ use trandb_cluster::calls::{
     TransferResponse, TxnCall,
 };
 use trandb_cluster::history::{HistoryPage, HistoryScan};
-use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState};
+use trandb_cluster::partition::{Flush, PartitionState};
 use trandb_cluster::placement::Members;
 use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::{BlockBuilder, RunError};
@@ -18,7 +19,6 @@ use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::wire::{KeyResult, RangePage};
 use trandb_cluster::{EncodedKey, Error, NodeId, Timestamp};
 use trandb_runtime::rpc::Reply;
-use trandb_runtime::runs::StoredRun;
 
 /// A message to a partition's actor. All variants but the last may come from a peer.
 #[derive(Debug)]
@@ -149,16 +149,21 @@ pub(crate) struct StartedCheckpoint {
 #[derive(Debug)]
 pub(crate) struct Fetched {
     pub(crate) from: NodeId,
-    pub(crate) at: MembershipAt,
     pub(crate) state: PartitionState,
-    /// Its checkpoint, if that consists of runs. They are stored here, but not committed.
-    pub(crate) runs: Option<(PartitionHeader, Manifest, Vec<StoredRun>)>,
+    /// The runs of the state. They are stored on this node, but not committed.
+    pub(crate) checkpoint: Checkpointed,
+}
+
+impl Fetched {
+    /// Opens the state of a checkpoint. This blocks on the storage of its runs.
+    pub(crate) fn open(from: NodeId, checkpoint: Checkpointed) -> std::io::Result<Self> {
+        Ok(Self { from, state: checkpoint.open().map_err(std::io::Error::other)?, checkpoint })
+    }
 }
 
 /// A fetched state that is durable. It holds the replica's engine write lock until it is installed.
 #[derive(Debug)]
 pub(crate) struct Written {
     pub(crate) fetched: Fetched,
-    pub(crate) generation: u16,
     pub(crate) _writing: OwnedMutexGuard<()>,
 }

@@ -11,9 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::RequestContext;
-use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::wire::{KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId};
 use trandb_runtime::disk::{Full, SimDisk};
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine};
 
@@ -135,32 +134,16 @@ impl Engine for FullDiskEngine {
         self.engine.meta(partition)
     }
 
-    fn load(&self, partition: PartitionId, sink: &mut dyn FnMut(StoredVersion)) -> Result<(), EngineError> {
-        self.engine.load(partition, sink)
-    }
-
-    fn put(&self, partition: PartitionId, versions: &[StoredVersion]) -> Result<(), EngineError> {
-        self.engine.put(partition, versions)
-    }
-
     fn commit(&self, partition: PartitionId, meta: &[u8]) -> Result<(), EngineError> {
         self.engine.commit(partition, meta)
-    }
-
-    fn remove(
-        &self,
-        partition: PartitionId,
-        versions: &[(EncodedKey, Timestamp)],
-    ) -> Result<(), EngineError> {
-        self.engine.remove(partition, versions)
     }
 
     fn drop_partition(&self, partition: PartitionId) -> Result<(), EngineError> {
         self.engine.drop_partition(partition)
     }
 
-    fn runs(self: Arc<Self>) -> Arc<dyn trandb_runtime::engine::RunStorage> {
-        Arc::new(self.engine.clone()).runs()
+    fn runs(&self) -> Arc<dyn trandb_runtime::engine::RunStorage> {
+        self.engine.runs()
     }
 }
 

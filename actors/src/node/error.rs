@@ -5,7 +5,7 @@ use std::io;
 use trandb_cluster::{ClusterId, PartitionId};
 use trandb_runtime::cipher::CipherError;
 use trandb_runtime::datadir::DataDirError;
-use trandb_runtime::engine::HomeError;
+use trandb_runtime::migration::MigrationError;
 use trandb_runtime::peer::PeerError;
 use trandb_runtime::tls::TlsError;
 use trandb_runtime::wal::WalError;
@@ -33,9 +33,9 @@ pub enum StartError {
     /// The operating system cannot create another thread.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
-    /// The storage engine cannot be opened, or is not the configured one.
+    /// The storage engine cannot be opened, or the data directory cannot be migrated.
     #[error("storage engine: {0}")]
-    Engine(#[from] HomeError),
+    Engine(#[from] MigrationError),
     /// A checkpoint ends before the log begins, so this node has lost the entries in between.
     #[error("the storage engine lost a checkpoint of {partition}: {}, and the log begins after index {purged}",
         reaches_to(*.checkpoint))]

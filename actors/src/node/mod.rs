@@ -164,8 +164,7 @@ async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartErr
     let (started, started_since_boot) = (Instant::now(), options.clock.since_boot());
     let config = Arc::new(options.config);
     let memory_bytes = config.memory.limit.of(options.memory_bytes);
-    let mut storage =
-        Storage::open(&config, options.storage, options.conversion, &options.random, memory_bytes).await?;
+    let mut storage = Storage::open(&config, options.storage, &options.random, memory_bytes).await?;
     let nets = Nets::of(&config.tls, options.net.clone())?;
     let native = bind(&*nets.clients, "native", &config.native.addr).await?;
     let peer = bind(&*nets.peers, "peer", &config.peer.addr).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use trandb_runtime::clock::{Clock, SystemClock};
 use trandb_runtime::config::{Config, LiveConfig};
 use trandb_runtime::disk::Disk;
-use trandb_runtime::engine::{Engine, ProgressCallback};
+use trandb_runtime::engine::Engine;
 use trandb_runtime::memory::{Meter, SystemMeter, available};
 use trandb_runtime::net::{Net, RealNet};
 use trandb_runtime::process_control::ProcessControl;
@@ -28,8 +28,6 @@ pub struct NodeOptions {
     pub memory_bytes: Option<u64>,
     /// Where the data is stored.
     pub storage: StorageSource,
-    /// Receives the progress of converting checkpoints to another storage engine, if that is needed.
-    pub conversion: ProgressCallback,
     /// The host name, version and metrics that the HTTP listener reports.
     pub process: ProcessInfo,
     /// Where the node publishes its state for probes.
@@ -99,7 +97,6 @@ impl NodeOptions {
             meter: Arc::new(SystemMeter),
             memory_bytes: available(),
             storage: StorageSource::Configured,
-            conversion: Arc::new(|_| ()),
             process,
             status: Arc::default(),
         }

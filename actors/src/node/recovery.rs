@@ -77,10 +77,8 @@ impl Recovery {
 
     async fn inspect(mut options: NodeOptions) -> Result<Self, RecoveryError> {
         let storage_source = std::mem::replace(&mut options.storage, super::StorageSource::Configured);
-        let conversion = options.conversion.clone();
         let mut storage =
-            Storage::open(&options.config, storage_source, conversion, &options.random, options.memory_bytes)
-                .await?;
+            Storage::open(&options.config, storage_source, &options.random, options.memory_bytes).await?;
         let node = storage.identity().node.filter(|_| storage.identity().cluster.is_some());
         let node = node.ok_or(RecoveryError::NoMember)?;
         let expected = storage.expected_system().await?.ok_or(RecoveryError::NoSystem)?.state;

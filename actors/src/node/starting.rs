@@ -146,9 +146,7 @@ impl Starting {
             disk: NodeDisk {
                 engine: storage.engine(),
                 runs: storage.runs(),
-                load: StorageLoad::new(
-                    config.node.ephemeral || config.storage.engine.named() == Some(EngineKind::Memory),
-                ),
+                load: StorageLoad::new(config.node.ephemeral || config.storage.engine == EngineKind::Memory),
                 log: writer,
                 log_reader: storage.reader(),
                 log_full,

@@ -3,7 +3,7 @@
 use super::StartError;
 use super::options::{DiskWork, StorageSource};
 use crate::context::ExpectedSystem;
-use crate::partition::{FOUNDING, checkpoint_index, listed_runs};
+use crate::partition::{FOUNDING, listed_runs, stored_meta};
 use crate::replica::{expected_system, system_checkpoint_index};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,25 +11,19 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use trandb_cluster::raft::LogId;
 use trandb_cluster::run::Tier;
-use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, NodeId, PartitionId};
 use trandb_runtime::cipher::Cipher;
 use trandb_runtime::config::Config;
-use trandb_runtime::datadir::{self, DataDir, DataDirError, Identity};
+use trandb_runtime::datadir::{DataDir, Identity};
 use trandb_runtime::disk::{Disk, RealDisk, SimDisk};
-use trandb_runtime::engine::{
-    self, EncryptedEngine, Engine, EngineError, MemoryEngine, ProgressCallback, Worker,
-};
-use trandb_runtime::migration::{Migration, MigrationError};
+use trandb_runtime::engine::{Engine, EngineError, MemoryEngine, Worker};
+use trandb_runtime::migration;
 use trandb_runtime::raft::decode_command;
 use trandb_runtime::random::Random;
 use trandb_runtime::runs::{ColdTier, ColdTierError, RunStore, RunStoreOptions, Threads};
 use trandb_runtime::wal::{
     Durable, RecoveredGroup, Wal, WalError, WalOptions, WalReader, Writer, WriterOptions,
 };
-
-/// The engine's cache takes 1/N of a node's memory, if that is below the engine's default. The data needs memory more than this cache does.
-const CACHE_PART: u64 = 16;
 
 /// A node's storage backends.
 struct Media {
@@ -63,7 +57,6 @@ impl Storage {
     pub(super) async fn open(
         config: &Config,
         storage_source: StorageSource,
-        conversion: ProgressCallback,
         random: &Random,
         memory_bytes: Option<u64>,
     ) -> Result<Self, StartError> {
@@ -84,18 +77,13 @@ impl Storage {
                 let is_new = wal.read_dir().map_or(true, |mut files| files.next().is_none());
                 let (key, old_key) = (config.storage.key.expose(), config.storage.old_key.expose());
                 let cipher = Cipher::of(&path, key, old_key, config.storage.cipher, is_new, random)?;
-                let cache_bytes = memory_bytes.map(|bytes| bytes / CACHE_PART);
-                let (directory, engine) = engine::open_in_background(
+                let (directory, engine) = migration::open_engine(
                     directory,
-                    config.storage.engine.named(),
-                    cache_bytes,
-                    conversion,
+                    config.storage.engine,
+                    cipher.clone(),
+                    wal_options(config, random),
                 )
                 .await?;
-                let engine = match &cipher {
-                    Some(cipher) => Arc::new(EncryptedEngine::new(engine, cipher.clone())),
-                    None => engine,
-                };
                 let cold = cold_tier(config, &directory, &*engine, random)?;
                 (
                     IdentityStore::Directory(directory),
@@ -125,24 +113,10 @@ impl Storage {
         if let Some(cluster) = identity.cluster {
             refuse_without_log(&*disk, wal, cluster)?;
         }
-        let options = WalOptions { segment_bytes: config.storage.wal_segment_bytes, salt: random.next_u64() };
-        let (mut log, mut recovered) = Wal::open(disk.clone(), wal, options)?;
-        if let Some((segment, offset)) = recovered.torn_tail {
-            tracing::warn!(
-                segment,
-                offset,
-                "truncated an incomplete write at the end of the log; unless a crash interrupted it, the disk has damaged acknowledged data"
-            );
-        }
-        if let IdentityStore::Directory(directory) = &id_store
-            && migrate(directory.path(), &mut log, &recovered.groups, &*engine)?
-        {
-            drop(log);
-            (log, recovered) = Wal::open(disk, wal, options)?;
-        }
+        let (log, recovered) = Wal::open(disk, wal, wal_options(config, random))?;
         refuse_lost_checkpoints(&*engine, &recovered.groups)?;
         let runs = RunStore::open(RunStoreOptions {
-            warm: engine.clone().runs(),
+            warm: engine.runs(),
             cold,
             cipher: cipher.clone(),
             cache_bytes: crate::context::block_cache_bytes(memory_bytes),
@@ -153,9 +127,12 @@ impl Storage {
             },
         });
         let runs = Arc::new(runs.map_err(|error| StartError::Checkpoint(error.into()))?);
-        // A manifest that cannot be read may list any run. Its partition reports the error when it is opened.
-        if let Ok(listed) = listed_runs(&*engine) {
-            runs.discard_unlisted(&listed).map_err(|error| StartError::Checkpoint(error.into()))?;
+        // Nothing is deleted while a manifest cannot be read or lacks a run. Its partition reports that when it is opened.
+        if let Ok(listed) = listed_runs(&*engine)
+            && runs.discard_unlisted(&listed).map_err(|error| StartError::Checkpoint(error.into()))?
+            && let IdentityStore::Directory(directory) = &id_store
+        {
+            migration::remove_old_engines(directory)?;
         }
         let reader = log.reader().with_cipher(cipher);
         let (writer, engine) = match work {
@@ -289,33 +266,8 @@ fn cold_tier(
     }
 }
 
-/// Migrates a directory that was written with openraft. Returns whether it was one.
-fn migrate(
-    directory: &Path,
-    log: &mut Wal,
-    groups: &BTreeMap<PartitionId, RecoveredGroup>,
-    engine: &dyn Engine,
-) -> Result<bool, StartError> {
-    let failed = |error: MigrationError| match error {
-        MigrationError::Log(error) => StartError::Log(error),
-        MigrationError::Engine(error) => StartError::Checkpoint(error.into()),
-        MigrationError::Damaged(..) => {
-            StartError::Checkpoint(io::Error::new(io::ErrorKind::InvalidData, error))
-        }
-        MigrationError::Changing(_) => {
-            DataDirError::NotMigrated { path: directory.into(), why: error.to_string() }.into()
-        }
-    };
-    let Some(migration) = Migration::plan(groups, &log.reader(), engine).map_err(failed)? else {
-        return Ok(false);
-    };
-
-    // Earlier releases would take a migrated directory for a damaged one.
-    datadir::raise_format(directory, ClusterVersion::V2)?;
-    tracing::info!("migrating the data directory of an earlier release");
-    migration.run(log, engine).map_err(failed)?;
-    tracing::info!("the data directory is migrated");
-    Ok(true)
+fn wal_options(config: &Config, random: &Random) -> WalOptions {
+    WalOptions { segment_bytes: config.storage.wal_segment_bytes, salt: random.next_u64() }
 }
 
 /// A node creates its log before it becomes a member, so a member without one has lost votes and entries that others rely on. Starting with
@@ -344,7 +296,7 @@ fn refuse_lost_checkpoints(
         let checkpoint = if partition.is_system() {
             system_checkpoint_index(engine)
         } else {
-            checkpoint_index(engine, partition)
+            stored_meta(engine, partition).map(|meta| meta.map(|meta| meta.at.id.index))
         };
         let checkpoint = checkpoint.map_err(StartError::Checkpoint)?;
         if checkpoint < Some(purged) {

@@ -1,13 +1,20 @@
 //! Tests of an engine whose checkpoint is older than the log's truncation point, and of the lease duration stored in a directory.
 
 use super::*;
-use crate::partition::{checkpoint_meta, make_valid};
 use crate::replica::system_checkpoint_meta;
 use bytes::Bytes;
+use trandb_cluster::raft::MembershipAt;
+use trandb_cluster::stored::StoredMeta;
 use trandb_runtime::wal::{Record, RecordKind};
 
 const PURGED: u64 = 7;
 const P: PartitionId = PartitionId(3);
+
+/// The metadata of a checkpoint up to `index`.
+fn checkpoint_meta(index: u64) -> Vec<u8> {
+    let at = MembershipAt { id: LogId { term: 1, index }, ..MembershipAt::default() };
+    trandb_cluster::wire::encode(&StoredMeta { at, ..StoredMeta::default() })
+}
 
 /// A log that `group` has purged up to [`PURGED`].
 fn purged_log(group: PartitionId) -> SimDisk {
@@ -29,7 +36,7 @@ async fn open(disk: &SimDisk, engine: &MemoryEngine) -> Result<Storage, StartErr
         identity,
         work: DiskWork::Callers,
     };
-    Storage::open(&Config::default(), storage_source, Arc::new(|_| ()), &Random::seeded(1), None).await
+    Storage::open(&Config::default(), storage_source, &Random::seeded(1), None).await
 }
 
 /// The error message and exit code; none if the storage opens.
@@ -45,26 +52,15 @@ async fn checkpoint_below_the_purged_index_is_refused() {
         "the storage engine lost a checkpoint of p3: no checkpoint remains, and the log begins after index 7";
     assert_eq!(refusal(&disk, &engine).await, Some((none.to_owned(), 65)));
 
-    let place = PartitionId(P.0 | 1 << 16);
-    engine.commit(place, &checkpoint_meta(PURGED - 1)).expect("commits");
+    engine.commit(P, &checkpoint_meta(PURGED - 1)).expect("commits");
     let older = "the storage engine lost a checkpoint of p3: the remaining checkpoint ends at index 6, \
                  and the log begins after index 7";
     assert_eq!(refusal(&disk, &engine).await, Some((older.to_owned(), 65)));
 
     for enough in [PURGED, PURGED + 1] {
-        engine.commit(place, &checkpoint_meta(enough)).expect("commits");
+        engine.commit(P, &checkpoint_meta(enough)).expect("commits");
         assert_eq!(refusal(&disk, &engine).await, None, "a checkpoint to {enough}");
     }
-}
-
-#[tokio::test]
-async fn only_the_valid_generation_counts() {
-    let disk = purged_log(P);
-    let engine = MemoryEngine::new();
-    engine.commit(PartitionId(P.0 | 2 << 16), &checkpoint_meta(PURGED)).expect("commits");
-    assert!(refusal(&disk, &engine).await.is_some(), "generation 1 is the valid one and is not there");
-    make_valid(&engine, P, 1, 2).expect("commits");
-    assert_eq!(refusal(&disk, &engine).await, None);
 }
 
 #[tokio::test]
@@ -84,7 +80,7 @@ async fn system_checkpoint_below_the_purged_index_is_refused() {
 async fn a_checkpoint_that_cannot_be_decoded_is_corrupt() {
     let disk = purged_log(P);
     let engine = MemoryEngine::new();
-    engine.commit(PartitionId(P.0 | 1 << 16), b"\xc1 is never valid").expect("commits");
+    engine.commit(P, b"\xc1 is never valid").expect("commits");
     let (message, code) = refusal(&disk, &engine).await.expect("is refused");
     assert_eq!(code, 65, "{message}");
     assert!(message.contains("p3"), "{message}");
@@ -118,9 +114,7 @@ async fn longest_lease_is_recorded_until_it_expires() {
             identity: identity.clone(),
             work: DiskWork::Callers,
         };
-        let opened =
-            Storage::open(&Config::default(), storage_source, Arc::new(|_| ()), &Random::seeded(1), None)
-                .await;
+        let opened = Storage::open(&Config::default(), storage_source, &Random::seeded(1), None).await;
         opened.unwrap_or_else(|error| panic!("{error}"))
     };
     assert_eq!(start().await.record_lease(1_500).ok(), Some(1_500));

@@ -5,7 +5,7 @@
 use super::checkpoint::checkpoint_now;
 use super::fetch::{Fetching, pull_runs};
 use super::{FOUNDING, Partition};
-use crate::context::{LocalReplicas, NodeContext};
+use crate::context::{Checkpointed, LocalReplicas, NodeContext};
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage};
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::calls::BaseProgress;
 use trandb_cluster::layout::Base;
-use trandb_cluster::partition::{BaseBuilder, Manifest, PartitionState};
+use trandb_cluster::partition::{BaseBuilder, Manifest};
 use trandb_cluster::raft::{LogId, Membership, MembershipAt};
 use trandb_cluster::run::{Slice, Tier};
 use trandb_cluster::{NodeId, PartitionId};
@@ -133,9 +133,7 @@ impl BaseTask {
             let mut runs = shared.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
             runs.extend(index);
             drop(held);
-            let readable: Vec<_> = runs.iter().map(|run| run.run().clone()).collect();
-            let state = PartitionState::open(&header, &manifest, &readable).map_err(io::Error::other)?;
-            Ok(Fetched { from, at, state, runs: Some((header, manifest, runs)) })
+            Fetched::open(from, Checkpointed { header, at, manifest, runs })
         };
         let fetched = self.context.disk.runs.background.run(open).await.map_err(failed)?;
         reach("base-built");

@@ -1,39 +1,28 @@
-//! Checkpoints. The versions installed since the last one are written to the storage engine while the partition keeps serving, and then
-//! committed together with their log index. From cluster version 3 on they are written as a run.
+//! Checkpoints. The versions installed since the last one are written as a run while the partition keeps serving.
+//! The storage engine then commits the list of runs together with their log index.
 
 use super::Partition;
 use super::ReplicaState;
 use super::manifest;
-use super::slot::{make_valid, next_generation, slot};
-use crate::context::{Checkpointed, LocalReplicas, NodeContext, NodeDisk};
+use crate::context::{Checkpointed, LocalReplicas, NodeContext};
 use crate::mailboxes::{CheckpointStep, LocalPartition, PartitionMessage, StartedCheckpoint};
-use bytes::Bytes;
 use ractor::ActorRef;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_backend::LARGE_BYTES;
+use trandb_cluster::PartitionId;
 use trandb_cluster::log_bounds::LogBounds;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::Tier;
-use trandb_cluster::stored::StoredMeta;
-use trandb_cluster::{PartitionId, wire};
-use trandb_runtime::engine::Engine;
 
 /// The timeout for a checkpoint's requests to the actor, which answers in microseconds unless it is dead.
 const ACTOR_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Bytes of versions that are handed to the storage engine at once.
+/// Bytes of versions that are written to a run at once.
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// The number of records removed from the storage engine at once.
-const REMOVES_MAX: usize = 4096;
-
-/// The longest pause after writing a part of a received snapshot. The pause equals the part's write time, so that one snapshot takes at
-/// most half of the engine's time. This limit applies on slow disks.
-const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// History leaves memory only with a checkpoint. One is due after the first interval if there are `HISTORY_BYTES` of history, and after the
 /// second if there is any, or if `VACUUM` waits for one.
@@ -127,19 +116,17 @@ impl Partition {
         if self.checkpoint.running || self.checkpoint.has_failed && since_last < RETRY_PAUSE {
             return;
         }
-        let (applied, measure, converts) = self.state(|state| {
-            let converts = !state.has_runs() || state.lacks_expiry_index();
-            (state.applied(), state.log_measure(), converts && state.versions() > 0)
-        });
+        let (applied, measure, is_needed) =
+            self.state(|state| (state.applied(), state.log_measure(), state.needs_checkpoint()));
         let (last, before) = self.checkpoint.marks;
         // A clean partition is checkpointed once more, so that its log can be truncated up to the last checkpoint.
-        let moved = applied > last || last > before || converts;
+        let moved = applied > last || last > before || is_needed;
         // Otherwise every start and every failover would cost each idle partition two checkpoints.
         let is_periodic = self.checkpoint.has_commands || !self.ticks.sleeps();
         let due = self.checkpoint.forced
             || is_periodic && since_last >= Duration::from_millis(storage.checkpoint_interval_ms)
             || self.checkpoint.log_bytes as u64 >= bounds.checkpoint_bytes(measure)
-            || converts
+            || is_needed
             || applied > last && self.frees_space(since_last);
         if !moved || !due || self.core(|core| core.is_replaying()) {
             return;
@@ -169,7 +156,7 @@ impl Partition {
                 || is_worth_it && since_last >= HISTORY_INTERVALS.0
                 || (history > 0 || self.merges.garbage.is_requested()) && since_last >= HISTORY_INTERVALS.1;
             // Each checkpoint also writes all that undecided transactions hold.
-            state.has_runs() && is_due && state.held_bytes() <= unflushed.max(HISTORY_BYTES)
+            is_due && state.held_bytes() <= unflushed.max(HISTORY_BYTES)
         })
     }
 
@@ -303,34 +290,6 @@ async fn run(
     }
 }
 
-/// Writes a fetched state beside the engine's current one, and makes it the valid checkpoint. Returns its generation.
-pub(super) async fn write_whole(
-    disk: &NodeDisk,
-    id: PartitionId,
-    replica: &ReplicaState,
-    at: &MembershipAt,
-    state: &mut PartitionState,
-) -> io::Result<u16> {
-    let old = replica.generation();
-    let new = next_generation(old);
-    let place = slot(id, new);
-    disk.engine.run(move |engine| engine.drop_partition(place)).await.map_err(io::Error::other)?;
-    let meta = Bytes::from(wire::encode(&StoredMeta::new(state.begin_checkpoint(), at.clone())));
-    while let Some(puts) = state.checkpoint_puts(CHUNK_BYTES) {
-        let started = Instant::now();
-        disk.engine.run(move |engine| engine.put(place, &puts)).await.map_err(io::Error::other)?;
-        tokio::time::sleep(started.elapsed().min(SNAPSHOT_PAUSE_MAX)).await;
-    }
-    let commit = move |engine: &dyn Engine| {
-        engine.commit(place, &meta)?;
-        make_valid(engine, id, old, new)
-    };
-    disk.engine.run(commit).await.map_err(io::Error::other)?;
-    state.end_checkpoint(true);
-    while !state.checkpoint_removes(REMOVES_MAX).is_empty() {}
-    Ok(new)
-}
-
 /// Writes one checkpoint.
 async fn write(
     context: &NodeContext,
@@ -384,9 +343,10 @@ async fn flush_and_commit(
     }
     let (info, new_run) = context.disk.engine.run(move |_| output.finish()).await?.unzip();
 
-    let old = replica.checkpointed_runs();
-    let (infos, mut runs) =
-        old.as_ref().map(|old| (old.manifest.runs.clone(), old.runs.clone())).unwrap_or_default();
+    let (infos, mut runs) = replica
+        .checkpointed_runs()
+        .map(|old| (old.manifest.runs.clone(), old.runs.clone()))
+        .unwrap_or_default();
     runs.extend(new_run);
     let new = Checkpointed {
         header: flush.header().clone(),
@@ -394,15 +354,7 @@ async fn flush_and_commit(
         manifest: flush.manifest(infos, info),
         runs,
     };
-    if old.is_some() {
-        manifest::commit(&context.disk, id, replica, new).await?;
-    } else {
-        if replica.checkpointed_to().is_some() {
-            tracing::info!(partition = %id, "converting the checkpoint to runs");
-        }
-        replica.set_generation(manifest::commit_generation(&context.disk, id, replica, &new).await?);
-        replica.set_checkpointed_runs(Some(Arc::new(new)));
-    }
+    manifest::commit(&context.disk, id, replica, new).await?;
     replica.checkpointed(at);
     Ok(())
 }

@@ -44,9 +44,6 @@ impl Partition {
         if has_freed && has_more {
             self.collecting = Some(self.context.replicas.collecting.clone());
             self.me.send_after(PAUSE, || PartitionMessage::Local(LocalPartition::Collect));
-        } else if has_more && self.context.budgets.memory.is_short() && !self.state(|state| state.has_runs())
-        {
-            self.force_checkpoint();
         }
     }
 }

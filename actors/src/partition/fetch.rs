@@ -2,13 +2,12 @@
 //! state is incorrect.
 //!
 //! ```text
-//! fetch the state chunk by chunk ──▶ write it beside the old checkpoint, make it the valid one ──▶ replace the old state with it
-//!                                    (this replica votes and follows meanwhile)                    Raft or the log continues from there
+//! copy the runs ──▶ commit their manifest ──▶ replace the old state
+//! (this replica votes and follows meanwhile)  Raft or the log continues from there
 //! ```
 //!
 //! A crash leaves either the old checkpoint or the new one, and the log continues from both.
 
-use super::checkpoint::write_whole;
 use super::{Partition, ReplicaState, manifest};
 use crate::context::{Checkpointed, NodeContext};
 use crate::mailboxes::{Fetched, LocalPartition, PartitionMessage, Written};
@@ -20,7 +19,7 @@ use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-use trandb_cluster::partition::{Manifest, PartitionHeader, PartitionState};
+use trandb_cluster::partition::{Manifest, PartitionHeader};
 use trandb_cluster::raft::{Archive, Body, Committed, LogId, Membership, Payload};
 use trandb_cluster::run::{Entry, RunInfo, Tier};
 use trandb_cluster::{NodeId, PartitionId};
@@ -104,11 +103,12 @@ impl Partition {
     /// Writes a fetched state once it is usable: it reaches beyond the log, or it replaces an incorrect state that has applied as much.
     pub(super) fn take_fetched(&mut self) {
         let Some(fetched) = &self.audit.rebuild.waiting else { return };
-        let at = fetched.at.id;
-        let (needs, applied, is_suspect) =
-            self.core(|core| (core.group().needs(&fetched.at), core.group().applied(), core.is_suspect()));
+        let at = fetched.checkpoint.at.id;
+        let (needs, applied, is_suspect) = self.core(|core| {
+            (core.group().needs(&fetched.checkpoint.at), core.group().applied(), core.is_suspect())
+        });
         let leads_on = self.replica.journal.stored().term_at(at.index) == Some(at.term);
-        let is_member = fetched.at.membership.contains(self.context.node);
+        let is_member = fetched.checkpoint.at.membership.contains(self.context.node);
         if !needs && is_suspect && is_member && at.index > applied.index {
             return;
         }
@@ -134,18 +134,16 @@ impl Partition {
 
     /// Replaces the old state with the fetched one, which is now durable.
     pub(super) fn written(&mut self, written: Written) -> Result<(), ActorProcessingErr> {
-        let Written { fetched: Fetched { from, at, state, runs }, generation, _writing } = written;
+        let Written { fetched: Fetched { from, state, checkpoint }, _writing } = written;
+        let at = checkpoint.at.clone();
         let is_base = from == self.context.node;
         if is_base {
             reach("base-stored");
             self.based_at = Some(Instant::now());
         }
         self.fetching = None;
-        self.replica.set_generation(generation);
         self.replica.set_checkpoint(&at);
-        let runs =
-            runs.map(|(header, manifest, runs)| Checkpointed { header, at: at.clone(), manifest, runs });
-        self.replica.set_checkpointed_runs(runs.map(Arc::new));
+        self.replica.set_checkpointed_runs(Some(Arc::new(checkpoint)));
         self.checkpoint.abandon();
         self.transfers.forget();
         let was_suspect = !self.is_sound();
@@ -197,20 +195,14 @@ async fn write(
     context: &NodeContext,
     id: PartitionId,
     replica: &Arc<ReplicaState>,
-    mut fetched: Fetched,
+    fetched: Fetched,
 ) -> std::io::Result<Written> {
     if let Some(full) = context.log_write_error() {
         return Err(std::io::Error::other(full.message));
     }
     let writing = replica.writing().await;
-    let generation = match fetched.runs.clone() {
-        Some((header, manifest, runs)) => {
-            let new = Checkpointed { header, at: fetched.at.clone(), manifest, runs };
-            manifest::commit_generation(&context.disk, id, replica, &new).await?
-        }
-        None => write_whole(&context.disk, id, replica, &fetched.at, &mut fetched.state).await?,
-    };
-    Ok(Written { fetched, generation, _writing: writing })
+    manifest::store(&context.disk, id, &fetched.checkpoint).await?;
+    Ok(Written { fetched, _writing: writing })
 }
 
 /// Copies the runs of another replica's checkpoint to this node, if its header is usable. They are temporary.
@@ -247,13 +239,13 @@ struct Receiver<'a> {
 
 impl Receiver<'_> {
     async fn fetch(&mut self) -> Result<Fetched, String> {
-        let (loan, fetched) = match self.call_sender(TransferCall::Open { by: self.context.node }).await? {
-            TransferResponse::Opened(opened) => (opened.loan, self.fetch_versions(*opened).await),
-            TransferResponse::Runs(opened, manifest) => {
-                (opened.loan, self.fetch_runs(*opened, manifest).await)
-            }
-            _ => return Err("unexpected response".into()),
+        let TransferResponse::Runs(opened, manifest) =
+            self.call_sender(TransferCall::Open { by: self.context.node }).await?
+        else {
+            return Err("unexpected response".into());
         };
+        let loan = opened.loan;
+        let fetched = self.fetch_runs(*opened, manifest).await;
         // A transfer that is not closed times out.
         let _ = self.call_sender(TransferCall::Close { loan }).await;
         fetched
@@ -267,11 +259,7 @@ impl Receiver<'_> {
         }
         let runs = self.copy_runs(loan, &mut manifest).await?;
         let from = self.from;
-        let open = move || {
-            let readable: Vec<_> = runs.iter().map(|run| run.run().clone()).collect();
-            let state = PartitionState::open(&header, &manifest, &readable).map_err(std::io::Error::other)?;
-            Ok(Fetched { from, at, state, runs: Some((header, manifest, runs)) })
-        };
+        let open = move || Fetched::open(from, Checkpointed { header, at, manifest, runs });
         self.context.disk.runs.background.run(open).await.map_err(|error| error.to_string())
     }
 
@@ -349,32 +337,6 @@ impl Receiver<'_> {
             }
         }
         store.background.run(move || copy.finish()).await.map_err(failed)
-    }
-
-    /// Builds the state in memory from a snapshot in the record format.
-    async fn fetch_versions(&mut self, Opened { loan, header, at }: Opened) -> Result<Fetched, String> {
-        let mut restore = PartitionState::restore_from_snapshot(header);
-        let mut after = None;
-        let received = loop {
-            match self.call_sender(TransferCall::Chunk { loan, after: after.take() }).await {
-                Ok(TransferResponse::Chunk { mut versions, resume, rest_ms }) => {
-                    if resume.is_none() && is_planted(Planted::SnapshotWithoutLast) {
-                        versions.pop();
-                    }
-                    versions.into_iter().for_each(|version| restore.add(version));
-                    match resume {
-                        None => break Ok(()),
-                        resume => after = resume,
-                    }
-                    tokio::time::sleep(Duration::from_millis(rest_ms)).await;
-                }
-                Ok(_) => break Err("unexpected response".to_owned()),
-                Err(why) => break Err(why),
-            }
-        };
-        received?;
-        let state = restore.finish().map_err(|error| error.to_string())?;
-        Ok(Fetched { from: self.from, at, state, runs: None })
     }
 
     /// Sends a request to the sender, and retries if the link breaks.

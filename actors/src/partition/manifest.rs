@@ -1,53 +1,56 @@
-//! Commits a checkpoint that consists of runs. Callers hold [`ReplicaState::writing`].
+//! Reads and commits the metadata of checkpoints, which the storage engine holds.
 
-use super::slot::{make_valid, next_generation, slot};
 use crate::context::{Checkpointed, NodeDisk, ReplicaState};
 use std::io;
 use std::sync::Arc;
+use trandb_cluster::run::RunInfo;
 use trandb_cluster::stored::StoredMeta;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::Engine;
 
-/// Commits a checkpoint in place of the last one, which also consists of runs, and publishes it.
+/// The metadata of a data partition's checkpoint; none if it has no checkpoint.
+///
+/// # Errors
+/// When the engine fails or the metadata cannot be decoded.
+pub(crate) fn stored_meta(engine: &dyn Engine, id: PartitionId) -> io::Result<Option<StoredMeta>> {
+    let meta = engine.meta(id)?.map(|meta| StoredMeta::read(&meta)).transpose();
+    meta.map_err(|error| corrupt(id, &error))
+}
+
+pub(super) fn corrupt(id: PartitionId, why: &dyn std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("the checkpoint of {id} is corrupt: {why}"))
+}
+
+/// The runs that any checkpoint lists.
+///
+/// # Errors
+/// As [`stored_meta`].
+pub(crate) fn listed_runs(engine: &dyn Engine) -> io::Result<Vec<RunInfo>> {
+    let mut runs = Vec::new();
+    for id in engine.partitions()?.into_iter().filter(|id| !id.is_system()) {
+        runs.extend(stored_meta(engine, id)?.into_iter().flat_map(|meta| meta.manifest.runs));
+    }
+    Ok(runs)
+}
+
+/// Commits a checkpoint in place of the last one. The caller holds [`ReplicaState::writing`].
+pub(super) async fn store(disk: &NodeDisk, id: PartitionId, new: &Checkpointed) -> io::Result<()> {
+    let Checkpointed { header, at, manifest, runs } = new;
+    // A commit that fails may still be durable.
+    runs.iter().for_each(|run| run.keep());
+    let slices = runs.iter().filter_map(|run| Some((run.id(), run.run().slice()?.clone()))).collect();
+    let meta = wire::encode(&StoredMeta::new(header, at, manifest, slices));
+    Ok(disk.engine.run(move |engine| engine.commit(id, &meta)).await?)
+}
+
+/// [Stores](store) a checkpoint, and publishes it to the replica's readers.
 pub(super) async fn commit(
     disk: &NodeDisk,
     id: PartitionId,
     replica: &ReplicaState,
     new: Checkpointed,
 ) -> io::Result<()> {
-    let (place, meta) = (slot(id, replica.generation()), encode(&new));
-    // Damage to an engine's last commit can undo it. So runs are deleted only after two commits without them.
-    let old = replica.checkpointed_runs();
-    let retires_runs = old.is_some_and(|old| old.runs.iter().any(|run| new.run(run.id()).is_none()));
-    let commit =
-        move |engine: &dyn Engine| (0..=u8::from(retires_runs)).try_for_each(|_| engine.commit(place, &meta));
-    disk.engine.run(commit).await?;
+    store(disk, id, &new).await?;
     replica.set_checkpointed_runs(Some(Arc::new(new)));
     Ok(())
-}
-
-/// Commits a checkpoint as the partition's next generation, which removes the records of the earlier format. Returns the generation.
-pub(super) async fn commit_generation(
-    disk: &NodeDisk,
-    id: PartitionId,
-    replica: &ReplicaState,
-    new: &Checkpointed,
-) -> io::Result<u16> {
-    let (old, meta) = (replica.generation(), encode(new));
-    let generation = next_generation(old);
-    let commit = move |engine: &dyn Engine| {
-        engine.drop_partition(slot(id, generation))?;
-        engine.commit(slot(id, generation), &meta)?;
-        make_valid(engine, id, old, generation)
-    };
-    disk.engine.run(commit).await?;
-    Ok(generation)
-}
-
-/// Also keeps the runs from being deleted: a commit that fails may still be durable.
-fn encode(checkpointed: &Checkpointed) -> Vec<u8> {
-    checkpointed.runs.iter().for_each(|run| run.keep());
-    let Checkpointed { header, at, manifest, runs } = checkpointed;
-    let slices = runs.iter().filter_map(|run| Some((run.id(), run.run().slice()?.clone()))).collect();
-    wire::encode(&StoredMeta::of_runs(header, at, manifest, slices))
 }

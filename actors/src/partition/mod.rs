@@ -27,7 +27,6 @@ mod merges;
 mod send_snapshot;
 #[cfg(test)]
 mod send_snapshot_tests;
-mod slot;
 mod ticks;
 mod trace;
 
@@ -37,9 +36,7 @@ pub(crate) use begin::{FOUNDING, begin_group};
 pub(crate) use checkpoint::checkpoint_now;
 pub(crate) use digests::{REPLICA_DEADLINE, digest, digest_at};
 pub(crate) use intake::deliver;
-pub(crate) use slot::{checkpoint_index, forget, listed_runs};
-#[cfg(test)]
-pub(crate) use slot::{checkpoint_meta, make_valid};
+pub(crate) use manifest::{listed_runs, stored_meta};
 pub(crate) use trace::step;
 
 use crate::context::{NodeContext, ReplicaState};

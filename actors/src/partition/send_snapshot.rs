@@ -1,7 +1,6 @@
 //! Sends snapshots: a replica that is far behind fetches the leader's state, and one that was found wrong fetches that of a correct replica.
 //!
 //! A snapshot is a fresh checkpoint, whose runs are sent block by block. Of a shared run, only the partition's own versions are sent.
-//! If no checkpoint with runs could be written yet, a snapshot is the state in memory, pinned at a log index and sent as versions.
 
 use super::Partition;
 use crate::context::Checkpointed;
@@ -12,17 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::mvcc::StoredVersion;
-use trandb_cluster::partition::SnapshotCursor;
 use trandb_cluster::run::{RunError, RunInfo, versions_after};
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_controller::catch_up::Sending;
 use trandb_runtime::fault::reach;
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::runs::StoredRun;
-
-/// The size of a chunk of versions: about 500 small values, which take well under a millisecond on either side. A chunk holds at least one
-/// version, so 4 MiB values exceed it.
-const CHUNK_BYTES: usize = 64 << 10;
 
 /// The maximum number of concurrent transfers. Further receivers are refused, and retry.
 const TRANSFERS_MAX: usize = 2;
@@ -55,10 +49,7 @@ pub(super) struct Transfers {
 #[derive(Debug)]
 struct Transfer {
     by: NodeId,
-    /// The snapshot's log index.
-    index: u64,
-    /// None if the state is pinned in memory instead.
-    runs: Option<Arc<Checkpointed>>,
+    checkpoint: Arc<Checkpointed>,
     used: Instant,
     sending: Sending,
 }
@@ -79,7 +70,7 @@ impl Transfers {
     /// The first snapshot whose receiver needs the entries after it.
     pub(super) fn needed_from(&mut self) -> Option<u64> {
         while self.closed.pop_front_if(|(closed, _)| closed.elapsed() >= KEPT_FOR).is_some() {}
-        let open = self.open.values().map(|transfer| transfer.index);
+        let open = self.open.values().map(|transfer| transfer.checkpoint.header.index);
         open.chain(self.closed.iter().map(|(_, index)| *index)).min()
     }
 }
@@ -94,7 +85,6 @@ impl Partition {
                 self.open_waiting_transfers();
             }
             TransferCall::Open { by } => reply.send(self.open_transfer(by)),
-            TransferCall::Chunk { loan, after } => reply.send(self.next_versions(loan, after.as_ref())),
             TransferCall::Blocks { loan, run, from } => {
                 self.send_part(loan, run, reply, move |stored, info, bytes_max| {
                     read_blocks(stored, from..info.summary.blocks, bytes_max).map(Part::Blocks)
@@ -107,9 +97,8 @@ impl Partition {
             }
             TransferCall::Close { loan } => {
                 if let Some(transfer) = self.transfers.open.remove(&loan) {
-                    self.release(&transfer);
                     self.context.replicas.snapshot_throttle.ended(transfer.sending);
-                    self.transfers.closed.push_back((Instant::now(), transfer.index));
+                    self.transfers.closed.push_back((Instant::now(), transfer.checkpoint.header.index));
                 }
                 reply.send(Ok(TransferResponse::Closed));
             }
@@ -138,28 +127,24 @@ impl Partition {
             return Err(format!("{} on {} has itself diverged", self.id, self.context.node));
         }
         // A receiver that starts again has died during its last transfer.
-        self.end_transfers(|transfer| transfer.by == by);
+        self.transfers.open.retain(|_, transfer| transfer.by != by);
         if self.transfers.open.len() >= TRANSFERS_MAX {
             return Err(format!("{} is already sending {TRANSFERS_MAX} snapshots, the limit", self.id));
         }
         if self.state(|state| state.applied()) == 0 {
             return Err(format!("{} is empty", self.id));
         }
-        let runs = self.replica.checkpointed_runs();
-        let (header, at) = match &runs {
-            Some(last) => (last.header.clone(), last.at.clone()),
-            None => self.core(|core| (core.state_mut().pin_snapshot(), core.applied().clone())),
-        };
+        let checkpoint = self
+            .replica
+            .checkpointed_runs()
+            .ok_or_else(|| format!("{} cannot write a checkpoint", self.id))?;
         self.transfers.given += 1;
-        let (loan, index, sending) =
-            (self.transfers.given, header.index, self.context.replicas.snapshot_throttle.begin(self.id, by));
+        let (loan, sending) =
+            (self.transfers.given, self.context.replicas.snapshot_throttle.begin(self.id, by));
         let sending = if self.is_move_to(by) { sending.for_move() } else { sending };
-        let opened = Box::new(Opened { loan, header, at });
-        let answer = match &runs {
-            Some(last) => TransferResponse::Runs(opened, last.manifest.clone()),
-            None => TransferResponse::Opened(opened),
-        };
-        self.transfers.open.insert(loan, Transfer { by, index, runs, used: Instant::now(), sending });
+        let opened = Box::new(Opened { loan, header: checkpoint.header.clone(), at: checkpoint.at.clone() });
+        let answer = TransferResponse::Runs(opened, checkpoint.manifest.clone());
+        self.transfers.open.insert(loan, Transfer { by, checkpoint, used: Instant::now(), sending });
         Ok(answer)
     }
 
@@ -180,21 +165,6 @@ impl Partition {
         Ok(open)
     }
 
-    fn next_versions(
-        &mut self,
-        loan: u64,
-        after: Option<&SnapshotCursor>,
-    ) -> Result<TransferResponse, String> {
-        let &Transfer { index, sending, runs: None, .. } = self.use_transfer(loan)? else {
-            return Err("the snapshot consists of runs".into());
-        };
-        let (versions, resume) = self.state(|state| state.snapshot_chunk(index, after, CHUNK_BYTES));
-        let bytes: usize = versions.iter().map(StoredVersion::weight).sum();
-        count_sent(self.id, bytes);
-        let rest_ms = self.context.replicas.snapshot_throttle.sent(sending, bytes).as_millis() as u64;
-        Ok(TransferResponse::Chunk { versions, resume, rest_ms })
-    }
-
     /// Reads a part of a run on a reader thread, and sends it. `read` gets the size of the part.
     fn send_part(
         &mut self,
@@ -204,8 +174,7 @@ impl Partition {
         read: impl FnOnce(&StoredRun, &RunInfo, usize) -> Result<Part, RunError> + Send + 'static,
     ) {
         let found = self.use_transfer(loan).and_then(|transfer| {
-            let runs =
-                transfer.runs.as_ref().and_then(|last| last.runs.get(run).zip(last.manifest.runs.get(run)));
+            let runs = transfer.checkpoint.runs.get(run).zip(transfer.checkpoint.manifest.runs.get(run));
             let (stored, info) = runs.ok_or_else(|| format!("the snapshot has no run {run}"))?;
             Ok((stored.clone(), *info, transfer.sending))
         });
@@ -242,18 +211,7 @@ impl Partition {
 
     /// Ends transfers whose receivers are gone.
     pub(super) fn end_idle_transfers(&mut self) {
-        self.end_transfers(|transfer| transfer.used.elapsed() >= IDLE_MAX);
-    }
-
-    fn end_transfers(&mut self, which: impl Fn(&Transfer) -> bool) {
-        let ended: Vec<_> = self.transfers.open.extract_if(.., |_, transfer| which(transfer)).collect();
-        ended.iter().for_each(|(_, transfer)| self.release(transfer));
-    }
-
-    fn release(&self, transfer: &Transfer) {
-        if transfer.runs.is_none() {
-            self.state(|state| state.unpin_snapshot(transfer.index));
-        }
+        self.transfers.open.retain(|_, transfer| transfer.used.elapsed() < IDLE_MAX);
     }
 }
 

@@ -355,7 +355,7 @@ impl Replicas {
         self.context.disk.load.report(&replica, 0, 0);
         // A merge must not commit after this.
         let writing = replica.writing().await;
-        self.context.disk.engine.run(move |engine| crate::partition::forget(engine, id)).await?;
+        self.context.disk.engine.run(move |engine| engine.drop_partition(id)).await?;
         replica.set_checkpointed_runs(None);
         drop(writing);
         self.context.stats.alarms.end_all(id, |_| true);

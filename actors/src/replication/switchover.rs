@@ -72,7 +72,7 @@ impl Replication<'_> {
                 let client = client.with_timeout(REVERSE_MAX);
                 Box::pin(client.replicate(ReplicationRequest::Switchover(Box::new(request)), None)).await
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         };
         let cause = match response {
             Ok(ReplicationResponse::Switchover(reply)) if reply.is_pending => return Ok(()),

@@ -4,6 +4,7 @@ use super::args::{Format, Global};
 use super::confirm::Confirm;
 use super::failure::{Failure, USAGE};
 use super::output::Rows;
+use super::setup::read_secret;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -129,17 +130,6 @@ fn parse_end(text: &str) -> Result<u64, String> {
     }
 }
 
-/// Reads a secret from a file, without the trailing newline that editors add.
-pub(super) fn read_secret(path: &std::path::Path) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Failure::new(USAGE, format!("{}: {error}", path.display())))?;
-    let text = text.strip_suffix('\n').unwrap_or(&text);
-    if text.trim_start_matches('\u{feff}').trim().is_empty() {
-        return Err(Failure::new(USAGE, format!("{} is empty", path.display())));
-    }
-    Ok(text.strip_suffix('\r').unwrap_or(text).to_owned())
-}
-
 impl UserSettings {
     fn into_request(self, name: String, old: UserLimits) -> Result<AccessRequest, Failure> {
         let password = self.new_password_file.map(|path| read_secret(&path).map(Hidden)).transpose()?;
@@ -165,7 +155,7 @@ impl UserSettings {
 pub(super) async fn make_first_user(global: &Global, addrs: &str) -> Result<(), Failure> {
     let (Some(name), Some(path)) = (&global.login, &global.password_file) else { return Ok(()) };
     let nobody = Global { login: None, password_file: None, token_file: None, ..global.clone() };
-    let client = super::client(&nobody, addrs)?;
+    let client = crate::setup::client(&nobody, addrs)?;
     match client.access(AccessRequest::List).await {
         Ok(AccessResponse::All(all)) if all.users.is_empty() => {}
         // Users exist, or the request failed because it requires authentication.

@@ -43,8 +43,10 @@ pub(crate) fn run(command: Command, global: &Global, out: &mut dyn Write) -> Res
         Command::Check(args) => (args, false),
         Command::Show(args) => (args, true),
         Command::Reload { node } => {
-            return crate::runtime()?.block_on(async {
-                let client = crate::connect_with(crate::builder(global)?.name(RELOAD_CLIENT), global).await?;
+            return crate::setup::runtime()?.block_on(async {
+                let client =
+                    crate::setup::connect_with(crate::setup::builder(global)?.name(RELOAD_CLIENT), global)
+                        .await?;
                 reload(node, global.output, &client, out).await.map(|()| ExitCode::SUCCESS)
             });
         }

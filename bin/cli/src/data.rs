@@ -3,28 +3,13 @@
 use super::args::{Format, Global};
 use super::failure::{FAILED, Failure};
 use super::output::{self, Rows};
-use super::place::Place;
+use super::place::{Get, Place};
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Read, Write};
 use std::process::ExitCode;
 use trandb_client::{Change, Condition, Entry, Lifetime, ScanRequest, Timestamp, Written};
 use trandb_cluster::limits::{SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX, VALUE_BYTES_MAX};
 use trandb_cluster::times::parse_ms;
-
-#[derive(clap::Args)]
-pub(crate) struct Get {
-    /// The key.
-    pub(crate) key: String,
-    /// Read as of this version.
-    #[arg(long, value_name = "VERSION")]
-    pub(crate) at: Option<Timestamp>,
-    /// Lock the key until the transaction ends, then read its latest value. Requires an open transaction.
-    #[arg(long, conflicts_with = "at")]
-    pub(crate) for_update: bool,
-    /// Let the first node of --addr serve it from its replica, at most this far behind; 0 is linearizable.
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["at", "for_update"], value_parser = trandb_cluster::times::parse_ms)]
-    pub(crate) staleness: Option<u64>,
-}
 
 pub(crate) async fn get(
     args: Get,

@@ -1,7 +1,7 @@
 //! The options that name a backup destination, with its key and credentials.
 
-use super::access::read_secret;
 use super::failure::{Failure, USAGE};
+use super::setup::read_secret;
 use std::path::{Path, PathBuf};
 use trandb_client::Hidden;
 use trandb_cluster::jobs::{Destination, S3Credentials};

@@ -33,22 +33,21 @@ impl Failure {
 
     /// Prints the message to stderr, and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
+        self.print();
+        ExitCode::from(self.exit)
+    }
+
+    /// Prints a failure that does not end the program.
+    pub(crate) fn print(&self) {
         if !self.message.is_empty() {
             eprintln!("trandb: {}", self.message);
         }
-        ExitCode::from(self.exit)
     }
 }
 
 impl From<trandb_client::Error> for Failure {
     fn from(error: trandb_client::Error) -> Self {
         Self::new(error.code.row().exit, error.to_string())
-    }
-}
-
-impl From<trandb_cluster::Error> for Failure {
-    fn from(error: trandb_cluster::Error) -> Self {
-        trandb_client::Error::from(error).into()
     }
 }
 

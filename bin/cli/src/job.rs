@@ -100,8 +100,7 @@ impl Detach {
             false => JobRequest::SubmitWith { token, spec: Box::new(spec), allows_plaintext, options },
         };
         let response = long_timeout(client, global).job(request).await.map_err(|error| {
-            match !options.is_default() && trandb_cluster::Error::from(error.clone()).is(Reason::Undecodable)
-            {
+            match !options.is_default() && error.clone().is(Reason::Undecodable) {
                 true => Error::invalid(
                     "the node's release lacks this option: complete and finalize the upgrade first",
                 ),

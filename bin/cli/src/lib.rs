@@ -1,8 +1,8 @@
 //! The `trandb` command-line client: key-value and SQL access, administration, data transfer, benchmarks and local clusters.
 //!
-//! Start with `args`, which defines the command line, and [`main`], which dispatches to one module per family of commands. Commands receive
+//! Start with `commands`, which defines the command line, and [`main`], which dispatches to one module per family of commands. Commands receive
 //! the common options as `args::Global`, print through `output::Rows`, and return errors as `failure::Failure`. The REPL (`repl`) shares
-//! the commands of `args::Online`. [`NodeArgs`] defines the flags of `trandb-node`, which `trandb config` also accepts.
+//! the commands of `online`. [`NodeArgs`] defines the flags of `trandb-node`, which `trandb config` also accepts.
 //!
 //! Data goes to stdout, messages to stderr. Exit codes follow the error table of the database.
 
@@ -13,6 +13,7 @@ mod bench;
 mod cert;
 mod check;
 mod cluster;
+mod commands;
 mod config;
 mod confirm;
 mod console;
@@ -22,6 +23,7 @@ mod demo;
 mod destination;
 mod export;
 mod failure;
+mod history;
 mod import;
 mod invite;
 mod job;
@@ -32,6 +34,7 @@ mod members;
 mod migrate;
 pub mod network;
 mod node_args;
+mod online;
 mod output;
 mod pg_import;
 mod place;
@@ -45,6 +48,7 @@ mod restore;
 mod retry;
 mod rows;
 mod setting;
+mod setup;
 mod soak;
 mod sql;
 mod standby;
@@ -58,18 +62,16 @@ mod watch;
 
 pub use node_args::NodeArgs;
 
-use args::{Cli, Command};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
+use commands::{Cli, Command};
 use failure::Failure;
+use online::online;
 use place::Place;
-use std::env::VarError;
+use setup::{connect, runtime};
 use std::io::{BufRead, IsTerminal, Write};
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::time::Duration;
-use trandb_client::{Client, Credentials, Dialer, Hidden, TcpDialer, TlsDialer};
+use trandb_client::Client;
 
 /// Runs the program. The caller passes the text of `--version`, so that a new commit does not recompile this crate.
 pub fn main(version: &'static str) -> ExitCode {
@@ -199,122 +201,6 @@ fn connected(
     run: impl AsyncFnOnce(&Client) -> Result<(), Failure>,
 ) -> Result<ExitCode, Failure> {
     runtime()?.block_on(async { run(&connect(global).await?).await }).map(|()| ExitCode::SUCCESS)
-}
-
-/// Runs a command against the cluster, for both the command line and the REPL.
-async fn online(
-    command: args::Online,
-    global: &args::Global,
-    place: Place<'_>,
-    out: &mut dyn Write,
-) -> Result<ExitCode, Failure> {
-    use args::Online;
-    if matches!(place, Place::Txn(..)) && command.changes_metadata() {
-        let why = "a transaction cannot undo this command: commit or abort it first";
-        return Err(Failure::new(failure::USAGE, why));
-    }
-    match command {
-        Online::Get(args) => data::get(args, global, place, out).await,
-        Online::Put(args) => data::put(args, global, place, out).await,
-        Online::Increment(args) => data::increment(args, global, place, out).await,
-        Online::Append(args) => data::append(args, global, place, out).await,
-        Online::Del(args) => data::del(args, global, place, out).await,
-        Online::Exists(args) => data::exists(args, global, place, out).await,
-        Online::Scan(args) => data::scan(args, global, place, out).await,
-        Online::Txn(command) => txn::run(command, global, place.client(), out).await,
-        Online::Cluster(command) => cluster::run(command, global, place.client(), out).await,
-        Online::Keyspace(command) => keyspace::run(*command, global, place.client(), out).await,
-        Online::User(command) => access::user(command, global, place.client(), out).await,
-        Online::Role(command) => access::role(command, global, place.client(), out).await,
-        Online::Token(command) => access::token(command, global, place.client(), out).await,
-        Online::Setting(command) => setting::run(command, global, place.client(), out).await,
-        Online::Checkpoint => cluster::checkpoint(global, place.client(), out).await,
-        Online::Health => cluster::health(global, place.client(), out).await,
-    }
-}
-
-async fn connect(global: &args::Global) -> Result<Client, Failure> {
-    connect_with(builder(global)?, global).await
-}
-
-async fn connect_with(builder: trandb_client::Builder, global: &args::Global) -> Result<Client, Failure> {
-    let client = builder.connect(&global.addr).await.map_err(|error| {
-        let mut failure = Failure::from(error);
-        // A first-time user may not have started a node yet.
-        if failure.exit == failure::UNAVAILABLE && global.addr == args::ADDR_DEFAULT {
-            failure.message.push_str("; start a node with `trandb-node`, or try `trandb demo`");
-        }
-        failure
-    })?;
-    Ok(match &global.keyspace {
-        Some(keyspace) => client.with_keyspace(keyspace),
-        None => client,
-    })
-}
-
-/// Creates a client that connects on first use, for nodes that are still starting.
-fn client(global: &args::Global, addrs: &str) -> Result<Client, Failure> {
-    Ok(builder(global)?.build(addrs)?)
-}
-
-fn builder(global: &args::Global) -> Result<trandb_client::Builder, Failure> {
-    let builder = Client::builder()
-        .name(concat!("trandb/", env!("CARGO_PKG_VERSION")))
-        .timeout(Duration::from_millis(global.timeout_ms))
-        .dialer(dialer(global.tls_dir.as_deref())?);
-    Ok(match credentials(global)? {
-        Some(Credentials::Password { user, password }) => builder.user(user, password.0),
-        Some(Credentials::Token(token)) => builder.token(token.0),
-        None => builder,
-    })
-}
-
-/// The user and password, or the token, that the command line or environment names.
-fn credentials(global: &args::Global) -> Result<Option<Credentials>, Failure> {
-    let text = |file: &Option<PathBuf>, variable: &str| match file {
-        Some(path) => access::read_secret(path).map(Some),
-        None => match std::env::var(variable) {
-            Ok(text) if !text.trim().is_empty() => Ok(Some(text)),
-            Err(VarError::NotPresent) => Ok(None),
-            _ => Err(Failure::new(failure::USAGE, format!("{variable} is set, but empty or not UTF-8"))),
-        },
-    };
-    match (&global.login, &global.password_file, &global.token_file) {
-        (Some(_), _, Some(_)) => {
-            return Err(Failure::new(failure::USAGE, "give either --user or --token-file"));
-        }
-        (None, Some(_), _) => return Err(Failure::new(failure::USAGE, "--password-file needs --user")),
-        _ => {}
-    }
-    if let Some(user) = global.login.clone() {
-        let password = text(&global.password_file, "TRANDB_PASSWORD")?.ok_or_else(|| {
-            let why = format!(
-                "a password is required for {user}: use --password-file or the variable TRANDB_PASSWORD"
-            );
-            Failure::new(failure::USAGE, why)
-        })?;
-        return Ok(Some(Credentials::Password { user, password: Hidden(password) }));
-    }
-    Ok(text(&global.token_file, "TRANDB_TOKEN")?.map(|token| Credentials::Token(Hidden(token))))
-}
-
-/// The dialer for nodes: TLS with the certificates in `tls_dir` if it is given, otherwise plain TCP.
-fn dialer(tls_dir: Option<&Path>) -> Result<Arc<dyn Dialer>, Failure> {
-    Ok(match tls_dir {
-        Some(directory) => Arc::new(TlsDialer::from_directory(directory)?),
-        None => Arc::new(TcpDialer),
-    })
-}
-
-/// The `trandb` directory under the path in `variable`, or else under `below_home` in the home directory. It is not created.
-fn user_folder(variable: &str, below_home: &str) -> Option<PathBuf> {
-    let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let kind = set(variable).or_else(|| set("HOME").map(|home| home.join(below_home)))?;
-    Some(kind.join("trandb"))
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
 }
 
 #[cfg(test)]

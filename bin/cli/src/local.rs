@@ -8,7 +8,8 @@ use super::console::Console;
 use super::failure::{FAILED, Failure, INTERRUPTED, USAGE};
 use super::playground::{self, Playground};
 use super::processes::{self, Cluster, Nodes, POLL_INTERVAL, all_ready};
-use super::{access, cert, ports, user_folder};
+use super::setup::user_folder;
+use super::{access, cert, ports};
 use rustix::process::Signal;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -88,10 +89,10 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         nodes,
         port_base: args.port_base,
         network: None,
-        dialer: super::dialer(global.tls_dir.as_deref())?,
+        dialer: crate::setup::dialer(global.tls_dir.as_deref())?,
         options,
     };
-    super::runtime()?.block_on(async {
+    crate::setup::runtime()?.block_on(async {
         // These checks must precede starting or removing anything.
         ports::check_free(&cluster, "local").await?;
         check_unused(&cluster.folder, kept)?;
@@ -122,7 +123,7 @@ async fn serve(
     let mut hangup = signal(SignalKind::hangup())?;
     let start = Instant::now();
     let nodes = cluster.start()?;
-    let client = super::client(global, &nodes.addresses())?;
+    let client = crate::setup::client(global, &nodes.addresses())?;
     let mut playground = Playground { cluster, nodes, client, is_demo: false };
     let mut console = Console::new();
     let serving = async {
@@ -190,7 +191,7 @@ async fn run_console(nodes: &mut Playground, console: &mut Console) -> Result<Ex
         };
         out.flush()?;
         if let Err(failure) = result {
-            failure.report();
+            failure.print();
         }
     }
 }

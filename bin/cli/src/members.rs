@@ -24,7 +24,7 @@ pub(crate) async fn query_members<T: Message>(
             "down" => Err(Error::unavailable("the node is down")),
             _ => client.ask_node(member.id, request.encoded()).await,
         };
-        (member.id, response.and_then(|response| Ok(decode(&response)?)))
+        (member.id, response.and_then(|response| decode(&response)))
     });
     Ok(join_all(responses).await)
 }

@@ -54,7 +54,7 @@ impl Rows {
 
     pub(crate) fn print_table(self, out: &mut dyn Write) -> io::Result<()> {
         let mut table = comfy_table::Table::new();
-        table.load_preset(comfy_table::presets::NOTHING);
+        table.load_style(comfy_table::presets::NOTHING);
         let shown = |heading: &Cow<'_, str>| {
             if self.are_names { escaped(heading, usize::MAX) } else { heading.to_uppercase() }
         };
@@ -183,7 +183,7 @@ pub(crate) fn unhex(text: &str) -> Result<bytes::Bytes, String> {
     let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
     match digits {
         Some(digits) if digits.len() % 2 == 0 => {
-            Ok(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect::<Vec<u8>>().into())
+            Ok(digits.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect::<Vec<u8>>().into())
         }
         _ => Err("not an even number of hexadecimal digits".to_owned()),
     }

@@ -1,10 +1,24 @@
 //! Runs data commands either directly on the cluster or in an open transaction.
 
-use super::data::Get;
 use super::failure::{Failure, USAGE};
 use trandb_client::{
     Change, Client, Condition, Lifetime, Page, ScanRequest, Timestamp, Txn, Versioned, Written,
 };
+
+#[derive(clap::Args)]
+pub(crate) struct Get {
+    /// The key.
+    pub(crate) key: String,
+    /// Read as of this version.
+    #[arg(long, value_name = "VERSION")]
+    pub(crate) at: Option<Timestamp>,
+    /// Lock the key until the transaction ends, then read its latest value. Requires an open transaction.
+    #[arg(long, conflicts_with = "at")]
+    pub(crate) for_update: bool,
+    /// Let the first node of --addr serve it from its replica, at most this far behind; 0 is linearizable.
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["at", "for_update"], value_parser = trandb_cluster::times::parse_ms)]
+    pub(crate) staleness: Option<u64>,
+}
 
 /// The cluster itself, or an open transaction on it.
 #[derive(Clone, Copy)]

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_client::{Client, ClusterView};
+use trandb_client::Client;
 
 /// The timeout for fetching the partition leaders.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
@@ -129,7 +129,7 @@ impl Playground {
             let leads = if node.exited {
                 None
             } else {
-                view.as_ref().and_then(|view| leads(view, &node.addresses().native))
+                view.as_ref().and_then(|view| takeover::leads(view, &node.addresses().native))
             };
             rows.push(vec![
                 json!(at + 1),
@@ -208,9 +208,4 @@ impl Playground {
         )?;
         Ok(())
     }
-}
-
-/// How many partitions the node at that address leads.
-pub(super) fn leads(view: &ClusterView, native: &str) -> Option<u32> {
-    view.nodes.iter().find(|node| node.native == native).map(|node| node.leads)
 }

@@ -9,7 +9,9 @@ use std::io::{IsTerminal, Write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_client::Client;
-use trandb_cluster::regions::{Compliance, Policy, PolicyAlteration, PolicyOption, PolicyReport, PolicyRequest};
+use trandb_cluster::regions::{
+    Compliance, Policy, PolicyAlteration, PolicyOption, PolicyReport, PolicyRequest,
+};
 
 /// The interval between polls of the policy reports.
 const POLL: Duration = Duration::from_millis(250);

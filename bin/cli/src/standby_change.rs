@@ -1,11 +1,11 @@
 //! `standby update|resync`.
 
-use super::access::read_secret;
 use super::args::{Global, addresses};
 use super::confirm::Confirm;
 use super::destination::absolute;
 use super::failure::{Failure, USAGE};
 use super::job;
+use super::setup::read_secret;
 use std::io::Write;
 use std::path::PathBuf;
 use trandb_client::{Client, Credentials, Hidden};

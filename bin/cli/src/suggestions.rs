@@ -73,7 +73,7 @@ pub(super) fn advise(mut error: clap::Error, commands: &clap::Command) -> clap::
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Cli;
+    use crate::commands::Cli;
     use clap::{CommandFactory, Parser};
 
     #[test]

@@ -1,11 +1,11 @@
 //! `standby promote|switchover`.
 
-use super::access::read_secret;
 use super::args::{Global, addresses};
 use super::confirm::Confirm;
 use super::destination::absolute;
 use super::failure::{FAILED, Failure};
 use super::job;
+use super::setup::read_secret;
 use std::path::PathBuf;
 use std::time::Duration;
 use trandb_client::{Client, Credentials, Hidden};
@@ -91,7 +91,7 @@ impl Switchover {
         let response = job::long_timeout(client, global)
             .job(JobRequest::Promotion(request))
             .await
-            .map_err(|error| explain_old_release(error.into()))?;
+            .map_err(explain_old_release)?;
         wait(response, awaited, global, client).await
     }
 }

@@ -1,7 +1,6 @@
 //! The demo's failover check: measures how long after a crash all partitions accept writes, and verifies that no key was lost.
 
 use super::failure::{FAILED, Failure};
-use super::playground::leads;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -90,4 +89,9 @@ pub(super) async fn watch(
         }
     }
     Ok(())
+}
+
+/// How many partitions the node at that address leads.
+pub(super) fn leads(view: &trandb_client::ClusterView, native: &str) -> Option<u32> {
+    view.nodes.iter().find(|node| node.native == native).map(|node| node.leads)
 }

@@ -11,8 +11,9 @@ use trandb_client::{
     Client, ClusterId, Connection, ConnectionError, Credentials, Dialer, Error, ErrorCode, Response,
     ServerFrame,
 };
-use trandb_cluster::upgrade::{UpgradeFrame, UpgradeRequest, UpgradeStatus};
+use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::wire;
+use trandb_cluster::wire::ClientFrame;
 
 /// How long one node may take to accept the connection.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
@@ -58,10 +59,10 @@ async fn request(
     client: &Client,
 ) -> Result<UpgradeStatus, Failure> {
     let view = client.cluster_status().await?;
-    let dialer = super::dialer(global.tls_dir.as_deref())?;
-    let credentials = super::credentials(global)?;
-    let frame =
-        UpgradeFrame { id: 1, deadline_ms: global.timeout_ms.try_into().unwrap_or(u32::MAX), upgrade };
+    let dialer = crate::setup::dialer(global.tls_dir.as_deref())?;
+    let credentials = crate::setup::credentials(global)?;
+    let deadline_ms = global.timeout_ms.try_into().unwrap_or(u32::MAX);
+    let frame = ClientFrame { id: 1, deadline_ms, upgrade: Some(upgrade), ..ClientFrame::default() };
     let within = Duration::from_millis(frame.deadline_ms.into()) + GRACE;
 
     let members = view.nodes.iter().filter(|node| node.state == "up").map(|node| node.native.as_str());
@@ -110,7 +111,7 @@ async fn connect(
     Ok(connection)
 }
 
-async fn call(connection: &mut Connection, frame: &UpgradeFrame) -> Result<UpgradeStatus, Error> {
+async fn call(connection: &mut Connection, frame: &ClientFrame) -> Result<UpgradeStatus, Error> {
     connection.queue_encoded(wire::encode(frame).into()).map_err(ConnectionError::into_error)?;
     match connection.receive().await.map_err(ConnectionError::into_error)? {
         ServerFrame::Response { result: Ok(Response::Value(Some(status))), .. } => {

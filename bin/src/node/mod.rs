@@ -10,7 +10,6 @@
 //!
 //! The node is passed in as a [`Service`], so that the life cycle can be tested without a real node.
 
-mod conversion;
 mod lifecycle;
 mod process;
 mod recover;

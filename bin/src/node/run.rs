@@ -14,6 +14,7 @@ use std::time::Duration;
 use tokio::signal::unix::Signal;
 use trandb_cli::NodeArgs;
 use trandb_runtime::config::{Config, EX_CONFIG, Sources};
+use trandb_runtime::fault::{InjectedFault, MIGRATION_STEPS, choose, plant_named};
 use trandb_runtime::process_control::ProcessControl;
 use trandb_runtime::telemetry::{
     LOGS, Metrics, NodeLabel, OtlpOptions, TRACES, Telemetry, TelemetryOptions, flush_log,
@@ -84,8 +85,13 @@ where
     };
     process::log_panics();
     if let Ok(fault) = std::env::var("TRANDB_PLANT") {
-        let planted = trandb_runtime::fault::plant_named(&fault);
+        let planted = plant_named(&fault);
         tracing::warn!(fault, planted, "fault injection requested (for testing only)");
+    }
+    if let Some(step) =
+        MIGRATION_STEPS.iter().find(|step| std::env::var("TRANDB_ABORT_AT").as_deref() == Ok(step))
+    {
+        choose(None, step, InjectedFault::End);
     }
     for (key, addr) in config.exposed() {
         tracing::warn!(key, addr, "other machines can reach this address, and authentication is disabled");

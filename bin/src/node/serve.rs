@@ -1,6 +1,5 @@
 //! The real node as a `Service`.
 
-use super::conversion;
 use super::lifecycle::{Addresses, Failure, Service};
 use super::run::Launch;
 use std::sync::Arc;
@@ -47,7 +46,6 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
     let options = || NodeOptions {
         status: status.clone(),
         meter: meter.clone(),
-        conversion: conversion::progress_callback(),
         ..NodeOptions::real(Config::clone(&live.get()), process.clone())
     };
     let node = start_when_disk_has_space(&options).await.map_err(failure)?;

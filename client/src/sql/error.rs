@@ -43,7 +43,7 @@ impl From<Error> for SqlError {
 
 impl From<SqlError> for Error {
     fn from(error: SqlError) -> Self {
-        Self { code: error.code, message: error.message, out_of_memory: false }
+        Self::new(error.code, error.message)
     }
 }
 

@@ -140,10 +140,7 @@ impl Client {
     pub async fn batch(&self, batch: Batch) -> Result<Committed, Error> {
         let Batch { isolation, mut ops } = batch;
         for (index, op) in ops.iter_mut().enumerate() {
-            self.check(op).map_err(|error| Error {
-                message: format!("operation {index}: {}", error.message),
-                ..error
-            })?;
+            self.check(op).map_err(|error| error.prefixed(format_args!("operation {index}: ")))?;
         }
         let target = self.target(&ops);
         let deadline = Instant::now() + self.timeout;

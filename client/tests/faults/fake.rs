@@ -17,8 +17,9 @@ use tokio::sync::Notify;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use trandb_client::*;
 use trandb_protocol::codec;
-use trandb_protocol::extension::{Extension, ExtensionFrame};
+use trandb_protocol::extension::Extension;
 use trandb_protocol::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_protocol::wire::ClientFrame;
 use trandb_protocol::wire::{Hello, PROTOCOL};
 
 /// A node's reaction to a frame.
@@ -210,13 +211,12 @@ impl Net {
 
 /// Scripts see a follower read as a get.
 fn decode_request(frame: &[u8]) -> RequestFrame {
-    match codec::decode(frame) {
-        Ok(ExtensionFrame { id, deadline_ms, extension: Extension::Read(read) }) => {
-            let body = Request::Get { key: read.key, at: None, keyspace: read.keyspace };
-            RequestFrame { id, deadline_ms, trace: None, body }
-        }
-        _ => codec::decode(frame).expect("a request"),
-    }
+    let ClientFrame { id, deadline_ms, trace, body, extension, .. } = codec::decode(frame).expect("a frame");
+    let body = match extension.map(|extension| *extension) {
+        Some(Extension::Read(read)) => Request::Get { key: read.key, at: None, keyspace: read.keyspace },
+        _ => body.expect("a request"),
+    };
+    RequestFrame { id, deadline_ms, trace, body }
 }
 
 type Server<S> = Framed<S, LengthDelimitedCodec>;

@@ -189,7 +189,7 @@ async fn a_refused_write_is_not_retried_close_to_its_deadline() {
 async fn non_retryable_errors_are_returned_at_once() {
     for code in [ErrorCode::Invalid, ErrorCode::ConditionFailed, ErrorCode::Unknown, ErrorCode::Internal] {
         let net = Net::default();
-        net.set("a", 1, once(move || Reaction::Answer(Err(Error { code, ..Error::internal("") }))));
+        net.set("a", 1, once(move || Reaction::Answer(Err(Error::new(code, "")))));
         let client = builder(&net).connect("a").await.expect("connects");
         assert_eq!(client.put("k", "v").await.expect_err("as answered").code, code);
         assert_eq!(net.asked(is_data).len(), 1, "{code}");

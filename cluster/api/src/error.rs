@@ -3,7 +3,8 @@
 //! One table ([`ErrorCode::row`]) maps every code to its HTTP status and exit code, so that all
 //! protocols are consistent. A variant exists only if some caller handles it differently.
 
-use crate::{Reason, wire};
+use crate::reason::{Received, UNKNOWN_OUTCOME, transaction_named_in};
+use crate::{Reason, TxnId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -110,88 +111,85 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// A failed operation within a node. Callers decide by its code and its [`Reason`], never by its message.
-///
-/// It is encoded like a [`wire::Error`], which is the error that clients see.
+/// A failed operation. Callers decide by its code and its [`Reason`], never by its message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[serde(from = "wire::Error")]
+#[serde(from = "Received")]
 #[error("{code}: {message}")]
+#[non_exhaustive]
 pub struct Error {
     /// The kind of error, which tells the caller how to react.
     pub code: ErrorCode,
     /// Lower case, what happened, then the values.
     pub message: String,
-    /// The exhausted resource is memory, as in a [`wire::Error`].
+    /// The exhausted resource is memory, so the error usually persists until data is deleted or memory is added.
+    /// With [`ErrorCode::Overloaded`] it is a node's memory, with [`ErrorCode::TooLarge`] a keyspace's quota.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub out_of_memory: bool,
     #[serde(skip)]
     pub(crate) is_from_primary: bool,
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reason: Option<Box<Reason>>,
 }
 
-/// The methods of both [`Error`] and [`wire::Error`].
-macro_rules! shared_methods {
-    ($($name:ident => $code:ident),+ $(,)?) => {
-        $(
-            #[doc = concat!("An error with code [`ErrorCode::", stringify!($code), "`].")]
-            pub fn $name(message: impl Into<String>) -> Self {
-                Self::new(ErrorCode::$code, message)
-            }
-        )+
-    };
-    () => {
-        shared_methods! {
-            invalid => Invalid,
-            too_large => TooLarge,
-            not_found => NotFound,
-            condition_failed => ConditionFailed,
-            conflict => Conflict,
-            unavailable => Unavailable,
-            unknown => Unknown,
-            overloaded => Overloaded,
-            denied => Denied,
-            internal => Internal,
-            unauthenticated => Unauthenticated,
+macro_rules! constructors {
+    ($($name:ident => $code:ident),+ $(,)?) => {$(
+        #[doc = concat!("An error with code [`ErrorCode::", stringify!($code), "`].")]
+        pub fn $name(message: impl Into<String>) -> Self {
+            Self::new(ErrorCode::$code, message)
         }
-
-        /// An error with code [`ErrorCode::Overloaded`]: there is no memory for further in-memory data.
-        pub fn out_of_memory(message: impl Into<String>) -> Self {
-            Self { out_of_memory: true, ..Self::overloaded(message) }
-        }
-
-        /// An error with code [`ErrorCode::TooLarge`]: a keyspace has exhausted its quota.
-        pub fn over_limit(message: impl Into<String>) -> Self {
-            Self { out_of_memory: true, ..Self::too_large(message) }
-        }
-
-        /// An `unknown` error that names its transaction.
-        pub fn unknown_outcome(txn: $crate::TxnId, reason: &str) -> Self {
-            Self::unknown(format!("{}{txn} is unknown: {reason}", $crate::reason::UNKNOWN_OUTCOME))
-        }
-
-        /// Adapts the error for a read at a caller-specified timestamp. `conflict` means that the snapshot is gone and a
-        /// later one should be tried, but a retry at a fixed timestamp would fail again, so the code becomes `invalid`.
-        pub fn of_chosen_past(self) -> Self {
-            if self.code == ErrorCode::Conflict { self.with_code(ErrorCode::Invalid) } else { self }
-        }
-
-        /// The HTTP status of the code, except that memory exhaustion maps to 507 (Insufficient Storage).
-        pub fn http(&self) -> u16 {
-            if self.out_of_memory { 507 } else { self.code.row().http }
-        }
-
-        /// Whether the request may be resent unchanged.
-        pub fn is_retryable(&self) -> bool {
-            self.code.row().retryable
-        }
-    };
+    )+};
 }
 
-pub(crate) use shared_methods;
-
 impl Error {
-    shared_methods!();
+    constructors! {
+        invalid => Invalid,
+        too_large => TooLarge,
+        not_found => NotFound,
+        condition_failed => ConditionFailed,
+        conflict => Conflict,
+        unavailable => Unavailable,
+        unknown => Unknown,
+        overloaded => Overloaded,
+        denied => Denied,
+        internal => Internal,
+        unauthenticated => Unauthenticated,
+    }
+
+    /// An error with code [`ErrorCode::Overloaded`]: there is no memory for further in-memory data.
+    pub fn out_of_memory(message: impl Into<String>) -> Self {
+        Self { out_of_memory: true, ..Self::overloaded(message) }
+    }
+
+    /// An error with code [`ErrorCode::TooLarge`]: a keyspace has exhausted its quota.
+    pub fn over_limit(message: impl Into<String>) -> Self {
+        Self { out_of_memory: true, ..Self::too_large(message) }
+    }
+
+    /// An `unknown` error that names its transaction.
+    pub fn unknown_outcome(txn: TxnId, reason: &str) -> Self {
+        Self::unknown(format!("{UNKNOWN_OUTCOME}{txn} is unknown: {reason}"))
+    }
+
+    /// The transaction or batch whose outcome is unknown, and can be queried later.
+    pub fn txn_id(&self) -> Option<TxnId> {
+        transaction_named_in(&self.message)
+    }
+
+    /// Adapts the error for a read at a caller-specified timestamp. `conflict` means that the snapshot is gone and a
+    /// later one should be tried, but a retry at a fixed timestamp would fail again, so the code becomes `invalid`.
+    pub fn of_chosen_past(self) -> Self {
+        if self.code == ErrorCode::Conflict { self.with_code(ErrorCode::Invalid) } else { self }
+    }
+
+    /// The HTTP status of the code, except that memory exhaustion maps to 507 (Insufficient Storage).
+    pub fn http(&self) -> u16 {
+        if self.out_of_memory { 507 } else { self.code.row().http }
+    }
+
+    /// Whether the request may be resent unchanged.
+    pub fn is_retryable(&self) -> bool {
+        self.code.row().retryable
+    }
 
     /// An error without a reason.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {

@@ -20,13 +20,19 @@ macro_rules! id {
 
 id!(
     /// A member of a cluster, from 1 on; never reused within a cluster. Zero means "not yet given one".
-    NodeId(u64), "n");
+    NodeId(u64),
+    "n"
+);
 id!(
     /// A partition, which is also its Raft group. Zero is the system group, data partitions count from 1.
-    PartitionId(u32), "p");
+    PartitionId(u32),
+    "p"
+);
 id!(
     /// A version of the partition map: the index of the system log entry that last changed it.
-    Epoch(u64), "e");
+    Epoch(u64),
+    "e"
+);
 
 impl std::str::FromStr for NodeId {
     type Err = String;

@@ -3,17 +3,18 @@
 //! Nearly every crate imports this one, so it is small and compiles no message codec.
 //!
 //! - Identifiers, [`Timestamp`]s and the [`Lifetime`] of values.
-//! - [`Error`], the failure of any request within a node, and its [`Reason`]. Clients see a [`wire::Error`].
+//! - [`Error`], the failure of any request, and its [`Reason`].
 //! - [`txn`], the interface of transactions.
+//! - [`fault`], the bugs that tests plant.
 
 pub mod error;
+pub mod fault;
 mod future;
 mod ids;
 mod lifetime;
 mod reason;
 pub mod timestamp;
 pub mod txn;
-pub mod wire;
 
 pub use error::{Error, ErrorCode};
 pub use future::boxed;

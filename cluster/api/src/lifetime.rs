@@ -1,7 +1,7 @@
 //! The lifetimes (TTLs) of values.
 
+use crate::Error;
 use crate::timestamp::Timestamp;
-use crate::wire::Error;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -1,9 +1,11 @@
-//! The reasons of errors, and the texts that encode them.
+//! The reasons of errors.
 //!
-//! A reason is not transmitted or stored separately. Released nodes and clients recognize it by the error's message, so the texts of this
-//! module must never change. Only this module parses them, when an error arrives from another process or is read from storage.
+//! A reason travels as a field of its error. Release 0.1.4 recognizes it by the message instead, and a partition stores only
+//! the text of an abort. So the texts of this module must not change, and [`decode`] serves errors that lack the field.
 
-use crate::{ClusterId, Error, ErrorCode, TxnId, wire};
+use crate::{ClusterId, Error, ErrorCode, TxnId};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 
 const MOVED: &str = "the partition is being split or merged";
@@ -31,7 +33,9 @@ pub(crate) const UNKNOWN_OUTCOME: &str = "the outcome of transaction ";
 pub const ABORTED_BY_INQUIRY: &str = "it was asked for before it was committed";
 
 /// The cause of an [`Error`], for callers that need more than its code. Each is set by the constructor that it links to.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum Reason {
     /// [`Error::moved`].
     Moved,
@@ -151,7 +155,7 @@ impl Error {
 
     /// An error for a text that was stored or transmitted without a code: the reason of an abort, or a refusal by the system group.
     pub fn decoded(code: ErrorCode, message: String) -> Self {
-        wire::Error { code, message, out_of_memory: false }.into()
+        Received { code, message, out_of_memory: false, reason: None }.into()
     }
 
     /// Puts a context before the message. A reason that concerns only the failed request itself is dropped.
@@ -187,15 +191,40 @@ impl Error {
     }
 }
 
-impl From<wire::Error> for Error {
-    fn from(error: wire::Error) -> Self {
-        let reason = decode(&error).map(Box::new);
-        let wire::Error { code, message, out_of_memory } = error;
-        Self { code, is_from_primary: message.starts_with(FROM_PRIMARY), message, out_of_memory, reason }
+/// An [`Error`] as another process has encoded it.
+#[derive(Deserialize)]
+pub(crate) struct Received {
+    code: ErrorCode,
+    message: String,
+    #[serde(default)]
+    out_of_memory: bool,
+    #[serde(default)]
+    reason: Option<ReceivedReason>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum ReceivedReason {
+    Known(Reason),
+    /// A later release has added it.
+    Unknown(IgnoredAny),
+}
+
+impl From<Received> for Error {
+    fn from(mut error: Received) -> Self {
+        let reason = match error.reason.take() {
+            Some(ReceivedReason::Known(reason)) => Some(reason),
+            Some(ReceivedReason::Unknown(_)) => None,
+            None => decode(&error),
+        };
+        let Received { code, message, out_of_memory, .. } = error;
+        let is_from_primary = message.starts_with(FROM_PRIMARY);
+        Self { code, message, out_of_memory, is_from_primary, reason: reason.map(Box::new) }
     }
 }
 
-fn decode(error: &wire::Error) -> Option<Reason> {
+/// The reason that an error's text shows.
+fn decode(error: &Received) -> Option<Reason> {
     let text = error.message.as_str();
     let after = |phrase| text.rsplit_once(phrase).map(|(_, rest)| rest.to_owned());
     let of_code = match error.code {
@@ -220,17 +249,12 @@ fn decode(error: &wire::Error) -> Option<Reason> {
         ErrorCode::ConditionFailed => SlotRefusal::decode(text).map(Reason::Slot),
         _ => None,
     };
-    of_code.or_else(|| is_behind_staged_commit(text).then_some(Reason::BehindStagedCommit)).or_else(|| {
-        (text.contains(OTHER_CLUSTER) || text.contains(NOT_JOINED_CLUSTER)).then_some(Reason::OtherCluster)
-    })
-}
-
-pub(crate) fn is_behind_staged_commit(message: &str) -> bool {
-    message.ends_with(BEHIND_STAGED_COMMIT)
-}
-
-pub(crate) fn unknown_transaction(message: &str) -> Option<TxnId> {
-    message.strip_prefix(UNKNOWN_OUTCOME)?.split(' ').next()?.parse().ok()
+    of_code.or_else(|| text.ends_with(BEHIND_STAGED_COMMIT).then_some(Reason::BehindStagedCommit)).or_else(
+        || {
+            (text.contains(OTHER_CLUSTER) || text.contains(NOT_JOINED_CLUSTER))
+                .then_some(Reason::OtherCluster)
+        },
+    )
 }
 
 /// Why a transaction was aborted, as far as callers distinguish it.
@@ -256,7 +280,8 @@ impl AbortCause {
 }
 
 /// Why the system group refuses a command of a replication slot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum SlotRefusal {
     /// The name is taken.
     Exists,
@@ -291,6 +316,11 @@ impl SlotRefusal {
         let all = [Self::Exists, Self::Missing, Self::Active, Self::Lost, Self::Limit];
         all.into_iter().find(|refusal| rest.starts_with(refusal.phrase()))
     }
+}
+
+/// The transaction that the message of an unknown outcome names.
+pub(crate) fn transaction_named_in(message: &str) -> Option<TxnId> {
+    message.strip_prefix(UNKNOWN_OUTCOME)?.split(' ').next()?.parse().ok()
 }
 
 #[cfg(test)]

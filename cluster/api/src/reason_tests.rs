@@ -68,8 +68,10 @@ fn cases() -> Vec<(Error, Reason, &'static str)> {
         (Error::undecodable("too short"), Reason::Undecodable, "invalid: undecodable message: too short"),
         (Error::other_cluster(None), Reason::OtherCluster, "invalid: the address belongs to another cluster"),
         (
-            wire::Error::unavailable("no node; a:1 belongs to cluster 1, but this client has joined 2")
-                .into(),
+            Error::decoded(
+                ErrorCode::Unavailable,
+                "no node; a:1 belongs to cluster 1, but this client has joined 2".into(),
+            ),
             Reason::OtherCluster,
             "unavailable: no node; a:1 belongs to cluster 1, but this client has joined 2",
         ),
@@ -87,13 +89,48 @@ fn cases() -> Vec<(Error, Reason, &'static str)> {
     ]
 }
 
-/// The error as a peer decodes it. Its bytes must be those of the released type.
+/// The error type of release 0.1.4.
+#[derive(Serialize, Deserialize)]
+struct Released {
+    code: ErrorCode,
+    message: String,
+    #[serde(default)]
+    out_of_memory: bool,
+}
+
+fn recoded<T: serde::de::DeserializeOwned>(from: &impl Serialize) -> T {
+    rmp_serde::from_slice(&rmp_serde::to_vec_named(from).expect("encodes")).expect("decodes")
+}
+
+/// The error after it has passed a peer of release 0.1.4.
 fn transmitted(error: &Error) -> Error {
-    let released = wire::Error::from(error.clone());
-    assert_eq!(rmp_serde::to_vec(error).expect("encodes"), rmp_serde::to_vec(&released).expect("encodes"));
-    let bytes = rmp_serde::to_vec_named(error).expect("encodes");
-    assert_eq!(bytes, rmp_serde::to_vec_named(&released).expect("encodes"));
-    rmp_serde::from_slice(&bytes).expect("decodes")
+    recoded(&recoded::<Released>(error))
+}
+
+#[test]
+fn a_reason_does_not_depend_on_the_text() {
+    for (error, reason, _) in cases() {
+        assert_eq!(
+            recoded::<Error>(&Error { message: "other words".into(), ..error }).reason(),
+            Some(&reason)
+        );
+    }
+}
+
+#[test]
+fn a_reason_of_a_later_release_is_ignored() {
+    #[derive(Serialize)]
+    enum LaterReason {
+        New(u8),
+    }
+    #[derive(Serialize)]
+    struct Later {
+        code: ErrorCode,
+        message: &'static str,
+        reason: LaterReason,
+    }
+    let later = Later { code: ErrorCode::Denied, message: "no", reason: LaterReason::New(1) };
+    assert_eq!(recoded::<Error>(&later), Error::denied("no"));
 }
 
 #[test]
@@ -126,12 +163,12 @@ fn texts_without_a_reason_are_as_released() {
     assert_eq!(AbortCause::decode(&Error::read_only("x").message), AbortCause::ReadOnly);
     assert_eq!(AbortCause::decode("it was idle"), AbortCause::Other);
 
-    let unknown = wire::Error::from(Error::unknown_outcome(txn(1), "x"));
+    let unknown = Error::unknown_outcome(txn(1), "x");
     assert_eq!(unknown.message, "the outcome of transaction 1-1 is unknown: x");
     assert_eq!(unknown.txn_id(), Some(txn(1)));
 }
 
 #[test]
 fn a_reason_adds_one_pointer_to_an_error() {
-    assert_eq!(size_of::<Error>(), size_of::<wire::Error>() + size_of::<usize>());
+    assert_eq!(size_of::<Error>(), size_of::<Released>() + size_of::<usize>());
 }

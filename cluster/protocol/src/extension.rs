@@ -1,6 +1,5 @@
-//! Requests of the native protocol that [`Request`](crate::wire::Request) cannot express: it is public, so it cannot get new variants.
-//!
-//! The response is a [`Response::Value`](crate::wire::Response::Value) that holds the encoded result. Earlier releases answer `invalid`.
+//! The less common requests of the native protocol. The response is a [`Response::Value`](crate::wire::Response::Value)
+//! that holds the encoded result.
 
 use crate::alterations::KeyspaceAlteration;
 use crate::colocation::DatabaseRequest;
@@ -109,29 +108,17 @@ impl Extension {
     }
 }
 
-/// The frame that carries an [`Extension`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExtensionFrame {
-    /// Repeated in the response.
-    pub id: u64,
-    /// How long the client will wait, in milliseconds; zero means the node's default.
-    pub deadline_ms: u32,
-    /// The request.
-    pub extension: Extension,
+/// An operator's request about a rolling upgrade. It returns the upgrade's status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UpgradeRequest {
+    /// Changes nothing.
+    Status,
+    /// Raises the cluster version to that of this release. Idempotent.
+    Finalize,
 }
 
-/// Turns a connection into an SQL session of its user. After the response, both sides speak the PostgreSQL protocol from its startup
-/// message on, without authentication.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SqlFrame {
-    /// Repeated in the response.
-    pub id: u64,
-    /// The major version of the PostgreSQL protocol: 3.
-    pub postgres: u8,
-}
-
-/// A parameter that such a session reports: `on` while it has state that outlives a transaction.
+/// A parameter that an SQL session on a native connection reports: `on` while it has state that outlives a transaction.
 pub const SESSION_STATE: &str = "trandb.session_state";
 
-/// Another: `idle`, `open` or `failed`.
+/// The parameter with such a session's transaction status: `idle`, `open` or `failed`.
 pub const TRANSACTION_STATUS: &str = "trandb.transaction_status";

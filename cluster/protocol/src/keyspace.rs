@@ -32,7 +32,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use trandb_api::wire::Error;
+use trandb_api::Error;
 
 /// The keyspaces of a cluster, by name and by ID.
 pub type KeyspaceNames = trandb_collections::IndexedMap<String, KeyspaceId>;

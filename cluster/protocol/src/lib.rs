@@ -19,7 +19,6 @@ pub mod compression;
 pub mod condition;
 pub mod cursor;
 pub mod extension;
-pub mod fault;
 pub mod feed;
 pub mod health;
 pub mod history;
@@ -44,4 +43,4 @@ pub mod wire;
 
 pub use ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 pub use key::{EncodedKey, Key, Token};
-pub use trandb_api::{Error, ErrorCode, Reason, Timestamp, TxnId, error, timestamp};
+pub use trandb_api::{Error, ErrorCode, Reason, Timestamp, TxnId, error, fault, timestamp};

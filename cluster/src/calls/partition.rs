@@ -5,7 +5,7 @@ use crate::audit::Fault;
 use crate::digest::Digest;
 use crate::history::{HistoryPage, HistoryScan};
 use crate::mvcc::StoredVersion;
-use crate::partition::{Manifest, PartitionHeader, SnapshotCursor};
+use crate::partition::{Manifest, PartitionHeader};
 use crate::raft::{GroupMessage, MembershipAt};
 use crate::txn::{TxnApplied, TxnStep};
 use crate::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
@@ -114,17 +114,10 @@ pub struct SuspectCall {
 /// A request from a snapshot's receiver.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum TransferCall {
-    /// Starts a transfer by freezing the current state.
+    /// Starts the transfer of a fresh checkpoint.
     Open {
         /// The receiver.
         by: NodeId,
-    },
-    /// The next versions.
-    Chunk {
-        /// The transfer's ID.
-        loan: u64,
-        /// Resume after this position; none starts at the beginning.
-        after: Option<SnapshotCursor>,
     },
     /// The next blocks of a run, after [`TransferResponse::Runs`].
     Blocks {
@@ -154,34 +147,23 @@ pub enum TransferCall {
 /// A response from a snapshot's sender.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum TransferResponse {
-    /// The state is frozen for the transfer.
-    Opened(Box<Opened>),
-    /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the receiver copies.
+    /// The checkpoint, whose runs the receiver copies.
     Runs(Box<Opened>, Manifest),
     /// Consecutive blocks of a run, at least one.
     Blocks {
         /// Compressed and checksummed.
         blocks: Vec<bytes::Bytes>,
-        /// As in [`Self::Chunk`].
-        rest_ms: u64,
-    },
-    /// A part of the state.
-    Chunk {
-        /// Its versions.
-        versions: Vec<StoredVersion>,
-        /// Where to resume; none when these were the last.
-        resume: Option<SnapshotCursor>,
-        /// How long to wait before the next chunk, so that other work is not delayed.
+        /// How long to wait before the next request, so that other work is not delayed.
         rest_ms: u64,
     },
     /// Consecutive versions of a shared run.
     Versions {
         /// Empty after the last one.
         versions: Vec<StoredVersion>,
-        /// As in [`Self::Chunk`].
+        /// As in [`Self::Blocks`].
         rest_ms: u64,
     },
-    /// The frozen state was released.
+    /// The checkpoint was released.
     Closed,
 }
 
@@ -190,7 +172,7 @@ pub enum TransferResponse {
 pub struct Opened {
     /// The transfer's ID.
     pub loan: u64,
-    /// The header of the frozen state.
+    /// The checkpoint's header.
     pub header: PartitionHeader,
     /// The last entry in it, and the members as of it.
     pub at: MembershipAt,

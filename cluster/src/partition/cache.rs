@@ -244,9 +244,6 @@ impl PartitionState {
     /// Returns the bytes freed, and whether a pass over all keys has ended.
     pub fn evict_step(&mut self, leaves_max: usize) -> (u64, bool) {
         let (horizon, before) = (self.horizon(), self.counters.bytes);
-        if !horizon.has_runs {
-            return (0, true);
-        }
         for _ in 0..leaves_max {
             let (unused, next) = self.keys.sweep(&self.cache.hand);
             unused.iter().for_each(|key| self.evict(key, horizon));

@@ -142,19 +142,6 @@ impl Chain {
         self.nth(self.count(|version| version.timestamp <= at).checked_sub(1)?)
     }
 
-    /// Versions installed after log index `from` and not after `to`, oldest first, which follow `after`.
-    pub(super) fn between(
-        &self,
-        from: u64,
-        to: u64,
-        after: Option<Timestamp>,
-    ) -> impl Iterator<Item = VersionView<'_>> {
-        let seen = |version: VersionView<'_>| {
-            version.index <= from || after.is_some_and(|after| version.timestamp <= after)
-        };
-        (self.count(seen)..self.count(|version| version.index <= to)).map_while(|position| self.nth(position))
-    }
-
     /// Converts to the unpacked form and returns the versions. The caller must leave at least one.
     fn loosen(&mut self) -> &mut VecDeque<Kept> {
         if let Self::Packed(packed) = self {

@@ -120,9 +120,9 @@ impl PartitionState {
         if self.lifecycle.stage == Stage::Serving { self.purged.listed.len() } else { 0 }
     }
 
-    /// Frees the memory of up to `keys_max` purged keys, unless a checkpoint, snapshot or reshape may need them. Returns the versions freed.
+    /// Frees the memory of up to `keys_max` purged keys, unless a checkpoint or reshape may need them. Returns the versions freed.
     pub(super) fn free_purged(&mut self, keys_max: usize) -> usize {
-        if self.checkpoints.is_running() || !self.pins.is_empty() || self.lifecycle.is_pinned() {
+        if self.checkpoints.is_running() || self.lifecycle.is_pinned() {
             return 0;
         }
         let (before, mut keys_left) = (self.counters.versions, keys_max);

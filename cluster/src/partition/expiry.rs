@@ -45,7 +45,7 @@ impl Ends {
         Self { index: ExpiryIndex::default(), last }
     }
 
-    /// The state as of a checkpoint that consists of runs.
+    /// The state as of a checkpoint.
     pub(super) fn of(header: &PartitionHeader, manifest: &Manifest) -> Self {
         let mut ends = Self::after(header.ended.clone());
         if let Some(keyspaces) = &manifest.expiring {
@@ -112,7 +112,7 @@ impl PartitionState {
     }
 
     /// Whether values with a TTL stay in memory until a checkpoint stores the expiry index.
-    pub fn lacks_expiry_index(&self) -> bool {
+    pub(super) fn lacks_expiry_index(&self) -> bool {
         !self.ends.index.is_stored() && self.next_end().is_some()
     }
 

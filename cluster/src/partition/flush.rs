@@ -51,18 +51,11 @@ pub struct Flush {
 
 impl PartitionState {
     /// Begins a checkpoint of the state as it is now, to be ended with [`Self::end_checkpoint`]. A running one is abandoned.
-    /// The first flush writes everything.
     pub fn begin_flush(&mut self) -> Flush {
-        let changed = self.checkpoints.begin_flush(self.applied);
-        let (after, keys) = match self.has_runs() {
-            true => (self.checkpoints.committed(), changed),
-            false => (0, Arc::new(self.keys.iter().map(|chain| chain.key()).collect())),
-        };
-        let held = if after < self.applied {
-            records::encode_for_run(&self.holdings, self.applied)
-        } else {
-            Vec::new()
-        };
+        let keys = self.checkpoints.begin(self.applied);
+        let after = self.checkpoints.committed();
+        let held =
+            if after < self.applied { records::encode(&self.holdings, self.applied) } else { Vec::new() };
         let entries: u64 = self.counters.keyspaces.values().map(|totals| totals.usage.keys).sum();
         let expiry = self.ends.index.begin_flush();
         let index_bytes: u64 = expiry.iter().flat_map(|index| &index.keyspaces).map(|(_, bytes)| bytes).sum();
@@ -85,9 +78,9 @@ impl PartitionState {
         }
     }
 
-    /// Whether the last checkpoint consists of runs.
-    pub fn has_runs(&self) -> bool {
-        self.checkpoints.has_runs()
+    /// Whether a checkpoint is due at once: the first, without which no batch is ingested as a block, or one that builds the expiry index.
+    pub fn needs_checkpoint(&self) -> bool {
+        self.checkpoints.committed() == 0 && self.versions() > 0 || self.lacks_expiry_index()
     }
 
     /// Bytes of the versions that cannot leave memory before a checkpoint has them.

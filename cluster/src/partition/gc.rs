@@ -1,10 +1,8 @@
 //! Garbage collection: removes superseded versions and tombstones from memory.
 //!
-//! With runs, a version leaves memory once a checkpoint has it and it was superseded at or below the *memory floor*, which trails the clock by
-//! about a second. In the record format it stays until the GC floor has passed its successor, and its record is removed as well.
-//!
-//! In both formats, a version that is superseded below the GC floor before any checkpoint has it is never written. Each replica collects
-//! independently; no read and no digest depends on when it does.
+//! A version leaves memory once a checkpoint has it and it was superseded at or below the *memory floor*, which
+//! trails the clock by about a second. A version that is superseded below the GC floor before any checkpoint has
+//! it is never written. Each replica collects independently; no read and no digest depends on when it does.
 
 use super::PartitionState;
 use super::chain::Chain;
@@ -21,18 +19,14 @@ use std::collections::BTreeSet;
 /// its key obsolete.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Horizon {
-    /// The GC floor, or that of the oldest pinned snapshot. With runs, the memory floor if that is higher.
+    /// The GC floor, or the memory floor if that is higher.
     timestamp: Timestamp,
     /// The GC floor.
     gc_floor: Timestamp,
-    /// The least of all pinned snapshots, the last committed checkpoint, and the checkpoints that loads are reading.
+    /// Versions up to this log index are in the last checkpoint, and in those that loads are reading.
     pub(super) index: u64,
-    /// Some snapshot is being streamed.
-    pinned: bool,
-    /// Versions after this log index were never written to the engine.
+    /// Versions after this log index were never written to a run.
     begun: u64,
-    /// Versions up to `index` can be read from runs.
-    pub(super) has_runs: bool,
 }
 
 impl Horizon {
@@ -45,15 +39,11 @@ impl Horizon {
         }
     }
 
-    fn covers(self, version: VersionView<'_>) -> bool {
-        version.timestamp <= self.timestamp && version.index <= self.index
-    }
-
     /// Whether `older` can leave memory, given its successor.
     fn ends(self, older: VersionView<'_>, newer: VersionView<'_>) -> bool {
-        let is_unwritten = older.index > self.begun && !self.pinned && newer.timestamp <= self.gc_floor;
-        let is_in_runs = self.has_runs && older.index <= self.index && newer.timestamp <= self.timestamp;
-        is_unwritten || is_in_runs || self.covers(newer)
+        let is_unwritten = older.index > self.begun && newer.timestamp <= self.gc_floor;
+        let is_in_runs = older.index <= self.index && newer.timestamp <= self.timestamp;
+        is_unwritten || is_in_runs
     }
 
     /// Removes up to `max` of the oldest obsolete versions from `chain`.
@@ -67,11 +57,13 @@ impl Horizon {
         pruned
     }
 
-    /// Whether `chain` is only a tombstone below the horizon, and can be removed. It must stay while a
-    /// snapshot is being streamed, which may already have sent an older version of the key.
+    /// Whether `chain` is only a tombstone below the horizon, and can be removed.
     pub(super) fn is_spent(self, chain: &Chain, ends: &Ends) -> bool {
         let newest = ends.counted(chain.key(), chain.newest());
-        chain.len() == 1 && newest.value.is_none() && self.covers(newest) && !self.pinned
+        chain.len() == 1
+            && newest.value.is_none()
+            && newest.timestamp <= self.timestamp
+            && newest.index <= self.index
     }
 }
 
@@ -86,12 +78,6 @@ pub(super) struct Garbage {
 }
 
 impl Garbage {
-    /// Builds the queue from all keys.
-    pub(super) fn of<'a>(keys: impl Iterator<Item = &'a Chain>, ends: &Ends) -> Self {
-        let due = keys.filter_map(|chain| Some((chain.garbage_since(ends)?, chain.key().into())));
-        Self { due: due.collect() }
-    }
-
     /// The memory overhead of the keys with history.
     pub(super) fn bytes(&self) -> u64 {
         (self.due.len() * PAST_OVERHEAD_BYTES) as u64
@@ -119,33 +105,17 @@ impl Garbage {
 
 impl PartitionState {
     pub(super) fn horizon(&self) -> Horizon {
-        let checkpointed = self.checkpoints.committed();
-        let mut horizon = Horizon {
-            timestamp: self.gc_floor,
+        Horizon {
+            timestamp: self.gc_floor.max(self.cache.floor),
             gc_floor: self.gc_floor,
-            index: checkpointed,
-            pinned: false,
+            index: self.checkpoints.committed().min(self.cache.oldest_load()),
             begun: self.checkpoints.begun(),
-            has_runs: false,
-        };
-        if let Some((&index, pin)) = self.pins.first_key_value() {
-            // The floor only rises, so that of the oldest snapshot is the lowest.
-            (horizon.timestamp, horizon.index, horizon.pinned) =
-                (pin.gc_floor, index.min(checkpointed), true);
-        } else if self.has_runs() {
-            (horizon.timestamp, horizon.has_runs) = (self.gc_floor.max(self.cache.floor), true);
         }
-        horizon.index = horizon.index.min(self.cache.oldest_load());
-        if self.checkpoints.is_converting() {
-            // The first run needs every version that the floor of its own header allows a reader to see.
-            horizon.index = 0;
-        }
-        horizon
     }
 
     /// Removes obsolete versions, oldest first. Each key visited and each version removed counts as one step; after `steps_max` steps it
     /// stops, and the next call continues. Returns the number of versions removed. That is zero if nothing is below the floor, or if a
-    /// checkpoint or snapshot still needs it; [`Self::has_garbage`] distinguishes the two.
+    /// checkpoint still needs it; [`Self::has_garbage`] distinguishes the two.
     pub fn gc_step(&mut self, steps_max: usize) -> usize {
         let horizon = self.horizon();
         let (mut steps, mut count) = (0, self.free_purged(steps_max));
@@ -187,7 +157,7 @@ impl PartitionState {
 
     /// Whether memory holds something that was superseded below the floor, or purged.
     pub fn has_garbage(&self) -> bool {
-        let floor = if self.has_runs() { self.gc_floor.max(self.cache.floor) } else { self.gc_floor };
+        let floor = self.gc_floor.max(self.cache.floor);
         self.garbage_since().is_some_and(|since| since <= floor) || !self.purged.in_memory.is_empty()
     }
 
@@ -204,13 +174,8 @@ impl PartitionState {
 
     /// Accounts for versions that were taken out of the chain at `place`.
     pub(super) fn forget_at(&mut self, place: Place, key: &[u8], pruned: &[Kept]) {
-        for version in pruned.iter().map(Kept::view) {
-            self.counters.version_removed(version);
-            if !self.has_runs() && version.index <= self.checkpoints.begun() {
-                self.checkpoints.superseded(key, version.timestamp);
-            }
-        }
-        if self.has_runs() && !pruned.is_empty() && !is_internal(key) {
+        pruned.iter().for_each(|version| self.counters.version_removed(version.view()));
+        if !pruned.is_empty() && !is_internal(key) {
             let oldest =
                 self.keys.at(place).versions().next().map_or(Timestamp::ZERO, |oldest| oldest.timestamp);
             self.keys.raise_floor(place, oldest);
@@ -221,9 +186,7 @@ impl PartitionState {
     pub(super) fn forget_key(&mut self, key: &[u8]) {
         let place = self.keys.place(key);
         let last = self.keys.at(place).newest();
-        if !self.has_runs() {
-            self.checkpoints.key_forgotten(key, last.timestamp);
-        } else if !is_internal(key) || is_mark(key) {
+        if !is_internal(key) || is_mark(key) {
             let floor = last.timestamp.max(self.ends.counted(key, last).timestamp);
             self.keys.raise_floor(place, floor);
         }

@@ -78,11 +78,11 @@ impl PartitionState {
         })
     }
 
-    /// Whether the contents of memory allow a batch to become a block.
+    /// Whether the contents of memory allow a batch to become a block. The versions of a block count as part of every checkpoint, so
+    /// one must exist: the first would write them twice.
     fn may_be_block(&self, batch: &SortedBatch) -> bool {
         let [first, last] = batch.bounds();
-        self.has_runs()
-            && self.pins.is_empty()
+        self.checkpoints.committed() > 0
             && self.ingested.admits(batch.bounds())
             && self.keys.range(first..=last).next().is_none()
     }

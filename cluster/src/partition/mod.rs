@@ -26,9 +26,6 @@
 //! entry is applied, [`PartitionState::prepare_apply`] names what must be loaded. So the contents of memory determine when an entry is applied,
 //! never its result.
 //!
-//! Before cluster version 3 a checkpoint consists of one engine record per version (`checkpoint`, `restore`, `snapshot`), which cannot be
-//! read by key. All data and history then stay in memory.
-//!
 //! # Caveats
 //! - The caller must reject reads below the GC floor: they could miss versions.
 //! - A scan steps over tombstones in memory without counting them against a limit.
@@ -63,7 +60,6 @@ mod retention;
 #[cfg(test)]
 mod runs_tests;
 mod scan;
-mod snapshot;
 mod stored_versions;
 mod txn;
 mod versions;
@@ -83,13 +79,13 @@ pub use read::NotInMemory;
 pub use restore::PartitionRestore;
 pub use retention::Retention;
 pub use scan::DiskScan;
-pub use snapshot::SnapshotCursor;
 
 use crate::digest::Digest;
 use crate::forgotten::Forgotten;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::keyspace::Usage;
+use crate::mvcc::StoredVersion;
 use crate::reshape::Lifecycle;
 use crate::timestamp::Timestamp;
 use crate::txn::TxnId;
@@ -153,8 +149,6 @@ pub struct PartitionState {
     counters: Counters,
     history: History,
     checkpoints: Checkpoints,
-    /// Pinned snapshots by log index.
-    pins: BTreeMap<u64, snapshot::Pin>,
     holdings: Holdings,
     commit_floor: Timestamp,
     outcomes: Outcomes,
@@ -245,6 +239,15 @@ impl PartitionState {
     /// The number of versions in memory, including tombstones and superseded versions.
     pub fn versions(&self) -> u64 {
         self.counters.versions
+    }
+
+    /// The versions in memory, in the order of their keys and timestamps. Tests inspect the state with it.
+    pub fn dump(&self) -> Vec<StoredVersion> {
+        let versions =
+            self.keys.iter().flat_map(|chain| chain.versions().map(move |version| (chain, version)));
+        versions
+            .map(|(chain, version)| StoredVersion { key: chain.to_key(), version: version.to_version() })
+            .collect()
     }
 
     /// Approximate memory usage in bytes: keys, values, and the overheads defined in [`crate::mvcc`].

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-/// The contents of a checkpoint that consists of runs.
+/// The contents of a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Oldest first.
@@ -55,7 +55,7 @@ impl PartitionState {
             gc_floor: header.gc_floor,
             counters: Counters::of(&manifest.totals),
             history: History::starting_at(header.index, header.digest, header.live_keys),
-            checkpoints: Checkpoints::of_runs(header.index),
+            checkpoints: Checkpoints::committed_at(header.index),
             commit_floor: header.commit_floor,
             lifecycle: header.lifecycle,
             dropped: header.dropped.clone(),

@@ -108,7 +108,7 @@ impl PartitionState {
         if let Some(load) = self.staged_load(command) {
             return Some(load);
         }
-        if !self.has_runs() || is_planted(Planted::ApplyWithoutLoad) {
+        if is_planted(Planted::ApplyWithoutLoad) {
             return None;
         }
         let keys = self.missing_for(command);

@@ -33,19 +33,15 @@ impl PartitionState {
             return Ok(page);
         }
 
-        let unflushed = self.unflushed_history(scan);
-        match self.has_runs() {
-            true => Err(Box::new(Load::History { scan: scan.clone(), unflushed })),
-            false => Ok(unflushed),
-        }
+        Err(Box::new(Load::History { scan: scan.clone(), unflushed: self.unflushed_history(scan) }))
     }
 
     fn unflushed_history(&self, scan: &HistoryScan) -> HistoryPage {
         let mut page = HistoryPage::default();
-        if self.has_runs() && self.unflushed_bytes() == 0 {
+        if self.unflushed_bytes() == 0 {
             return page;
         }
-        let flushed = if self.has_runs() { self.checkpoints.committed() } else { 0 };
+        let flushed = self.checkpoints.committed();
         let newest = |key: &[u8]| match *key == **scan.start.key.as_bytes() {
             true => scan.upto.min(scan.start.timestamp),
             false => scan.upto,

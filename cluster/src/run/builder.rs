@@ -172,7 +172,7 @@ fn separator<'a>(previous: &[u8], key: &'a [u8]) -> &'a [u8] {
 
 /// Decodes the trailer of a root block.
 pub(super) fn keyspace_bytes(trailer: &[u8]) -> impl Iterator<Item = (KeyspaceId, u64)> + Clone {
-    trailer.chunks_exact(4 + 8).filter_map(|size| {
+    trailer.as_chunks::<{ 4 + 8 }>().0.iter().filter_map(|size| {
         Some((KeyspaceId(u32::from_le_bytes(*size.first_chunk()?)), u64::from_le_bytes(*size.last_chunk()?)))
     })
 }

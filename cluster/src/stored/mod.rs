@@ -1,6 +1,6 @@
 //! The metadata that replicas store in their logs and checkpoints.
 
-pub mod openraft;
+pub mod earlier;
 
 use crate::partition::{Manifest, PartitionHeader};
 use crate::raft::{MembershipAt, Vote};
@@ -24,7 +24,6 @@ pub struct StoredVote {
 }
 
 /// The levels of the formats of checkpoints.
-const RECORDS_LEVEL: u32 = 1;
 const RUNS_LEVEL: u32 = 3;
 const SLICES_LEVEL: u32 = 10;
 
@@ -38,29 +37,23 @@ pub struct StoredMeta {
     pub header: PartitionHeader,
     /// The last entry that it holds, and the members as of it.
     pub at: MembershipAt,
-    /// None in the record format.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub manifest: Option<Manifest>,
+    /// The runs that hold its versions.
+    pub manifest: Manifest,
     /// The slice of each shared run of the manifest, by the run's ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub slices: BTreeMap<u64, Slice>,
 }
 
 impl StoredMeta {
-    /// Describes a checkpoint in the record format.
-    pub fn new(header: PartitionHeader, at: MembershipAt) -> Self {
-        Self { level: RECORDS_LEVEL, header, at, manifest: None, slices: BTreeMap::new() }
-    }
-
-    /// Describes a checkpoint that consists of runs.
-    pub fn of_runs(
+    /// Describes a checkpoint.
+    pub fn new(
         header: &PartitionHeader,
         at: &MembershipAt,
         manifest: &Manifest,
         slices: BTreeMap<u64, Slice>,
     ) -> Self {
         let level = if slices.is_empty() { RUNS_LEVEL } else { SLICES_LEVEL };
-        Self { level, header: header.clone(), at: at.clone(), manifest: Some(manifest.clone()), slices }
+        Self { level, header: header.clone(), at: at.clone(), manifest: manifest.clone(), slices }
     }
 
     /// Decodes one.

@@ -48,7 +48,7 @@ use trandb_collections::{SharedMap, SharedSet};
 /// The number of the newest [`ClusterVersion`] that this release supports, as its nodes report it.
 pub const LEVEL: u32 = ClusterVersion::CURRENT.number();
 
-/// The highest partition number. Numbers are never reused, and storage engines keep them in 29 bits.
+/// The highest partition number. Numbers are never reused.
 pub const PARTITION_NUMBER_MAX: u32 = (1 << 29) - 1;
 
 /// The same before cluster version 10.

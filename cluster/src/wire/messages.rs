@@ -1,9 +1,11 @@
 //! The public types that implement [`Message`]. `calls` and `stored` list those that need the `raft` feature.
 
-use super::{DecodeError, Fields, Hello, Message, Page, RequestFrame, Response, ServerFrame, Versioned};
+use super::{
+    ClientFrame, DecodeError, Fields, Hello, Message, Page, RequestFrame, Response, ServerFrame, Versioned,
+};
 use crate::colocation::DatabasePlacement;
 use crate::command::Command;
-use crate::extension::{ExtensionFrame, Part, SqlFrame};
+use crate::extension::Part;
 use crate::messages;
 use crate::timestamp::Timestamp;
 use trandb_protocol::feed::WatchPage;
@@ -30,7 +32,7 @@ macro_rules! reused {
     )*};
 }
 
-reused!(RequestFrame, ServerFrame, Response, Hello, ExtensionFrame, SqlFrame);
+reused!(RequestFrame, ServerFrame, Response, Hello, ClientFrame);
 reused!((), u32, u64, Option<Timestamp>, Option<Versioned>, Page, Part, WatchPage);
 reused!(
     JobResponse,

@@ -1,15 +1,15 @@
-//! A partition's state machine, with a storage engine that loses unsynced changes like a real one.
+//! A partition's state machine, with its checkpoint.
 
 use crate::args::{named, next, optional};
+use crate::shared::disk::Disk;
 use bytes::Bytes;
 use goldenscript::{ArgumentConsumer, Command, Context};
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
 use trandb_cluster::change::{Append, Change, Increment, Overwrite};
 use trandb_cluster::command::{Applied, Command as Entry, Condition, Write, WriteBatch, WriteOutcome};
 use trandb_cluster::mvcc::{StoredVersion, Version};
-use trandb_cluster::partition::{PartitionHeader, PartitionRestore, PartitionState, SnapshotCursor};
+use trandb_cluster::partition::PartitionState;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{TxnEntry, TxnStep};
 use trandb_cluster::wire::RangeScan;
@@ -20,25 +20,10 @@ fn partition() {
     crate::run_all::<Runner>("partition");
 }
 
-/// Records by key and timestamp.
-type Records = BTreeMap<(EncodedKey, Timestamp), Version>;
-
 #[derive(Default)]
 struct Runner {
     state: PartitionState,
-    /// The engine's records.
-    engine: Records,
-    /// Removed since the last commit: power loss may bring them back.
-    removed: Records,
-    /// To be removed after the running checkpoint's commit.
-    to_remove: Vec<(EncodedKey, Timestamp)>,
-    /// The header of the checkpoint that is running.
-    running: Option<PartitionHeader>,
-    committed: Option<PartitionHeader>,
-    /// A snapshot stream: its header, its cursor, and the receiver's state.
-    pinned: Option<PartitionHeader>,
-    cursor: Option<SnapshotCursor>,
-    received: Option<PartitionRestore>,
+    disk: Disk,
 }
 
 fn key(text: &str) -> EncodedKey {
@@ -52,11 +37,17 @@ fn name(key: &EncodedKey) -> String {
 fn show(version: &Version) -> String {
     let value = version.value.as_ref().map_or("deleted".into(), |value| String::from_utf8_lossy(value));
     let end = version.ends.map_or(String::new(), |end| format!(" until @{end}"));
-    format!("{value}@{} i{}{end}", version.timestamp, version.index)
+    // A run stores no log indexes.
+    let index = if version.index == 0 { String::new() } else { format!(" i{}", version.index) };
+    format!("{value}@{}{index}{end}", version.timestamp)
 }
 
 fn show_stored(stored: &[StoredVersion]) -> String {
-    stored.iter().map(|one| format!("{}={}\n", name(&one.key), show(&one.version))).collect()
+    stored
+        .iter()
+        .filter(|one| !one.key.is_internal())
+        .map(|one| format!("{}={}\n", name(&one.key), show(&one.version)))
+        .collect()
 }
 
 fn condition(text: &str) -> Result<Condition, Box<dyn Error>> {
@@ -116,7 +107,7 @@ impl Runner {
     }
 
     fn apply(&mut self, index: u64, batch: WriteBatch) -> Result<String, Box<dyn Error>> {
-        Ok(match self.state.apply(index, Entry::Write(batch)) {
+        Ok(match self.disk.apply(&mut self.state, index, Entry::Write(batch)) {
             Applied::StaleTimestamp(last) => format!("stale, last is {last}"),
             Applied::Txns(answers) => return Err(format!("writes were answered with {answers:?}").into()),
             Applied::Writes(outcomes) => outcomes
@@ -150,7 +141,7 @@ impl Runner {
         let (timestamp, gc_floor) = (named(args, "t")?, Timestamp::ZERO);
         let entry =
             TxnEntry { timestamp, gc_floor, steps, has_leases: false, packs_outcomes: true, in_steps: true };
-        match self.state.apply(next(args)?, Entry::Txn(entry)) {
+        match self.disk.apply(&mut self.state, next(args)?, Entry::Txn(entry)) {
             Applied::Txns(answers) => Ok(format!("{answers:?}")),
             other => Err(format!("a step was answered with {other:?}").into()),
         }
@@ -160,7 +151,7 @@ impl Runner {
         let at = optional(args, "at")?.unwrap_or(Timestamp::MAX);
         Ok(match command {
             // get KEY [at=TIMESTAMP]
-            "get" => match self.state.get(&key(&next::<String>(args)?), at).expect("all is in memory") {
+            "get" => match self.disk.get(&mut self.state, &key(&next::<String>(args)?), at) {
                 Some(found) => format!("{}@{}", String::from_utf8_lossy(&found.value), found.version),
                 None => "nothing".to_owned(),
             },
@@ -171,9 +162,9 @@ impl Runner {
             },
             // scan [start=KEY] [end=KEY] [at=T] [limit=N] [bytes=N] [keys_only=true] [reverse=true]
             _ => {
-                let page = self
-                    .state
-                    .scan(&RangeScan {
+                let page = self.disk.scan(
+                    &mut self.state,
+                    RangeScan {
                         start: key(args.take_key("start").unwrap_or_default()),
                         end: args.take_key("end").map(key),
                         at,
@@ -181,8 +172,8 @@ impl Runner {
                         bytes_max: optional(args, "bytes")?.unwrap_or(1 << 20),
                         keys_only: optional(args, "keys_only")?.unwrap_or(false),
                         is_reverse: optional(args, "reverse")?.unwrap_or(false),
-                    })
-                    .expect("all is in memory");
+                    },
+                );
                 let mut out = String::new();
                 for (key, found) in &page.entries {
                     writeln!(
@@ -203,115 +194,29 @@ impl Runner {
         command: &str,
         args: &mut ArgumentConsumer<'_>,
     ) -> Result<String, Box<dyn Error>> {
-        let mut out = String::new();
-        match command {
-            "begin" => {
-                let header = self.state.begin_checkpoint();
-                write!(out, "up to i{}", header.index)?;
-                self.running = Some(header);
-            }
-            // puts [bytes=N]: one chunk.
-            "puts" => {
-                let puts = self.state.checkpoint_puts(optional(args, "bytes")?.unwrap_or(usize::MAX));
-                out = puts.as_ref().map_or("none\n".to_owned(), |puts| show_stored(puts));
-                for put in puts.into_iter().flatten() {
-                    self.engine.insert((put.key, put.version.timestamp), put.version);
-                }
-            }
-            "commit" => {
-                self.committed = Some(self.running.take().ok_or("no checkpoint is running")?);
-                self.removed.clear();
-                self.state.end_checkpoint(true);
-                let removes = std::mem::take(&mut self.to_remove);
-                self.remove(removes)?;
-            }
-            "fail" => {
-                self.running = None;
-                self.to_remove.clear();
-                self.state.end_checkpoint(false);
-            }
-            "removes" => {
-                let removes = self.state.checkpoint_removes(optional(args, "max")?.unwrap_or(usize::MAX));
-                out = removes.iter().map(|(key, timestamp)| format!("{}@{timestamp}\n", name(key))).collect();
-                if out.is_empty() {
-                    out.push_str("none\n");
-                }
-                if self.running.is_some() {
-                    self.to_remove = removes;
-                } else {
-                    self.remove(removes)?;
-                }
-            }
-            // checkpoint: all steps at once.
-            _ => {
-                self.checkpoint("begin", args)?;
-                out += &self.checkpoint("puts", args)?;
-                self.checkpoint("commit", args)?;
-                let removes = self.checkpoint("removes", args)?;
-                write!(out, "removed:\n{removes}")?;
-            }
-        }
-        Ok(out)
-    }
-
-    fn remove(&mut self, records: Vec<(EncodedKey, Timestamp)>) -> Result<(), Box<dyn Error>> {
-        for record in records {
-            let version = self.engine.remove(&record).ok_or("the engine never had it")?;
-            self.removed.insert(record, version);
-        }
-        Ok(())
-    }
-
-    /// crash [unremove=KEY]: returns to the committed checkpoint. Later puts stay in the engine, and later
-    /// removals stay in effect except for the key `unremove`.
-    fn crash(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String, Box<dyn Error>> {
-        if let Some(back) = args.take_key("unremove") {
-            self.engine
-                .extend(std::mem::take(&mut self.removed).into_iter().filter(|(at, _)| at.0 == key(back)));
-        }
-        self.removed.clear();
-        self.running = None;
-        let header = self.committed.clone().ok_or("nothing is committed")?;
-        let mut restore = PartitionState::restore_from_checkpoint(header);
-        // Any order will do.
-        for ((key, _), version) in self.engine.clone().into_iter().rev() {
-            restore.add(StoredVersion { key, version });
-        }
-        self.state = restore.finish()?;
-        self.status()
-    }
-
-    fn snapshot(&mut self, command: &str, args: &mut ArgumentConsumer<'_>) -> Result<String, Box<dyn Error>> {
+        let Self { state, disk } = self;
         Ok(match command {
-            "pin" => {
-                let header = self.state.pin_snapshot();
-                self.received = Some(PartitionState::restore_from_snapshot(header.clone()));
-                self.cursor = None;
-                let out = format!("at i{}", header.index);
-                self.pinned = Some(header);
-                out
+            "begin" => {
+                disk.begin(state);
+                format!("up to i{}", state.applied())
             }
-            // chunk [bytes=N]
-            "chunk" => {
-                let index = self.pinned.as_ref().ok_or("nothing is pinned")?.index;
-                let bytes = optional(args, "bytes")?.unwrap_or(usize::MAX);
-                let (chunk, cursor) = self.state.snapshot_chunk(index, self.cursor.as_ref(), bytes);
-                let out = show_stored(&chunk) + if cursor.is_some() { "and more" } else { "end" };
-                self.cursor = cursor;
-                chunk.into_iter().for_each(|stored| self.received.as_mut().expect("pinned").add(stored));
-                out
+            // step [bytes=N]
+            "step" => {
+                let versions = disk.step(state, optional(args, "bytes")?.unwrap_or(usize::MAX));
+                versions.map_or("none".to_owned(), |versions| show_stored(&versions))
             }
-            "unpin" => {
-                let header = self.pinned.take().ok_or("nothing is pinned")?;
-                self.state.unpin_snapshot(header.index);
+            "commit" => show_stored(&disk.commit(state)),
+            "fail" => {
+                disk.fail(state);
                 String::new()
             }
-            // become: this replica is now the receiver, with an empty engine.
-            _ => {
-                self.state = self.received.take().ok_or("nothing was received")?.finish()?;
-                (self.engine, self.removed, self.committed) = Default::default();
+            // crash: returns to the committed checkpoint.
+            "crash" => {
+                *state = disk.open();
                 self.status()?
             }
+            // checkpoint: all steps at once.
+            _ => show_stored(&disk.checkpoint(state)),
         })
     }
 
@@ -344,18 +249,21 @@ impl goldenscript::Runner for Runner {
             command @ ("get" | "exists" | "scan") => self.read(command, &mut args)?,
             "gc" => format!("{} gone", self.state.gc_step(next(&mut args)?)),
             "status" => self.status()?,
-            // dump: every version.
-            "dump" => show_stored(&self.state.snapshot_chunk(u64::MAX, None, usize::MAX).0),
+            // dump: every version in memory.
+            "dump" => show_stored(&self.state.dump()),
+            // evict: two passes, of which the first clears the reference bits.
+            "evict" => {
+                (0..2).for_each(|_| _ = self.state.evict_step(usize::MAX));
+                self.status()?
+            }
             // digest INDEX
             "digest" => match self.state.digest_at(next(&mut args)?) {
                 Some((digest, keys)) => format!("{digest} of {keys}"),
                 None => "unknown".to_owned(),
             },
-            command @ ("begin" | "puts" | "commit" | "fail" | "removes" | "checkpoint") => {
+            command @ ("begin" | "step" | "commit" | "fail" | "checkpoint" | "crash") => {
                 self.checkpoint(command, &mut args)?
             }
-            "crash" => self.crash(&mut args)?,
-            command @ ("pin" | "chunk" | "unpin" | "become") => self.snapshot(command, &mut args)?,
             name => return Err(format!("no command {name}").into()),
         };
         args.reject_next()?;

@@ -264,9 +264,7 @@ impl Runner {
         let partition = home(&of);
         let writes = vec![Write::new(of, value, Condition::Any)];
         let batch = WriteBatch { timestamp, gc_floor: self.partitions.gc_floor, writes };
-        let state = self.partitions.state(partition);
-        let index = state.applied() + 1;
-        match state.apply(index, trandb_cluster::command::Command::Write(batch)) {
+        match self.partitions.append(partition, trandb_cluster::command::Command::Write(batch)) {
             Applied::Writes(outcomes) => Ok(match &outcomes[0] {
                 WriteOutcome::Done { version, .. } => format!("done at {}", self.show(*version)),
                 WriteOutcome::Blocked(by) => self.without_ids(&format!("blocked by {}", by.txn)),

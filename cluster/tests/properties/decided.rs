@@ -1,5 +1,6 @@
 //! Reads of the writes of a transaction that is known to be committed, before and after its resolution.
 
+use crate::disk::Disk;
 use bytes::Bytes;
 use proptest::prelude::*;
 use trandb_cluster::command::{Applied, Command, Condition, Write, WriteBatch};
@@ -276,23 +277,23 @@ fn the_last_reference_is_remembered_until_the_floor_passes_it() {
     let between = Timestamp(last.0 - 1);
     log.0.push(Command::Write(WriteBatch { timestamp: log.now(), gc_floor: between, writes: Vec::new() }));
     let mut state = log.applied();
-    let mut restore = PartitionState::restore_from_checkpoint(state.begin_checkpoint());
-    std::iter::from_fn(|| state.checkpoint_puts(1 << 20)).flatten().for_each(|stored| restore.add(stored));
-    state.end_checkpoint(true);
+    let mut disk = Disk::default();
+    disk.checkpoint(&mut state);
     log.step(commit(4, referring(Reference::Forbidden, between)));
     log.step(commit(5, referring(Reference::Forbidden, last)));
-    for mut state in [state, restore.finish().expect("is whole")] {
+    for (mut state, is_reopened) in [(state, false), (disk.open(), true)] {
         state.gc_step(100);
         let refused = TxnApplied::Refused(Conflict::Changed { key: key(1), version: last });
-        assert_eq!(state.apply(5, log.0[4].clone()), Applied::Txns(vec![refused]));
+        assert_eq!(disk.apply(&mut state, 5, log.0[4].clone()), Applied::Txns(vec![refused]));
         assert_eq!(
-            state.apply(6, log.0[5].clone()),
+            disk.apply(&mut state, 6, log.0[5].clone()),
             Applied::Txns(vec![TxnApplied::Committed(Timestamp(1050))])
         );
         state.apply(
             7,
             Command::Write(WriteBatch { timestamp: log.now(), gc_floor: last, writes: Vec::new() }),
         );
-        assert_eq!(state.gc_step(100), 1, "the mark is forgotten");
+        // A mark that was loaded from a run stays until the floor passes the time of its load.
+        assert_eq!(state.gc_step(100), usize::from(!is_reopened), "the mark is forgotten");
     }
 }

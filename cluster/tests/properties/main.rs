@@ -4,7 +4,8 @@ mod amplification;
 mod audit;
 mod check;
 mod decided;
-mod engine;
+#[path = "../shared/disk.rs"]
+mod disk;
 mod held_locks;
 mod memory;
 mod oracle;

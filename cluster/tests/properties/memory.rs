@@ -28,8 +28,7 @@ fn write_all(state: &mut PartitionState) {
         let (timestamp, writes) = (Timestamp(index * BATCH), writes.collect());
         state.apply(index, Command::Write(WriteBatch { timestamp, gc_floor: Timestamp(0), writes }));
     }
-    state.begin_checkpoint();
-    while state.checkpoint_puts(1 << 20).is_some() {}
+    drop(state.begin_flush());
     state.end_checkpoint(true);
 }
 

@@ -1,13 +1,13 @@
-//! Compares a partition with a model of its log, under any order of writes, garbage collection, checkpoints, crashes and snapshots.
+//! Compares a partition with a model of its log, under any order of writes, garbage collection, checkpoints, eviction and crashes.
 
-use crate::engine::Engine;
+use crate::disk::Disk;
 use crate::twin::Twin;
 use bytes::Bytes;
 use proptest::prelude::*;
 use trandb_cluster::change::{Append, Change};
 use trandb_cluster::command::{Command, Condition, Write, WriteBatch};
 use trandb_cluster::mvcc::{KEY_OVERHEAD_BYTES, PAST_OVERHEAD_BYTES, StoredVersion};
-use trandb_cluster::partition::{Checked, PartitionHeader, PartitionRestore, PartitionState, SnapshotCursor};
+use trandb_cluster::partition::{Checked, PartitionState};
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::RangeScan;
 use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp};
@@ -27,21 +27,13 @@ enum Op {
     Gc(usize),
     Check(usize),
     Begin,
-    Puts(usize),
-    End {
-        committed: bool,
-        removes_first: bool,
-        removes: bool,
-    },
-    /// A whole checkpoint at once, and whether its removals are requested.
-    Checkpoint {
-        removes: bool,
-    },
-    /// A power loss, with the random bits that select the lost changes.
-    Crash(u64),
-    Pin,
-    Chunk(usize),
-    Unpin,
+    Step(usize),
+    Commit,
+    Fail,
+    Checkpoint,
+    Crash,
+    Evict,
+    Compare,
 }
 
 fn op() -> impl Strategy<Value = Op> {
@@ -54,14 +46,13 @@ fn op() -> impl Strategy<Value = Op> {
         3 => prop_oneof![0..12_usize, Just(100)].prop_map(Op::Gc),
         2 => (0..4_usize).prop_map(Op::Check),
         1 => Just(Op::Begin),
-        4 => (0..400_usize).prop_map(Op::Puts),
-        3 => (prop::bool::weighted(0.8), any::<bool>(), prop::bool::weighted(0.8))
-            .prop_map(|(committed, removes_first, removes)| Op::End { committed, removes_first, removes }),
-        4 => prop::bool::weighted(0.7).prop_map(|removes| Op::Checkpoint { removes }),
-        2 => any::<u64>().prop_map(Op::Crash),
-        1 => Just(Op::Pin),
-        4 => (0..200_usize).prop_map(Op::Chunk),
-        1 => Just(Op::Unpin),
+        4 => (0..400_usize).prop_map(Op::Step),
+        2 => Just(Op::Commit),
+        1 => Just(Op::Fail),
+        3 => Just(Op::Checkpoint),
+        1 => Just(Op::Crash),
+        1 => Just(Op::Evict),
+        1 => Just(Op::Compare),
     ]
 }
 
@@ -77,23 +68,11 @@ fn value_of(byte: u8) -> Bytes {
     vec![byte; length].into()
 }
 
-/// A snapshot on its way to another replica.
-struct Stream {
-    header: PartitionHeader,
-    cursor: Option<SnapshotCursor>,
-    receiver: PartitionRestore,
-}
-
 #[derive(Default)]
 struct Bench {
     twin: Twin,
     state: PartitionState,
-    engine: Engine,
-    /// The running checkpoint, and whether all of it was put.
-    running: Option<(PartitionHeader, bool)>,
-    /// A checkpoint failed, so later ones may put existing records again.
-    again: bool,
-    stream: Option<Stream>,
+    disk: Disk,
 }
 
 impl Bench {
@@ -109,36 +88,18 @@ impl Bench {
                 let checked = self.state.check_step(keys, usize::MAX);
                 assert!(checked.is_none_or(|checked| checked == Checked::Sound), "{checked:?}");
             }
-            Op::Begin => {
-                self.again |= self.running.is_some();
-                self.running = Some((self.state.begin_checkpoint(), false));
+            Op::Begin => self.disk.begin(&mut self.state),
+            Op::Step(bytes) => drop(self.disk.step(&self.state, bytes)),
+            Op::Commit => drop(self.disk.commit(&mut self.state)),
+            Op::Fail => self.disk.fail(&mut self.state),
+            Op::Checkpoint => drop(self.disk.checkpoint(&mut self.state)),
+            Op::Crash => {
+                self.state = self.disk.open();
+                self.compare_past();
+                self.twin.replay(&self.disk, &mut self.state);
             }
-            Op::Puts(bytes) => self.puts(bytes),
-            Op::End { committed, removes_first, removes } => self.end(committed, removes_first, removes),
-            Op::Checkpoint { removes } => {
-                self.step(Op::Begin);
-                self.puts(usize::MAX);
-                self.puts(usize::MAX);
-                self.end(true, false, removes);
-            }
-            Op::Crash(random_bits) => {
-                self.state = self.engine.crash(random_bits);
-                self.compare_past(&self.state);
-                self.twin.replay(&mut self.state);
-                (self.running, self.stream, self.again) = (None, None, true);
-            }
-            Op::Pin if self.stream.is_none() => {
-                let header = self.state.pin_snapshot();
-                let receiver = PartitionState::restore_from_snapshot(header.clone());
-                self.stream = Some(Stream { header, cursor: None, receiver });
-            }
-            Op::Chunk(bytes) => self.chunk(bytes),
-            Op::Unpin => {
-                if let Some(stream) = self.stream.take() {
-                    self.state.unpin_snapshot(stream.header.index);
-                }
-            }
-            Op::Pin => {}
+            Op::Evict => drop(self.state.evict_step(10)),
+            Op::Compare => self.compare(),
         }
     }
 
@@ -151,10 +112,12 @@ impl Bench {
         let floor = self.twin.gc_floor;
         let oldest = self.state.garbage_since();
         assert_eq!(self.state.has_garbage(), oldest.is_some_and(|since| since <= floor));
-        let stored = dump(&self.state);
+        let stored = self.state.dump();
         // No key with old versions is overlooked: the oldest tracked garbage is no younger than any that exists.
         let now = self.twin.last_timestamp;
         let since = |versions: &[StoredVersion]| match versions {
+            // A version that was loaded from a run is garbage only since its load.
+            [only] if only.version.index <= 1 => None,
             [only] if only.version.value.is_some() => only.version.ends.filter(|end| *end <= now),
             [only] => Some(only.version.timestamp),
             versions => Some(versions[1].version.timestamp),
@@ -175,10 +138,7 @@ impl Bench {
                     150..180 => Condition::Absent,
                     180..210 => Condition::Present,
                     210..240 => Condition::Version(
-                        self.state
-                            .exists(&key)
-                            .expect("all is in memory")
-                            .map_or(Timestamp::ZERO, |found| found.version),
+                        self.twin.get(&key, Timestamp::MAX).map_or(Timestamp::ZERO, |found| found.version),
                     ),
                     240.. => Condition::Version(Timestamp(3)),
                 };
@@ -196,111 +156,40 @@ impl Bench {
         let gc_floor = Timestamp(timestamp.0.saturating_sub(floor_behind));
         let batch = WriteBatch { timestamp, gc_floor, writes };
         let expected = self.twin.apply(batch.clone());
-        assert_eq!(self.state.apply(self.twin.index(), Command::Write(batch)), expected);
-    }
-
-    fn puts(&mut self, bytes: usize) {
-        let puts = self.state.checkpoint_puts(bytes);
-        let Some((header, done)) = &mut self.running else { return assert!(puts.is_none()) };
-        *done |= puts.is_none();
-        for put in puts.into_iter().flatten() {
-            assert!(put.version.index <= header.index, "later than the checkpoint");
-            let was_there = self.engine.put(put);
-            assert!(self.again || !was_there, "put twice");
-        }
-    }
-
-    fn end(&mut self, committed: bool, removes_first: bool, removes: bool) {
-        let Some((header, done)) = self.running.take() else { return };
-        let early = if removes && removes_first { self.removes() } else { vec![] };
-        let committed = committed && done;
-        if committed {
-            self.engine.commit(header);
-        }
-        self.again |= !committed;
-        self.state.end_checkpoint(committed);
-        if committed {
-            self.engine.remove(early);
-        }
-        if removes {
-            let removes = self.removes();
-            self.engine.remove(removes);
-        }
-    }
-
-    /// All removable records, fetched a few at a time.
-    fn removes(&mut self) -> Vec<(EncodedKey, Timestamp)> {
-        let mut all = Vec::new();
-        loop {
-            let some = self.state.checkpoint_removes(2);
-            assert!(some.len() <= 2);
-            if some.is_empty() {
-                return all;
-            }
-            all.extend(some);
-        }
-    }
-
-    fn chunk(&mut self, bytes: usize) {
-        let Some(mut stream) = self.stream.take() else { return };
-        let (chunk, cursor) = self.state.snapshot_chunk(stream.header.index, stream.cursor.as_ref(), bytes);
-        assert!(cursor.is_none() || cursor != stream.cursor, "it does not move");
-        let weight: usize = chunk.iter().map(StoredVersion::weight).sum();
-        let last = chunk.last().map_or(0, StoredVersion::weight);
-        assert!(chunk.len() <= 1 || weight - last < bytes, "{weight} bytes in {} versions", chunk.len());
-        chunk.into_iter().for_each(|stored| stream.receiver.add(stored));
-        if cursor.is_some() {
-            stream.cursor = cursor;
-            self.stream = Some(stream);
-            return;
-        }
-        self.state.unpin_snapshot(stream.header.index);
-        let mut state = stream.receiver.finish().expect("all of it was received");
-        assert_eq!(state.applied(), stream.header.index);
-        self.compare_past(&state);
-        self.twin.replay(&mut state);
-        self.compare(&state);
-        // All of it is new to the receiver's engine.
-        let mut engine = Engine::default();
-        let header = state.begin_checkpoint();
-        let before = dump(&state);
-        let puts = state.checkpoint_puts(usize::MAX).unwrap_or_default();
-        assert_eq!(puts.len(), before.len());
-        puts.into_iter().for_each(|put| assert!(!engine.put(put), "put twice"));
-        engine.commit(header);
-        assert_eq!(dump(&engine.crash(0)), before);
+        assert_eq!(self.disk.apply(&mut self.state, self.twin.index(), Command::Write(batch)), expected);
     }
 
     /// A replica that was just restored answers reads of the past before it has applied the rest of the log.
-    fn compare_past(&self, state: &PartitionState) {
+    fn compare_past(&mut self) {
+        let state = &mut self.state;
         for at in (state.gc_floor().0..=state.last_timestamp().0).map(Timestamp) {
             for key in KEYS.map(key) {
                 assert_eq!(
-                    state.get(&key, at),
-                    Ok(self.twin.get(&key, at)),
+                    self.disk.get(state, &key, at),
+                    self.twin.get(&key, at),
                     "{key:?} at {at}, just restored"
                 );
             }
         }
     }
 
-    fn compare(&self, state: &PartitionState) {
-        let twin = &self.twin;
+    fn compare(&mut self) {
+        let Self { twin, state, disk } = self;
         assert_eq!(state.applied(), twin.index());
         assert_eq!((state.last_timestamp(), state.gc_floor()), (twin.last_timestamp, twin.gc_floor));
         assert_eq!(state.digest(), state.recompute_digest());
         assert_eq!((state.digest(), state.live_keys()), twin.digest_at(twin.index()));
         for at in (twin.gc_floor.0..=twin.last_timestamp.0).chain([u64::MAX]).map(Timestamp) {
             for key in KEYS.map(key) {
-                assert_eq!(state.get(&key, at), Ok(twin.get(&key, at)), "{key:?} at {at}");
+                assert_eq!(disk.get(state, &key, at), twin.get(&key, at), "{key:?} at {at}");
             }
-            assert_eq!(scan_all(state, at, 3, 200), twin.live(at), "scan at {at}");
+            assert_eq!(scan_all(disk, state, at, 3, 200), twin.live(at), "scan at {at}");
         }
         let live = twin.live(Timestamp(u64::MAX));
         let live_bytes: usize =
             live.iter().map(|(key, found)| key.as_bytes().len() + found.value.len()).sum();
         assert_eq!(state.live_bytes(), live_bytes as u64);
-        let stored = dump(state);
+        let stored = state.dump();
         assert_eq!(state.versions(), stored.len() as u64);
         let mut keys: Vec<_> = stored.iter().map(|stored| &stored.key).collect();
         keys.dedup();
@@ -313,13 +202,10 @@ impl Bench {
     }
 }
 
-fn dump(state: &PartitionState) -> Vec<StoredVersion> {
-    state.snapshot_chunk(u64::MAX, None, usize::MAX).0
-}
-
 /// Pages through everything.
 fn scan_all(
-    state: &PartitionState,
+    disk: &Disk,
+    state: &mut PartitionState,
     at: Timestamp,
     limit: u32,
     bytes_max: u32,
@@ -327,16 +213,10 @@ fn scan_all(
     let mut found = Vec::new();
     let mut start = key("");
     loop {
-        let page = state.scan(&RangeScan {
-            start,
-            end: None,
-            at,
-            limit,
-            bytes_max,
-            keys_only: false,
-            is_reverse: false,
-        });
-        let page = page.expect("all is in memory");
+        let page = disk.scan(
+            state,
+            RangeScan { start, end: None, at, limit, bytes_max, keys_only: false, is_reverse: false },
+        );
         assert!(page.entries.len() <= limit as usize);
         found.extend(page.entries);
         if !page.more {
@@ -358,30 +238,27 @@ proptest! {
         for op in ops {
             bench.step(op);
         }
-        bench.compare(&bench.state);
+        bench.compare();
         for index in 0..=bench.twin.index() {
             if let Some(known) = bench.state.digest_at(index) {
                 assert_eq!(known, bench.twin.digest_at(index), "at {index}");
             }
         }
-        // Once idle, the partition and its engine discard everything that the floor allows.
+        // Once idle, the partition discards everything that the floor allows.
         for _ in 0..4 {
-            bench.step(Op::Unpin);
-            bench.step(Op::Checkpoint { removes: true });
+            bench.step(Op::Checkpoint);
             // Steps of any size make progress while there is garbage.
             while bench.state.gc_step(3) > 0 {}
             bench.step(Op::Gc(100));
         }
         assert!(!bench.state.has_garbage(), "since {:?}", bench.state.garbage_since());
-        bench.compare(&bench.state);
         let floor = bench.twin.gc_floor;
-        let stored = dump(&bench.state);
+        let stored = bench.state.dump();
         for pair in stored.windows(2).filter(|pair| pair[0].key == pair[1].key) {
             assert!(pair[1].version.timestamp > floor, "{pair:?} is below {floor}");
         }
-        let mut crashed = bench.engine.crash(0);
-        bench.twin.replay(&mut crashed);
-        assert_eq!(dump(&crashed), stored, "the engine holds what memory does");
+        bench.step(Op::Crash);
+        bench.compare();
     }
 }
 

@@ -1,5 +1,6 @@
 //! Checkpoint steps stay small regardless of the partition's size, because each one blocks all other work.
 
+use crate::disk::Disk;
 use bytes::Bytes;
 use trandb_cluster::command::{Command, Condition, Write, WriteBatch};
 use trandb_cluster::partition::PartitionState;
@@ -28,27 +29,17 @@ fn write_all(state: &mut PartitionState, keys: usize, value: &'static [u8]) {
     state.apply(index, Command::Write(batch));
 }
 
-/// Runs a checkpoint. Returns the number of versions that each step put, and the number that each removed.
-fn checkpoint(state: &mut PartitionState, removes_max: usize) -> (Vec<usize>, Vec<usize>) {
-    state.begin_checkpoint();
-    let puts = std::iter::from_fn(|| state.checkpoint_puts(usize::MAX)).map(|puts| puts.len()).collect();
-    state.end_checkpoint(true);
-    let removes = std::iter::from_fn(|| Some(state.checkpoint_removes(removes_max).len()));
-    (puts, removes.take_while(|&removed| removed > 0).collect())
-}
-
 #[test]
 fn a_step_of_a_checkpoint_is_bounded() {
-    const KEYS: usize = 2 * KEYS_PER_STEP + 100;
-    let mut state = PartitionState::new();
-    write_all(&mut state, KEYS, b"old");
-    assert_eq!(checkpoint(&mut state, usize::MAX), (vec![KEYS_PER_STEP, KEYS_PER_STEP, 100], vec![]));
-
-    // After an overwrite is checkpointed, the old version is collected, and then removed by the next checkpoint.
-    write_all(&mut state, KEYS, b"new");
-    assert_eq!(checkpoint(&mut state, KEYS_PER_STEP), (vec![KEYS_PER_STEP, KEYS_PER_STEP, 100], vec![]));
-    while state.gc_step(KEYS_PER_STEP) > 0 {}
-    assert_eq!(checkpoint(&mut state, KEYS_PER_STEP), (vec![], vec![KEYS_PER_STEP, KEYS_PER_STEP, 100]));
+    let (mut state, mut disk) = (PartitionState::new(), Disk::default());
+    for value in [b"old", b"new"] {
+        write_all(&mut state, 2 * KEYS_PER_STEP + 100, value);
+        disk.begin(&mut state);
+        let steps: Vec<_> =
+            std::iter::from_fn(|| disk.step(&state, usize::MAX)).map(|step| step.len()).collect();
+        assert_eq!(steps, [KEYS_PER_STEP, KEYS_PER_STEP, 100]);
+        disk.commit(&mut state);
+    }
 }
 
 /// How long each step takes. `cargo test -p trandb-cluster --release --test properties steps_take -- --ignored --nocapture`
@@ -59,34 +50,15 @@ fn steps_take() {
     const KEYS: usize = 1_000_000;
     let mut state = PartitionState::new();
     write_all(&mut state, KEYS, &[b'v'; 100]);
-    checkpoint(&mut state, KEYS_PER_STEP);
-    write_all(&mut state, KEYS, &[b'w'; 100]);
-    checkpoint(&mut state, KEYS_PER_STEP);
-    while state.gc_step(KEYS_PER_STEP) > 0 {}
-    write_all(&mut state, KEYS, &[b'x'; 100]);
-
-    let mut took = Vec::new();
-    let mut step = |name: &'static str, step: &mut dyn FnMut() -> bool| {
+    let (mut flush, mut took, mut versions) = (state.begin_flush(), Vec::new(), 0);
+    flush.sort();
+    loop {
         let began = std::time::Instant::now();
-        let goes_on = step();
-        took.push((began.elapsed(), name));
-        goes_on
-    };
-    step("begin", &mut || state.begin_checkpoint().index > 0);
-    let mut puts = Vec::new();
-    while step("puts", &mut || state.checkpoint_puts(1 << 20).map(|some| puts.extend(some)).is_some()) {}
-    step("end", &mut || {
-        state.end_checkpoint(true);
-        false
-    });
-    let mut removes = Vec::new();
-    while step("removes", &mut || {
-        let some = state.checkpoint_removes(4096);
-        let goes_on = !some.is_empty();
-        removes.extend(some);
-        goes_on
-    }) {}
-    assert_eq!((puts.len(), removes.len()), (KEYS, KEYS));
+        let Some(entries) = flush.next(&state, 1 << 20) else { break };
+        took.push(began.elapsed());
+        versions += entries.entries().count();
+    }
+    assert_eq!(versions, KEYS);
     took.sort_unstable();
     let (half, most) = (took[took.len() / 2], took[took.len() - 1]);
     println!("{} steps, {half:?} at p50, {most:?} at most", took.len());

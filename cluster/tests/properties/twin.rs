@@ -1,5 +1,6 @@
 //! A reference model of a partition's state: the log itself, searched in full for every query.
 
+use crate::disk::Disk;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use trandb_cluster::command::{Applied, Command, Condition, Write, WriteBatch, WriteOutcome};
@@ -83,10 +84,10 @@ impl Twin {
     }
 
     /// Brings a state that is behind up to date, as the log does after a restart.
-    pub(crate) fn replay(&self, state: &mut PartitionState) {
+    pub(crate) fn replay(&self, disk: &Disk, state: &mut PartitionState) {
         for index in state.applied() + 1..=self.index() {
             match &self.log[index as usize - 1] {
-                Some(batch) => drop(state.apply(index, Command::Write(batch.clone()))),
+                Some(batch) => drop(disk.apply(state, index, Command::Write(batch.clone()))),
                 None => state.skip(index),
             }
         }

@@ -4,6 +4,9 @@
 // Each test uses only a part of this module.
 #![allow(dead_code)]
 
+pub(crate) mod disk;
+
+use disk::Disk;
 use std::collections::{BTreeMap, VecDeque};
 use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::limits::TXN_LEASE_MS;
@@ -17,6 +20,7 @@ pub(crate) const PARTITIONS: usize = 2;
 pub(crate) struct Partitions {
     pub(crate) now: u64,
     pub(crate) states: Vec<PartitionState>,
+    pub(crate) disks: [Disk; PARTITIONS],
     /// All steps so far, so that they can be delivered again.
     pub(crate) sent: Vec<(PartitionId, TxnStep)>,
     /// The number of pushes of blocking transactions.
@@ -32,6 +36,7 @@ impl Default for Partitions {
         Self {
             now: 1 << 40,
             states: (0..PARTITIONS).map(|_| PartitionState::new()).collect(),
+            disks: Default::default(),
             sent: Vec::new(),
             pushes: 0,
             gc_floor: Timestamp::ZERO,
@@ -69,6 +74,12 @@ impl Partitions {
         &mut self.states[partition.0 as usize]
     }
 
+    /// Applies a command as the partition's next entry.
+    pub(crate) fn append(&mut self, partition: PartitionId, command: Command) -> Applied {
+        let (disk, state) = (&self.disks[partition.0 as usize], &mut self.states[partition.0 as usize]);
+        disk.apply(state, state.applied() + 1, command)
+    }
+
     /// Applies a step and its follow-up steps, as the partition's leader does.
     pub(crate) fn send(&mut self, partition: PartitionId, step: TxnStep) -> TxnApplied {
         let txn = step.txn();
@@ -97,9 +108,7 @@ impl Partitions {
             packs_outcomes: true,
             in_steps: true,
         };
-        let state = self.state(partition);
-        let index = state.applied() + 1;
-        match state.apply(index, Command::Txn(entry)) {
+        match self.append(partition, Command::Txn(entry)) {
             Applied::Txns(mut answers) => answers.remove(0),
             other => panic!("a step was answered with {other:?}"),
         }
@@ -109,7 +118,7 @@ impl Partitions {
     pub(crate) fn get(&mut self, key: &EncodedKey, at: Timestamp) -> Option<Versioned> {
         let partition = home(key);
         self.clear_the_way(partition, key, at);
-        self.state(partition).get(key, at).expect("all is in memory")
+        self.disks[partition.0 as usize].get(&mut self.states[partition.0 as usize], key, at)
     }
 
     /// Reads a range at `at`, after pushing the transactions that have intents on the keys in `known`.
@@ -131,9 +140,11 @@ impl Partitions {
         for key in known {
             self.clear_the_way(home(key), key, at);
         }
-        let pages = all().map(|partition| {
-            self.states[partition.0 as usize].scan(&range).expect("all is in memory").entries
-        });
+        let pages = self
+            .disks
+            .iter()
+            .zip(&mut self.states)
+            .map(|(disk, state)| disk.scan(state, range.clone()).entries);
         pages.flatten().collect()
     }
 
@@ -166,13 +177,11 @@ impl Partitions {
 
     /// Writes a checkpoint, and then collects all garbage.
     pub(crate) fn collect(&mut self) -> usize {
-        let collect = |state: &mut PartitionState| {
-            state.begin_checkpoint();
-            while state.checkpoint_puts(usize::MAX).is_some() {}
-            state.end_checkpoint(true);
+        let collect = |(disk, state): (&mut Disk, &mut PartitionState)| {
+            disk.checkpoint(state);
             state.gc_step(1000)
         };
-        self.states.iter_mut().map(collect).sum()
+        self.disks.iter_mut().zip(&mut self.states).map(collect).sum()
     }
 
     /// Resolves abandoned transactions, as leaders do.

@@ -6,8 +6,6 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use trandb_cluster::command::{Applied, Command, Condition, Write, WriteBatch, WriteOutcome};
-use trandb_cluster::mvcc::Version;
-use trandb_cluster::partition::PartitionState;
 use trandb_cluster::txn::commit::{Call, Effect, Failure};
 use trandb_cluster::txn::{Commit, Coordinator, Effects, Isolation, Plan, TxnApplied, TxnId, TxnStep};
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, Timestamp};
@@ -126,8 +124,6 @@ struct Plain {
 struct Cluster {
     rng: Rng,
     partitions: Partitions,
-    /// Per partition, its engine.
-    engines: Vec<BTreeMap<(EncodedKey, Timestamp), Version>>,
     fault: Option<Fault>,
 }
 
@@ -181,47 +177,14 @@ impl Cluster {
         }
     }
 
-    /// Rebuilds a replica from a checkpoint or from a snapshot.
+    /// Rebuilds a replica from a checkpoint.
     fn restart(&mut self, partition: usize) {
-        let digest = self.partitions.states[partition].digest();
-        let restored = if self.rng.one_in(2) {
-            let state = &mut self.partitions.states[partition];
-            let engine = &mut self.engines[partition];
-            let header = state.begin_checkpoint();
-            while let Some(puts) = state.checkpoint_puts(64) {
-                engine.extend(puts.into_iter().map(|one| ((one.key, one.version.timestamp), one.version)));
-            }
-            state.end_checkpoint(true);
-            loop {
-                let names = state.checkpoint_removes(3);
-                if names.is_empty() {
-                    break;
-                }
-                names.iter().for_each(|name| drop(engine.remove(name)));
-            }
-            let mut restore = PartitionState::restore_from_checkpoint(header);
-            for ((key, _), version) in engine.iter() {
-                restore
-                    .add(trandb_cluster::mvcc::StoredVersion { key: key.clone(), version: version.clone() });
-            }
-            restore.finish()
-        } else {
-            let state = &mut self.partitions.states[partition];
-            let header = state.pin_snapshot();
-            let mut restore = PartitionState::restore_from_snapshot(header.clone());
-            let mut cursor = None;
-            loop {
-                let (chunk, next) = state.snapshot_chunk(header.index, cursor.as_ref(), 64);
-                chunk.into_iter().for_each(|one| restore.add(one));
-                cursor = next;
-                if cursor.is_none() {
-                    break;
-                }
-            }
-            self.engines[partition].clear();
-            restore.finish()
-        };
-        let restored = restored.expect("restores");
+        let (disk, state) = (&mut self.partitions.disks[partition], &mut self.partitions.states[partition]);
+        disk.checkpoint(state);
+        let (digest, mut restored) = (state.digest(), disk.open());
+        if self.rng.one_in(2) {
+            disk.warm_up(&mut restored);
+        }
         assert_eq!(restored.digest(), digest);
         assert_eq!(restored.recompute_digest(), digest);
         self.partitions.states[partition] = restored;
@@ -389,7 +352,6 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
     let mut cluster = Cluster {
         rng,
         partitions: Partitions { pass_intents: fault == Some(Fault::PassIntents), ..Partitions::default() },
-        engines: vec![BTreeMap::new(); PARTITIONS],
         fault,
     };
     // Blind transactions get their IDs long before they begin.
@@ -450,7 +412,7 @@ pub(crate) fn run(seed: u64, isolation: Isolation, fault: Option<Fault>) -> Hist
         }
     }
     if fault == Some(Fault::LoseAnchor) {
-        cluster.partitions.states[0] = PartitionState::new();
+        (cluster.partitions.states[0], cluster.partitions.disks[0]) = Default::default();
     }
     cluster.partitions.resolve_abandoned();
     for runner in abandoned {
@@ -506,9 +468,7 @@ fn write_plain(cluster: &mut Cluster, plain: &mut Plain, step: usize) {
     let timestamp = cluster.partitions.timestamp();
     let writes = vec![Write::new(key, value, Condition::Any)];
     let batch = WriteBatch { timestamp, gc_floor: Timestamp::ZERO, writes };
-    let state = cluster.partitions.state(partition);
-    let index = state.applied() + 1;
-    match state.apply(index, Command::Write(batch)) {
+    match cluster.partitions.append(partition, Command::Write(batch)) {
         Applied::Writes(outcomes) => match outcomes[0] {
             WriteOutcome::Done { version, .. } => {
                 plain.txn.committed = Some(version);

@@ -137,7 +137,7 @@ async fn transact(
 }
 
 async fn get_outcome(call: Arc<Call>, request: proto::GetOutcomeRequest) -> Reply<proto::GetOutcomeResponse> {
-    let txn = request.id.parse().map_err(Error::from).map_err(status)?;
+    let txn = request.id.parse().map_err(status)?;
     match txn::request(&call, TxnRequest::Outcome { txn }).await.map_err(status)? {
         TxnResponse::Outcome(outcome) => Ok(convert::outcome(outcome).into()),
         _ => Err(status(unexpected())),

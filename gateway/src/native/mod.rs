@@ -82,7 +82,7 @@ impl Protocol for NativeProtocol {
     fn refuse(&self, mut stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut output = Output::default();
-            output.push(&ServerFrame::Refused(error.into()));
+            output.push(&ServerFrame::Refused(error));
             close_with_message(&mut stream, output.rest()).await;
         })
     }

@@ -174,7 +174,7 @@ impl Pump {
             return closed;
         }
         if let Closed::Ordered(error) | Closed::Fault(error) = &closed {
-            self.output.push(&ServerFrame::Refused(error.clone().into()));
+            self.output.push(&ServerFrame::Refused(error.clone()));
             close_with_message(&mut self.stream, self.output.rest()).await;
         }
         closed

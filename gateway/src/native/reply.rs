@@ -73,11 +73,7 @@ impl Answered {
                 metrics.count_many(kind, outcome, count);
             }
             run.get_or_insert((labels, 0)).1 += 1;
-            output.push(&ServerFrame::Response {
-                id: waiting.id,
-                forwarded,
-                result: result.map_err(Into::into),
-            });
+            output.push(&ServerFrame::Response { id: waiting.id, forwarded, result });
         }
         if let Some(((kind, outcome), count)) = run {
             metrics.count_many(kind, outcome, count);
@@ -99,7 +95,7 @@ pub(super) fn write(
     metrics: &RequestMetrics,
 ) {
     metrics.count(waiting.kind, outcome(&result));
-    output.push(&ServerFrame::Response { id: waiting.id, forwarded, result: result.map_err(Into::into) });
+    output.push(&ServerFrame::Response { id: waiting.id, forwarded, result });
 }
 
 fn outcome(result: &Result<Response, Error>) -> Outcome {

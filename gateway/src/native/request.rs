@@ -8,12 +8,12 @@ use bytes::Bytes;
 use serde::Deserialize;
 use trandb_backend::{Backend, LARGE_BYTES, rules};
 use trandb_cluster::access::{AccessRequest, Credentials};
-use trandb_cluster::extension::{Extension, ExtensionFrame, PartRequest, SqlFrame};
+use trandb_cluster::extension::{Extension, PartRequest};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::KeyspaceRequest;
 use trandb_cluster::txn::TxnRequest;
-use trandb_cluster::upgrade::{UpgradeFrame, UpgradeRequest};
-use trandb_cluster::wire::{KeyOp, Request, RequestFrame, ScanRequest, TraceContext, decode, generic};
+use trandb_cluster::upgrade::UpgradeRequest;
+use trandb_cluster::wire::{ClientFrame, KeyOp, Request, ScanRequest, TraceContext, decode, generic};
 use trandb_cluster::{Error, NodeId};
 
 /// The most operations for which a batch reserves memory. Each frame of a run may need a batch of its own.
@@ -151,36 +151,28 @@ impl Work {
     /// # Errors
     /// `invalid` if it is not a request and has no ID to respond to. The rest of the stream cannot be trusted then.
     pub(super) fn take(&mut self, payload: &[u8], backend: &dyn Backend) -> Result<(), Error> {
-        let frame = match decode::<RequestFrame>(payload) {
+        let ClientFrame { id, deadline_ms, trace, body, extension, upgrade, postgres } = match decode(payload)
+        {
             Ok(frame) => frame,
             Err(error) => {
-                if let Ok(UpgradeFrame { id, deadline_ms, upgrade }) = decode(payload) {
-                    self.calls.push((id, Terms { deadline_ms, trace: None }, Call::Upgrade(upgrade)));
-                    return Ok(());
-                }
-                if let Ok(ExtensionFrame { id, deadline_ms, extension }) = decode(payload) {
-                    self.calls.push((
-                        id,
-                        Terms { deadline_ms, trace: None },
-                        Call::Extension(Box::new(extension)),
-                    ));
-                    return Ok(());
-                }
-                if let Ok(SqlFrame { id, postgres: 3 }) = decode(payload) {
-                    self.calls.push((id, Terms { deadline_ms: 0, trace: None }, Call::Ping));
-                    self.opens_sql = true;
-                    return Ok(());
-                }
                 // A request of a newer protocol is undecodable as a whole but still names its id.
                 let Ok(OnlyId { id }) = generic::decode::<OnlyId>(payload) else { return Err(error) };
                 self.refused.push((Waiting { id, kind: Kind::Other }, error));
                 return Ok(());
             }
         };
-        let RequestFrame { id, deadline_ms, trace, body } = frame;
-        let terms = Terms { deadline_ms, trace };
-        let kind = kind(&body);
-        match prepare(body, backend) {
+        let (terms, kind) = (Terms { deadline_ms, trace }, body.as_ref().map_or(Kind::Other, kind));
+        let prepared = match (body, extension, upgrade, postgres) {
+            (Some(body), None, None, None) => prepare(body, backend),
+            (None, Some(extension), None, None) => Ok(Prepared::Call(Call::Extension(extension))),
+            (None, None, Some(upgrade), None) => Ok(Prepared::Call(Call::Upgrade(upgrade))),
+            (None, None, None, Some(3)) => {
+                self.opens_sql = true;
+                Ok(Prepared::Call(Call::Ping))
+            }
+            _ => Err(Error::undecodable("a frame must have exactly one known request")),
+        };
+        match prepared {
             Ok(Prepared::Op(op)) => self.add(Waiting { id, kind }, terms, op),
             Ok(Prepared::Call(call)) => self.calls.push((id, terms, call)),
             Err(error) => self.refused.push((Waiting { id, kind }, error)),

@@ -87,7 +87,7 @@ impl Client {
         match self.receive().await {
             ServerFrame::Response { id: answered, result, .. } => {
                 assert_eq!(answered, id);
-                result.map_err(Error::from)
+                result
             }
             other => panic!("{other:?}"),
         }
@@ -97,7 +97,7 @@ impl Client {
     async fn refusal(&mut self) -> Error {
         let ServerFrame::Refused(error) = self.receive().await else { panic!("not refused") };
         assert_eq!(self.try_receive().await, None);
-        error.into()
+        error
     }
 }
 

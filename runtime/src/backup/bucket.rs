@@ -1,7 +1,6 @@
 //! Buckets of Amazon S3, Google Cloud Storage and Azure Blob Storage.
 
 use super::credentials::{self, Environment, checked_endpoint};
-use super::proxy::ProxySettings;
 use super::transport::Transport;
 use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
@@ -116,7 +115,7 @@ impl<'a> Bucket<'a> {
             ClientTls::verifying(Verification::Host(Some(Path::new(&file))), None)
                 .map_err(|error| format!("AWS_CA_BUNDLE: {error}"))
         });
-        let transport = Transport::new(ProxySettings::new(environment), authorities.transpose()?);
+        let transport = Transport::new(environment, authorities.transpose()?);
         // With virtual hosting, the library takes the URL as it is.
         let builder = builder.with_region(region).with_endpoint(url).with_virtual_hosted_style_request(true);
         Ok(builder.with_http_connector(transport).with_retry(no_retries()))
@@ -178,7 +177,7 @@ fn is_plain(text: &str) -> bool {
 }
 
 fn transport(environment: &Environment) -> Transport {
-    Transport::new(ProxySettings::new(environment), None)
+    Transport::new(environment, None)
 }
 
 /// The module `retries` retries whole operations instead.

@@ -1,8 +1,8 @@
 //! The HTTP client for object stores. It reuses connections, reads whole responses, and marks transient failures.
 
-use super::connector::Connector;
+use super::credentials::Environment;
 use super::envelope::FILE_BYTES_MAX;
-use super::proxy::ProxySettings;
+use crate::http_client::{Connector, causes, explained};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
@@ -63,17 +63,12 @@ impl Transient {
     }
 }
 
-fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&error| error.source())
-}
-
 fn transient(message: String, is_busy: bool) -> HttpError {
     HttpError::new(HttpErrorKind::Request, Transient { message, is_busy })
 }
 
 fn broken(host: &str, error: &(dyn Error + 'static)) -> HttpError {
-    let causes: Vec<String> = causes(error).map(ToString::to_string).collect();
-    transient(format!("{host}: {}", causes.join(": ")), false)
+    transient(format!("{host}: {}", explained(error)), false)
 }
 
 /// Returns the error for a response that reports a temporary condition.
@@ -105,12 +100,12 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    pub(super) fn new(proxies: ProxySettings, tls: Option<ClientTls>) -> Self {
+    pub(super) fn new(environment: &Environment, tls: Option<ClientTls>) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_MAX)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
-            .build(Connector::new(proxies, tls));
+            .build(Connector::new(|name| environment.first(&[name]), tls));
         Self { client, slowdown: Arc::new(AtomicU32::new(1)) }
     }
 

@@ -30,9 +30,8 @@ pub use live::LiveConfig;
 pub use rules::Violation;
 pub use secret::Secret;
 pub use sections::{
-    AuditConfig, AuthConfig, ClientCertificates, CompactionStrategy, Config, EngineChoice, EngineKind,
-    GrpcConfig, HttpConfig, JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig,
-    PeerConfig, PostgresConfig, ProbeConfig, RaftConfig, ShutdownConfig, StorageConfig, TlsConfig, Transport,
-    TxnConfig,
+    AuditConfig, AuthConfig, ClientCertificates, CompactionStrategy, Config, EngineKind, GrpcConfig,
+    HttpConfig, JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig, PeerConfig,
+    PostgresConfig, ProbeConfig, RaftConfig, ShutdownConfig, StorageConfig, TlsConfig, Transport, TxnConfig,
 };
 pub use size::MemorySize;

@@ -298,8 +298,7 @@ impl Config {
     fn validate_tiers(&self) -> Result<(), Violation> {
         let invalid = |key, why| Violation::Invalid { key, why };
         self.storage.cold_after_ms().map_err(|why| invalid("storage.cold_after", why))?;
-        let is_volatile =
-            self.node.ephemeral || self.storage.engine.named() == Some(super::EngineKind::Memory);
+        let is_volatile = self.node.ephemeral || self.storage.engine == super::EngineKind::Memory;
         if is_volatile && !self.storage.cold_dir.as_os_str().is_empty() {
             return Err(invalid(
                 "storage.cold_dir",

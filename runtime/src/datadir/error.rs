@@ -25,14 +25,6 @@ pub enum DataDirError {
         /// The newest format that this build reads.
         known: u32,
     },
-    /// An earlier release wrote it, and left it in a state that cannot be migrated.
-    #[error("the data directory {} was written by an earlier release and cannot be migrated yet: {why}", path.display())]
-    NotMigrated {
-        /// The directory.
-        path: PathBuf,
-        /// The reason and the remedy.
-        why: String,
-    },
     /// It contains unrelated files.
     #[error("{} is not a data directory and is not empty: it contains {found:?}", path.display())]
     Foreign {
@@ -80,10 +72,7 @@ impl DataDirError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::InUse { .. } => 75,
-            Self::NewerFormat { .. }
-            | Self::NotMigrated { .. }
-            | Self::Foreign { .. }
-            | Self::OtherCluster { .. } => 78,
+            Self::NewerFormat { .. } | Self::Foreign { .. } | Self::OtherCluster { .. } => 78,
             Self::Corrupt { .. } | Self::NoCluster { .. } => 65,
             Self::Io { error, .. } if error.kind() == io::ErrorKind::PermissionDenied => 77,
             Self::Io { .. } => 74,

@@ -7,7 +7,9 @@
 //! COLD_TIER   its subdirectory of `storage.cold_dir`, if there is one ([`crate::runs::ColdTier`])
 //! METRIC_HISTORY  past values of the metrics, which nothing depends on ([`crate::monitoring`])
 //! wal/        the log
-//! engine…     the checkpoints, as `CHECKPOINTS` beside them says ([`crate::engine`])
+//! CHECKPOINTS the format of the checkpoints ([`crate::migration`])
+//! sled/       the metadata of the checkpoints ([`crate::engine`])
+//! runs/       their data
 //! damaged-N/  log and checkpoints that were put aside to be rebuilt from other nodes
 //! ```
 //!
@@ -37,7 +39,6 @@ const LOCK: &str = "LOCK";
 const VERSION: &str = "VERSION";
 const IDENTITY: &str = "IDENTITY";
 const WAL: &str = "wal";
-const ENGINE: &str = "engine";
 const DAMAGED: &str = "damaged-";
 
 /// The directory that file systems create in the root of a volume.
@@ -141,9 +142,7 @@ impl DataDir {
         }
         File::open(&aside)?.sync_all()?;
         File::open(&self.path)?.sync_all()?;
-        for name in [WAL, ENGINE] {
-            create_dir(&self.path.join(name))?;
-        }
+        create_dir(&self.wal_dir())?;
         Ok(aside)
     }
 
@@ -181,9 +180,7 @@ pub(crate) fn lock_inode(path: &Path) -> io::Result<u64> {
 /// Initializes a new directory, writing the version last.
 fn create(path: &Path, mut random: impl FnMut() -> u64) -> Result<Identity, DataDirError> {
     let failed = |source| DataDirError::io(path, source);
-    for name in [WAL, ENGINE] {
-        create_dir(&path.join(name)).map_err(failed)?;
-    }
+    create_dir(&path.join(WAL)).map_err(failed)?;
     let identity = Identity::fresh(InstanceId(random()));
     identity.write(path)?;
     // It may join a cluster that is not finalized yet, and be rolled back with it.
@@ -236,7 +233,7 @@ fn refuse_foreign_files(path: &Path) -> Result<(), DataDirError> {
         let temporary = [VERSION, IDENTITY].map(temporary_name).contains(&name);
         let known = match name.as_str() {
             LOCK | IDENTITY | LOST_AND_FOUND => true,
-            WAL | ENGINE => fs::read_dir(entry.path()).map_err(failed)?.next().is_none(),
+            WAL => fs::read_dir(entry.path()).map_err(failed)?.next().is_none(),
             _ => temporary,
         };
         if !known {

@@ -17,7 +17,7 @@ fn identity_survives_restart() {
     let mut dir = open(&path).expect("makes one");
     let new = Identity::fresh(InstanceId(0x1234));
     assert_eq!(*dir.identity(), new);
-    assert!(dir.wal_dir().is_dir() && dir.path().join(ENGINE).is_dir());
+    assert!(dir.wal_dir().is_dir());
     assert_eq!(fs::metadata(&path).expect("is there").permissions().mode() & 0o777, OWNER_ONLY);
     let joined = Identity { node: Some(NodeId(3)), cluster: Some(ClusterId(u128::MAX - 1)), ..new };
     dir.set_identity(joined).expect("remembers");
@@ -168,13 +168,12 @@ fn put_aside_keeps_data_and_assigns_rejoining_identity() {
     };
     for (number, random) in [(1, 7), (2, 8)] {
         fs::write(dir.wal_dir().join("1"), "log").expect("writes");
+        fs::create_dir(path.join("runs")).expect("is made");
         let aside = dir.put_aside(random).expect("is put aside");
         assert_eq!(aside, path.join(format!("damaged-{number}")));
         assert_eq!(fs::read(aside.join("wal/1")).expect("is kept"), b"log");
-        assert!(aside.join("engine").is_dir());
-        for empty in [dir.wal_dir(), path.join(ENGINE)] {
-            assert_eq!(fs::read_dir(empty).expect("is there").count(), 0);
-        }
+        assert!(aside.join("runs").is_dir() && !path.join("runs").exists());
+        assert_eq!(fs::read_dir(dir.wal_dir()).expect("is there").count(), 0);
         drop(dir);
         dir = open(&path).expect("opens");
         assert_eq!(*dir.identity(), new, "also the second time, before it was taken in");
@@ -187,12 +186,13 @@ fn interrupted_put_aside_can_be_repeated() {
     let mut dir = open(&path).expect("makes one");
     let member = Identity { node: Some(NodeId(3)), cluster: Some(ClusterId(9)), ..*dir.identity() };
     dir.set_identity(member).expect("remembers");
+    fs::create_dir(path.join("runs")).expect("is made");
     fs::create_dir(path.join("damaged-1")).expect("is made");
     fs::rename(dir.wal_dir(), path.join("damaged-1/wal")).expect("is moved");
     drop(dir);
     let mut dir = open(&path).expect("opens, and its log is refused later");
     assert_eq!(*dir.identity(), member);
     let aside = dir.put_aside(7).expect("is put aside");
-    assert!(aside.join("engine").is_dir() && !aside.join("wal").exists());
-    assert!(dir.wal_dir().is_dir() && path.join(ENGINE).is_dir());
+    assert!(aside.join("runs").is_dir() && !aside.join("wal").exists());
+    assert!(dir.wal_dir().is_dir());
 }

@@ -1,4 +1,4 @@
-//! Errors of storage engines.
+//! Errors of the storage engine.
 
 use std::io;
 use trandb_cluster::PartitionId;
@@ -39,7 +39,7 @@ impl EngineError {
         }
     }
 
-    pub(super) fn failed(what: impl Into<String>) -> Self {
+    pub(crate) fn failed(what: impl Into<String>) -> Self {
         Self::Failed { what: what.into() }
     }
 }

@@ -10,19 +10,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_cluster::PartitionId;
 
 /// Forwards calls to an engine until one fails fatally.
-pub(super) struct Guard {
+pub(crate) struct Guard {
     engine: &'static str,
     failed: AtomicBool,
 }
 
 impl Guard {
     /// Creates a guard for the named engine.
-    pub(super) fn new(engine: &'static str) -> Self {
+    pub(crate) fn new(engine: &'static str) -> Self {
         Self { engine, failed: AtomicBool::new(false) }
     }
 
     /// Calls the engine. A panic marks it as failed.
-    pub(super) fn call<T>(
+    pub(crate) fn call<T>(
         &self,
         action: &'static str,
         call: impl FnOnce() -> Result<T, Fault>,
@@ -47,17 +47,17 @@ impl Guard {
     }
 
     /// Rejects all further calls.
-    pub(super) fn fail(&self) {
+    pub(crate) fn fail(&self) {
         self.failed.store(true, Ordering::Release);
     }
 
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.failed.load(Ordering::Acquire)
     }
 }
 
 /// An engine error that does not yet name the failed operation.
-pub(super) enum Fault {
+pub(crate) enum Fault {
     Io(io::Error),
     Corrupt(String),
     Failed(String),
@@ -65,11 +65,11 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) fn of(self, partition: PartitionId) -> Self {
+    pub(crate) fn of(self, partition: PartitionId) -> Self {
         Self::Partition(partition, Box::new(self))
     }
 
-    pub(super) fn into_error(self, action: &'static str) -> EngineError {
+    pub(crate) fn into_error(self, action: &'static str) -> EngineError {
         let (partition, fault) = match self {
             Self::Partition(partition, fault) => (Some(partition), *fault),
             fault => (None, fault),
@@ -85,7 +85,7 @@ impl Fault {
 
 /// Opens an engine on a low-priority thread, so that the engine's own threads inherit that priority.
 #[allow(clippy::disallowed_methods, reason = "the simulation opens no on-disk engine")]
-pub(super) fn on_background_thread<T: Send>(
+pub(crate) fn on_background_thread<T: Send>(
     open: impl FnOnce() -> Result<T, EngineError> + Send,
 ) -> Result<T, EngineError> {
     let opened = std::thread::scope(|scope| {
@@ -100,7 +100,7 @@ pub(super) fn on_background_thread<T: Send>(
     opened.unwrap_or_else(|error| Err(EngineError::Io { action: "open on a thread of its own", error }))
 }
 
-pub(super) fn panic_text(panic: &(dyn Any + Send)) -> &str {
+pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     panic
         .downcast_ref::<&str>()
         .copied()

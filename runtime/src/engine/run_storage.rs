@@ -1,4 +1,4 @@
-//! The part of a storage engine that holds runs: immutable sequences of opaque blocks, which bypass the engine's journal.
+//! The part of a storage engine that holds runs: immutable sequences of opaque blocks.
 
 use super::EngineError;
 use bytes::Bytes;
@@ -38,7 +38,7 @@ pub trait RunWriter: Send {
     /// When the disk is full. The run is unusable then.
     fn append(&mut self, block: &[u8]) -> Result<(), EngineError>;
 
-    /// Completes a run of at least one block. It is durable once the engine's next commit is.
+    /// Completes a run of at least one block, and makes it durable.
     ///
     /// # Errors
     /// As [`Self::append`].

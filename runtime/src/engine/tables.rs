@@ -1,11 +1,11 @@
-//! Runs as table files of `lsm-tree`, fjall's storage layer: one file for each run, with one entry for each block.
+//! Runs as table files of `lsm-tree`: one file for each run, with one entry for each block.
 //!
 //! The library supplies the file format, its checksums and the cache of file descriptors. The files belong to no tree, because a tree would
 //! compact them again, and could free a run only by rewriting its neighbours.
 
 use super::guard::{Fault, panic_text};
 use super::run_storage::corrupt;
-use super::{EngineError, RunReader, RunStorage, RunWriter, files, fjall_tree};
+use super::{EngineError, RunReader, RunStorage, RunWriter, table_file};
 use crate::disk::{Disk, RealDisk};
 use bytes::Bytes;
 use lsm_tree::config::BloomConstructionPolicy;
@@ -62,7 +62,7 @@ impl Tables {
         let dir = std::path::absolute(&self.dir)?;
         let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
         RealDisk.create_dir_all(&dir)?;
-        missing.into_iter().filter_map(Path::parent).try_for_each(files::sync_dir)
+        missing.into_iter().filter_map(Path::parent).try_for_each(|dir| RealDisk.sync_dir(dir))
     }
 }
 
@@ -72,8 +72,18 @@ fn call<T>(action: &'static str, call: impl FnOnce() -> lsm_tree::Result<T>) -> 
         Ok(Err(lsm_tree::Error::Io(error))) if error.kind() == io::ErrorKind::NotFound => {
             Err(corrupt("its file is missing"))
         }
-        Ok(result) => result.map_err(|error| Fault::from(fjall::Error::from(error)).into_error(action)),
+        Ok(result) => result.map_err(|error| Fault::from(error).into_error(action)),
         Err(panic) => Err(corrupt(format!("lsm-tree panicked: {}", panic_text(&*panic)))),
+    }
+}
+
+impl From<lsm_tree::Error> for Fault {
+    fn from(error: lsm_tree::Error) -> Self {
+        match error {
+            // Otherwise a file is shorter than its contents indicate.
+            lsm_tree::Error::Io(error) if error.kind() != io::ErrorKind::UnexpectedEof => Self::Io(error),
+            error => Self::Corrupt(error.to_string()),
+        }
     }
 }
 
@@ -102,7 +112,7 @@ impl RunStorage for Tables {
 
     fn open(&self, id: u64) -> Result<Box<dyn RunReader>, EngineError> {
         let path = self.path(id);
-        fjall_tree::check_table(&path).map_err(|fault| fault.into_error("open a run"))?;
+        table_file::check_table(&path).map_err(|fault| fault.into_error("open a run"))?;
         let (cache, descriptors) = (self.cache.clone(), Some(self.descriptors.clone()));
         let tree = self.opened.fetch_add(1, Ordering::Relaxed);
         let table = call("open a run", || {

@@ -1,232 +1,120 @@
-//! Logs that the archived directories do not have: changes of members, purges, and interrupted migrations.
+//! Directories that the archived releases do not have. `tests/processes/upgrades/archives.rs` migrates those.
 
 use super::*;
-use crate::disk::SimDisk;
-use crate::engine::MemoryEngine;
-use crate::raft::decode_payload;
-use crate::wal::{RecordKind, WalOptions};
-use bytes::Bytes;
-use serde::Serialize;
-use serde_json::json;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-use trandb_cluster::NodeId;
-use trandb_cluster::partition::PartitionHeader;
-use trandb_cluster::raft::{
-    Archive, Body, EntryLog, Group, LogId, Membership, MembershipAt, Options, Payload, Start, Vote,
-};
-use trandb_cluster::stored::StoredVote;
+use crate::engine::tests::large;
+use trandb_cluster::partition::{Manifest, PartitionHeader};
+use trandb_cluster::raft::MembershipAt;
+use trandb_cluster::stored::StoredMeta;
+use trandb_cluster::wire;
 
-const P: PartitionId = PartitionId(1);
-const TERM: u64 = 2;
-
-#[derive(Serialize)]
-struct Members {
-    configs: Vec<Vec<u64>>,
-    nodes: BTreeMap<u64, ()>,
-}
-
-fn members(configs: &[&[u64]], learners: &[u64]) -> Members {
-    let nodes = configs.concat().into_iter().chain(learners.iter().copied()).map(|node| (node, ())).collect();
-    Members { configs: configs.iter().map(|voters| voters.to_vec()).collect(), nodes }
-}
-
-fn membership(configs: &[&[u64]], learners: &[u64]) -> Vec<u8> {
-    [vec![2], wire::generic::encode(&members(configs, learners))].concat()
-}
-
-fn command(text: &str) -> Vec<u8> {
-    [&[1], text.as_bytes()].concat()
-}
-
-/// The entries of a group that grows from one node to three, and then replaces the first.
-fn growth() -> Vec<Vec<u8>> {
-    vec![
-        membership(&[&[1]], &[]),
-        vec![0],
-        command("a"),
-        membership(&[&[1]], &[2]),
-        membership(&[&[1]], &[2, 3]),
-        membership(&[&[1], &[1, 2, 3]], &[]),
-        membership(&[&[1, 2, 3]], &[]),
-        command("b"),
-        membership(&[&[1, 2, 3]], &[4]),
-        membership(&[&[1, 2, 3], &[2, 3, 4]], &[]),
-        membership(&[&[2, 3, 4]], &[]),
-        command("c"),
-    ]
-}
-
-struct Directory {
-    disk: SimDisk,
-    engine: MemoryEngine,
-}
+struct Directory(DataDir, #[expect(dead_code, reason = "it deletes the directory")] tempfile::TempDir);
 
 impl Directory {
-    /// Two groups with the same log, as openraft wrote it.
-    fn old(entries: &[Vec<u8>], committed: u64) -> Self {
-        let directory = Self { disk: SimDisk::new(), engine: MemoryEngine::new() };
-        let (mut log, _) = directory.open();
-        for group in [P, PartitionId(2)] {
-            let record = |kind, term, index, payload: Vec<u8>| Record {
-                group,
-                kind,
-                term,
-                index,
-                payload: payload.into(),
-            };
-            let vote = json!({ "leader_id": { "term": TERM, "voted_for": 1 }, "committed": true });
-            let mut records = vec![record(RecordKind::HardState, TERM, 0, wire::generic::encode(&vote))];
-            for (index, entry) in (0..).zip(entries) {
-                records.push(record(
-                    RecordKind::Entry,
-                    if index == 0 { 0 } else { TERM },
-                    index,
-                    entry.clone(),
-                ));
+    fn new() -> Self {
+        let dir = tempfile::tempdir().expect("a directory");
+        Self(DataDir::open(dir.path(), || 5).expect("opens"), dir)
+    }
+
+    /// With an old sled database that has these metas, by slot.
+    fn old(metas: &[(u32, Vec<u8>)]) -> Self {
+        let directory = Self::new();
+        let db = open_db(&directory.0.path().join(Old::Sled.dir())).expect("opens");
+        for (slot, meta) in metas {
+            let tree = db.open_tree(format!("p{slot:08x}")).expect("opens");
+            let bytes = [&(meta.len() as u32).to_be_bytes()[..], meta].concat();
+            for (number, chunk) in (0_u32..).zip(bytes.chunks(4096)) {
+                tree.insert([&[0xff, 0xff][..], &number.to_be_bytes()].concat(), chunk).expect("writes");
             }
-            let id = json!({ "leader_id": TERM, "index": committed });
-            records.push(record(RecordKind::Committed, TERM, committed, wire::generic::encode(&id)));
-            log.write(&records).expect("is written");
         }
+        db.flush().expect("flushes");
         directory
     }
 
-    /// Gives the first group a checkpoint in its third generation, and purges its log.
-    fn with_checkpoint(self, (term, index): (u64, u64), members: Members, purged: u64) -> Self {
-        #[derive(Serialize)]
-        struct Stored {
-            membership: Members,
-        }
-        #[derive(Serialize)]
-        struct OldMeta {
-            header: PartitionHeader,
-            log_id: serde_json::Value,
-            membership: Stored,
-        }
-        let meta = OldMeta {
-            header: PartitionHeader { index, ..PartitionHeader::default() },
-            log_id: json!({ "leader_id": term, "index": index }),
-            membership: Stored { membership: members },
-        };
-        self.engine.commit(P, &wire::generic::encode(&3)).expect("is written");
-        self.engine.commit(PartitionId(P.0 | 3 << 16), &wire::generic::encode(&meta)).expect("is written");
-        let payload = wire::generic::encode(&json!({ "leader_id": TERM, "index": purged })).into();
-        let purge = Record { group: P, kind: RecordKind::PurgedTo, term: TERM, index: purged, payload };
-        self.open().0.write(&[purge]).expect("is written");
-        self
+    fn open(&self, kind: EngineKind) -> Result<Arc<dyn Engine>, MigrationError> {
+        let wal = WalOptions { segment_bytes: 64 << 10, salt: 5 };
+        Migration { directory: &self.0, cipher: None, wal }.open(kind)
     }
 
-    fn open(&self) -> (Wal, BTreeMap<PartitionId, RecoveredGroup>) {
-        let options = WalOptions { segment_bytes: 1024, salt: 7 };
-        let (log, recovered) =
-            Wal::open(Arc::new(self.disk.clone()), Path::new("/wal"), options).expect("opens");
-        (log, recovered.groups)
+    fn refusal(&self, kind: EngineKind) -> (u8, String) {
+        self.open(kind).err().map(|error| (error.exit_code(), error.to_string())).expect("is refused")
     }
 
-    /// Migrates with at most `steps_max` writes. Returns the number of planned writes.
-    fn migrate(&self, steps_max: usize) -> Result<usize, MigrationError> {
-        let (mut log, groups) = self.open();
-        let Some(mut migration) = Migration::plan(&groups, &log.reader(), &self.engine)? else {
-            return Ok(0);
-        };
-        let planned = migration.steps.len();
-        migration.steps.truncate(steps_max);
-        migration.run(&mut log, &self.engine)?;
-        Ok(planned)
-    }
-
-    /// The commands that the current Raft applies from the first group's log at startup, and the resulting membership.
-    fn replay(&self) -> (Vec<Bytes>, Membership) {
-        let (log, groups) = self.open();
-        let group = &groups[&P];
-        let base: MembershipAt = wire::decode(&group.purged.as_ref().expect("a base").1).expect("is new");
-        let vote: StoredVote = wire::decode(group.hard_state.as_ref().expect("a vote")).expect("is new");
-        assert!(vote.vote == Vote { term: TERM, node: Some(NodeId(1)) } || vote.vote.term > TERM);
-        let committed = wire::decode(group.committed.as_ref().expect("an index")).expect("is new");
-
-        let terms = group.entries.values().map(|(term, _)| *term);
-        let entries = EntryLog::new(base.id, terms, Box::new(Entries(log.reader(), group.clone())));
-        let second = Duration::from_secs(1);
-        let options = Options {
-            me: NodeId(2),
-            lease: second,
-            heartbeat: second,
-            spread: second,
-            votes_from: second,
-            seed: 1,
-        };
-        let start = Start { vote: vote.vote, committed, applied: base, log: entries };
-        let mut raft = Group::new(options, start, Duration::ZERO).expect("starts");
-        let applied = raft.finish(Duration::ZERO).expect("applies").committed;
-        let commands = applied.into_iter().filter_map(|entry| match entry.body {
-            Body::Command(command) => Some(command),
-            Body::Blank | Body::Membership(_) => None,
-        });
-        (commands.collect(), raft.membership().clone())
+    fn mark(&self, text: &str) {
+        fs::write(self.0.path().join(MARKER), text).expect("writes");
     }
 }
 
-struct Entries(WalReader, RecoveredGroup);
-
-impl Archive for Entries {
-    fn read(&self, id: LogId) -> Result<Payload, String> {
-        let record = self.0.read(self.1.entries[&id.index].1).map_err(|error| error.to_string())?;
-        decode_payload(id, &record.payload).map_err(|error| error.to_string())
-    }
-}
-
-fn voters(nodes: [u64; 3]) -> Membership {
-    Membership::of_voters(nodes.map(NodeId))
-}
-
-fn commands(texts: &[&'static str]) -> Vec<Bytes> {
-    texts.iter().copied().map(Bytes::from).collect()
+fn meta(index: u64, manifest: &Manifest) -> Vec<u8> {
+    let header = PartitionHeader { index, ..PartitionHeader::default() };
+    wire::encode(&StoredMeta::new(&header, &MembershipAt::default(), manifest, BTreeMap::new()))
 }
 
 #[test]
-fn membership_entries_lead_to_the_same_members() {
-    let directory = Directory::old(&growth(), 11);
-    directory.migrate(usize::MAX).expect("migrates");
-    assert_eq!(directory.replay(), (commands(&["a", "b", "c"]), voters([2, 3, 4])));
+fn only_the_valid_generation_of_each_partition_is_kept() {
+    let (wide, at) = (1 << 31 | 70_000, |index| meta(index, &Manifest::default()));
+    let directory = Directory::old(&[
+        (1 | 1 << 16, at(11)),
+        (1 | 2 << 16, at(12)),
+        (2, wire::encode(&3_u16)),
+        (2 | 2 << 16, at(22)),
+        (2 | 3 << 16, at(23)),
+        (3 | 2 << 16, at(32)),
+        (wide, wire::encode(&4_u16)),
+        (wide | 1 << 29, at(74)),
+        (wide | 2 << 29, at(75)),
+    ]);
+    let engine = directory.open(EngineKind::Sled).expect("migrates");
+    let stored = |id: PartitionId| (id.0, engine.meta(id).expect("reads").expect("is listed").to_vec());
+    let all: Vec<_> = engine.partitions().expect("lists").into_iter().map(stored).collect();
+    assert_eq!(all, [(1, at(11)), (2, at(23)), (70_000, at(74))]);
 }
 
 #[test]
-fn the_commit_index_covers_all_membership_entries_but_the_last() {
-    let directory = Directory::old(&growth()[..9], 2);
-    directory.migrate(usize::MAX).expect("migrates");
-    assert_eq!(directory.replay(), (commands(&["a"]), voters([1, 2, 3])));
-}
-
-#[test]
-fn an_interrupted_migration_is_finished_by_the_next_start() {
-    for written in 0..3 {
-        let joint = members(&[&[1], &[1, 2, 3]], &[]);
-        let directory = Directory::old(&growth(), 11).with_checkpoint((TERM, 5), joint, 3);
-        assert_eq!(directory.migrate(written).expect("begins"), 3, "a checkpoint and two logs");
-        directory.disk.crash(written as u64);
-        assert_eq!(directory.migrate(usize::MAX).expect("goes on"), 3 - written);
-        assert_eq!(directory.migrate(usize::MAX).expect("is done"), 0);
-        assert_eq!(directory.replay(), (commands(&["b", "c"]), voters([2, 3, 4])));
+fn a_missing_run_stops_the_migration_and_leaves_the_old_engine() {
+    let manifest = Manifest { runs: vec![Default::default()], ..Manifest::default() };
+    let directory = Directory::old(&[(1 | 1 << 16, meta(5, &manifest))]);
+    for _ in 0..2 {
+        let (code, message) = directory.refusal(EngineKind::Sled);
+        assert!(code == 65 && message.contains("run 0 is missing"), "{message}");
     }
 }
 
 #[test]
-fn a_log_that_a_snapshot_replaced_is_discarded() {
-    let directory =
-        Directory::old(&growth(), 2).with_checkpoint((TERM + 1, 7), members(&[&[2, 5, 6]], &[]), 2);
-    directory.migrate(usize::MAX).expect("migrates");
-    assert_eq!(directory.replay(), (Vec::new(), voters([2, 5, 6])));
-    assert!(directory.open().1[&P].entries.is_empty());
+fn an_undecodable_meta_is_damage() {
+    let (code, message) = Directory::old(&[(1 | 1 << 16, large(9000).to_vec())]).refusal(EngineKind::Sled);
+    assert!(code == 65 && message.contains("p1"), "{message}");
 }
 
 #[test]
-fn an_undecided_change_of_voters_and_a_lost_checkpoint_are_refused() {
-    let changing = Directory::old(&growth()[..6], 4).migrate(usize::MAX);
-    assert!(matches!(changing, Err(MigrationError::Changing(P))), "{changing:?}");
-    let lost = Directory::old(&growth(), 11)
-        .with_checkpoint((TERM, 2), members(&[&[1]], &[]), 7)
-        .migrate(usize::MAX);
-    assert!(matches!(lost, Err(MigrationError::Damaged(P, _))), "{lost:?}");
+fn an_engine_that_was_never_created_has_no_checkpoints() {
+    for marker in ["fjall\n", "sled\nleft over: fjall\n"] {
+        let directory = Directory::new();
+        directory.mark(marker);
+        assert_eq!(directory.open(EngineKind::Sled).expect("opens").partitions().expect("lists"), []);
+    }
+}
+
+#[test]
+fn an_edited_marker_loses_nothing() {
+    let directory = Directory::new();
+    directory.open(EngineKind::Sled).expect("opens").commit(PartitionId(1), b"meta").expect("commits");
+    for (text, code) in [("sled\n", 78), ("fjall\n", 78), ("", 65), ("rocks\n", 65)] {
+        directory.mark(text);
+        assert_eq!(directory.refusal(EngineKind::Sled).0, code, "{text:?}");
+    }
+    fs::remove_file(directory.0.path().join(MARKER)).expect("is there");
+    assert_eq!(
+        directory.open(EngineKind::Sled).expect("opens").partitions().expect("lists"),
+        [PartitionId(1)]
+    );
+}
+
+#[test]
+fn the_memory_engine_refuses_a_directory_with_checkpoints() {
+    let directory = Directory::new();
+    for kind in [EngineKind::Memory, EngineKind::Memory, EngineKind::Sled] {
+        directory.open(kind).expect("has nothing to lose");
+    }
+    assert_eq!(directory.refusal(EngineKind::Memory).0, 78);
+    assert_eq!(Directory::old(&[]).refusal(EngineKind::Memory).0, 78);
 }

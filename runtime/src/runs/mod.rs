@@ -48,7 +48,7 @@ pub enum Threads {
 
 /// The parts of a [`RunStore`].
 pub struct RunStoreOptions {
-    /// The warm tier, which the storage engine provides.
+    /// The warm tier.
     pub warm: Arc<dyn RunStorage>,
     /// The cold tier, if there is one.
     pub cold: Option<ColdTier>,
@@ -104,18 +104,28 @@ impl RunStore {
         Ok(all)
     }
 
+    /// Keeps the IDs of these runs from being used for others, even if their files are missing.
+    pub(crate) fn reserve_ids(&self, listed: &[RunInfo]) {
+        self.next_id.fetch_max(listed.iter().map(|run| run.id + 1).max().unwrap_or(0), Ordering::Relaxed);
+    }
+
     /// Marks all runs as garbage that no manifest lists. Only for the start, before any run is written.
     ///
+    /// Returns false, and marks none, if a listed run is missing. The manifests may then be outdated, and the runs
+    /// that they do not list may be the only copy of the data.
+    ///
     /// # Errors
-    /// When they cannot be listed.
-    pub fn discard_unlisted(&self, listed: &[RunInfo]) -> Result<(), EngineError> {
+    /// When the runs cannot be listed.
+    pub fn discard_unlisted(&self, listed: &[RunInfo]) -> Result<bool, EngineError> {
         self.files.note_listed(listed);
-        // A listed run may be missing, and its id must not be used for another.
-        self.next_id.fetch_max(listed.iter().map(|run| run.id + 1).max().unwrap_or(0), Ordering::Relaxed);
+        self.reserve_ids(listed);
         let listed: BTreeSet<(Tier, u64)> = listed.iter().map(|run| (run.tier, run.file())).collect();
-        let unlisted = self.list()?.into_iter().filter(|run| !listed.contains(run));
-        self.files.garbage().extend(unlisted);
-        Ok(())
+        let stored = BTreeSet::from_iter(self.list()?);
+        let is_complete = listed.is_subset(&stored);
+        if is_complete {
+            self.files.garbage().extend(stored.difference(&listed));
+        }
+        Ok(is_complete)
     }
 
     /// Changes the size of the cache of decoded blocks.

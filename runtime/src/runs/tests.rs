@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::datadir::{DataDir, raise_format};
-use crate::engine::{Engine, FjallEngine, FjallOptions, MemoryEngine, SledEngine, SledOptions, Tables};
+use crate::engine::{Engine, MemoryEngine, Tables};
 use crate::random::Random;
 use std::path::Path;
 use trandb_cluster::run::{self, Access, Entry};
@@ -69,13 +69,10 @@ fn assert_complete(run: &StoredRun) {
 #[test]
 fn runs_are_read_copied_and_deleted_on_every_engine_and_tier() {
     let dir = tempfile::tempdir().unwrap();
-    let engines: [Arc<dyn Engine>; 3] = [
-        Arc::new(FjallEngine::open(&dir.path().join("fjall"), FjallOptions::default()).unwrap()),
-        Arc::new(SledEngine::open(&dir.path().join("sled"), SledOptions::default()).unwrap()),
-        Arc::new(MemoryEngine::new()),
-    ];
-    for (engine, is_encrypted) in engines.iter().flat_map(|engine| [(engine, false), (engine, true)]) {
-        let store = store_on(engine.clone().runs(), Some(&dir.path().join("cold")), is_encrypted);
+    let storages: [Arc<dyn RunStorage>; 2] =
+        [Arc::new(Tables::new(dir.path().join("warm"))), MemoryEngine::new().runs()];
+    for (warm, is_encrypted) in storages.iter().flat_map(|warm| [(warm, false), (warm, true)]) {
+        let store = store_on(warm.clone(), Some(&dir.path().join("cold")), is_encrypted);
         let ((warm_info, warm), (cold_info, cold)) =
             (write(&store, Tier::Warm, KEYS), write(&store, Tier::Cold, KEYS));
         assert!(
@@ -97,7 +94,10 @@ fn runs_are_read_copied_and_deleted_on_every_engine_and_tier() {
         assert_eq!(store.list().unwrap(), [(Tier::Warm, warm_info.id), (Tier::Cold, cold_info.id)]);
         drop(reader);
         assert_complete(&store.open_run(&cold_info, None).unwrap());
-        store.discard_unlisted(&[]).unwrap();
+        assert!(!store.discard_unlisted(&[RunInfo { id: 1000, ..warm_info }]).unwrap());
+        store.delete_garbage().unwrap();
+        assert_eq!(store.list().unwrap(), [(Tier::Cold, cold_info.id)], "a listed run is missing");
+        assert!(store.discard_unlisted(&[]).unwrap());
         store.delete_garbage().unwrap();
         assert_eq!(store.list().unwrap(), []);
     }

@@ -2,15 +2,13 @@
 //!
 //! Each batch of spans opens a connection; by default there is one batch every five seconds.
 
-use crate::http_client::exchange;
+use crate::http_client::Connector;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Request, Response};
-use http_body_util::Full;
 use opentelemetry_http::{HttpClient, HttpError};
 use std::fmt;
 use std::time::Duration;
-use trandb_tls::ClientTls;
 
 /// How long one export may take: the default of the OTLP specification.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,8 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of a response, which holds a count and a message.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// Trusts the authorities of this configuration.
-pub(super) struct HttpsClient(pub(super) ClientTls);
+/// The node's client, as the exporter needs it.
+pub(super) struct HttpsClient(pub(super) Connector);
 
 impl fmt::Debug for HttpsClient {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -37,7 +35,7 @@ impl HttpClient for HttpsClient {
         'client: 'future,
         Self: 'future,
     {
-        let response = exchange(request.map(Full::new), Some(&self.0), RESPONSE_BYTES_MAX);
+        let response = self.0.exchange(request, RESPONSE_BYTES_MAX);
         Box::pin(async move { tokio::time::timeout(TIMEOUT, response).await? })
     }
 }

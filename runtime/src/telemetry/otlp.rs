@@ -8,6 +8,7 @@
 
 use super::TelemetryError;
 use super::https::HttpsClient;
+use crate::http_client::Connector;
 use crate::random::Random;
 use opentelemetry::{Key, KeyValue};
 use opentelemetry_otlp::{ExporterBuildError, Protocol, WithExportConfig, WithHttpConfig};
@@ -172,7 +173,7 @@ impl<E> Exporter<E> {
         let mut builder = builder.with_endpoint(&options.endpoint).with_protocol(Protocol::HttpBinary);
         if options.endpoint.starts_with("https://") {
             let tls = ClientTls::of_this_machine().map_err(|error| failed(&error))?;
-            builder = builder.with_http_client(HttpsClient(tls));
+            builder = builder.with_http_client(HttpsClient(Connector::of_process(Some(tls))));
         }
         let otlp = build(builder).map_err(|error| failed(&error))?;
         Ok(Self { otlp, signal, runtime: Mutex::new(Some(runtime)), failing: AtomicBool::new(false) })

@@ -100,6 +100,11 @@ pub(super) fn replay(
             }
             repair_tail(&current, &bytes, last_batch, begun.clone())?;
             if begun.is_some() {
+                tracing::warn!(
+                    segment = sequence,
+                    offset = at.offset,
+                    "truncated an incomplete write at the end of the log; unless a crash interrupted it, the disk has damaged acknowledged data"
+                );
                 recovered.torn_tail = Some((*sequence, at.offset as u64));
             }
         }

@@ -55,7 +55,7 @@ EACH_SDK = [
     abandonment.killed_client_rolls_back,
 ]
 # The Rust client runs SQL over the PostgreSQL protocol, with the types of tokio-postgres.
-# Its stale reads are tested in tests/grpc.
+# Its stale reads are tested in tests/processes/grpc.
 EACH_GRPC_SDK = [
     sql.further_types_round_trip,
     sql.parameters_keep_their_type,

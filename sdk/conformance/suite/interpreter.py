@@ -5,7 +5,8 @@ import select
 import subprocess
 from typing import Any
 
-from .cluster import GRPC
+from tests.lab.node import GRPC
+
 from .processes import PATIENCE_S, equal
 
 Json = dict[str, Any]

@@ -1,17 +1,12 @@
 /** Cluster selection, discovery, failure detection and load balancing. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import {
-  type ChannelCredentials,
-  type Metadata,
-  type MethodDefinition,
-  status,
-  type StatusObject,
-} from "@grpc/grpc-js";
+import { type Metadata, type MethodDefinition, status, type StatusObject } from "@grpc/grpc-js";
 import { Deadline } from "./deadline.js";
 import { type Effect, invalid, TranDBError } from "./errors.js";
 import { ClusterServiceService, type GetTopologyResponse } from "./generated/trandb/v1/cluster.js";
 import { Node, Rank } from "./node.js";
+import type { Security } from "./options.js";
 
 /** A frozen node is detected after one interval and two timeouts. */
 const PROBE_INTERVAL_MS = 250;
@@ -37,7 +32,7 @@ export class Cluster {
   readonly #closeListeners = new Set<() => void>();
 
   constructor(
-    private readonly security: ChannelCredentials,
+    private readonly security: Security,
     metadata: Metadata,
     private readonly discovery: boolean,
   ) {

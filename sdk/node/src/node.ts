@@ -1,15 +1,10 @@
 /** One node's channel, health and circuit breaker. */
 
-import {
-  type ChannelCredentials,
-  Client,
-  connectivityState,
-  type Metadata,
-  type MethodDefinition,
-} from "@grpc/grpc-js";
+import { Client, connectivityState, type Metadata, type MethodDefinition } from "@grpc/grpc-js";
 import type { Deadline } from "./deadline.js";
 import { classify, type Effect, fromStatus, invalid, type TranDBError } from "./errors.js";
 import { ClusterServiceService, type GetTopologyResponse } from "./generated/trandb/v1/cluster.js";
+import type { Security } from "./options.js";
 
 /** After this many consecutive failures, a node is avoided for a time that grows with each further failure. */
 const BREAKER_FAILURES = 3;
@@ -63,10 +58,15 @@ export class Node {
   constructor(
     readonly address: string,
     readonly configured: boolean,
-    private readonly security: ChannelCredentials,
+    private readonly security: Security,
     readonly metadata: Metadata,
   ) {
-    this.channel = new Client(address, security, CHANNEL_OPTIONS);
+    this.channel = this.#open();
+  }
+
+  #open(): Client {
+    const [credentials, options] = this.security(this.address);
+    return new Client(this.address, credentials, { ...CHANNEL_OPTIONS, ...options });
   }
 
   rank(): Rank {
@@ -120,7 +120,7 @@ export class Node {
   reset(): void {
     this.close();
     this.missedProbes = 0;
-    this.channel = new Client(this.address, this.security, CHANNEL_OPTIONS);
+    this.channel = this.#open();
   }
 
   close(): void {

@@ -1,8 +1,10 @@
 /** Settings of a connection and of a call. */
 
 import { existsSync, readFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { join } from "node:path";
-import { type ChannelCredentials, credentials, Metadata } from "@grpc/grpc-js";
+import { checkServerIdentity } from "node:tls";
+import { type ChannelCredentials, type ChannelOptions, credentials, Metadata } from "@grpc/grpc-js";
 import { invalid } from "./errors.js";
 
 export interface ConnectOptions {
@@ -88,9 +90,23 @@ export function authorization({ user, password, token }: ConnectOptions): Metada
   return metadata;
 }
 
-export function security({ tlsDir }: ConnectOptions): ChannelCredentials {
-  if (tlsDir === undefined) return credentials.createInsecure();
+/** Returns the credentials and the TLS settings of a channel to a host:port address. */
+export type Security = (address: string) => [ChannelCredentials, ChannelOptions];
+
+export function security({ tlsDir }: ConnectOptions): Security {
+  if (tlsDir === undefined) return () => [credentials.createInsecure(), {}];
   const read = (name: string) => readFileSync(join(tlsDir, name));
-  if (!existsSync(join(tlsDir, "client.pem"))) return credentials.createSsl(read("ca.pem"));
-  return credentials.createSsl(read("ca.pem"), read("client.key"), read("client.pem"));
+  const ca = read("ca.pem");
+  const [key, chain] = existsSync(join(tlsDir, "client.pem")) ? [read("client.key"), read("client.pem")] : [];
+  const byName = credentials.createSsl(ca, key, chain);
+
+  return (address) => {
+    const host = address.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+    if (!isIP(host)) return [byName, {}];
+    // grpc-js always sends a server name, and Node.js refuses an IP address as one. The certificate must have the address.
+    const byAddress = credentials.createSsl(ca, key, chain, {
+      checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+    });
+    return [byAddress, { "grpc.ssl_target_name_override": "trandb.invalid" }];
+  };
 }

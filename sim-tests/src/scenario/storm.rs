@@ -85,7 +85,7 @@ async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Bo
 
 /// Alternates the clients between busy and idle periods, forever.
 async fn pace(plan: &Plan, board: &Board) -> Infallible {
-    let Some(Quiet { busy, idle }) = plan.quiet else { return std::future::pending().await };
+    let Some(Quiet { busy, idle }) = plan.quiet else { std::future::pending().await };
     loop {
         sleep(busy).await;
         tracing::info!("clients rest");

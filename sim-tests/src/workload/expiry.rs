@@ -108,7 +108,7 @@ impl Workload for Ends {
                     false => known.check_read(&client, &mut random).await,
                 };
                 self.wrong.borrow_mut().extend(checked.ok().flatten());
-                value = Some(known).filter(|_| random.random_ratio(5, 6));
+                value = random.random_ratio(5, 6).then_some(known);
             }
             Ok(())
         })

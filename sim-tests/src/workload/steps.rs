@@ -54,10 +54,10 @@ impl Tally {
         let mut violations: Vec<String> = twice
             .map(|((counter, step), times)| format!("{times} transactions took counter {counter} to {step}"))
             .collect();
-        for counter in 0..COUNTERS {
+        for (counter, in_doubt) in self.in_doubt.iter().enumerate() {
             let of = counts.range((counter, 0)..=(counter, u64::MAX));
             let (acknowledged, highest) = of.fold((0, 0), |(count, _), ((_, step), _)| (count + 1, *step));
-            let most = acknowledged + self.in_doubt[counter].get();
+            let most = acknowledged + in_doubt.get();
             if highest > most {
                 violations.push(format!("counter {counter} is at {highest}, after {most} steps at the most"));
             }

@@ -122,7 +122,7 @@ async fn attempt(
     done: &mut Vec<Micro>,
 ) -> Result<(), Error> {
     // An error before the commit is sent always means an abort, even if its code says that the outcome is unknown.
-    let before = |error: Error| Error { code: ErrorCode::Unavailable, ..error };
+    let before = |error: Error| error.with_code(ErrorCode::Unavailable);
     let txn = client.begin_with(options).await.map_err(before)?;
     for step in steps {
         done.push(take(&txn, step).await.map_err(before)?);

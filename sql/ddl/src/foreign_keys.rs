@@ -216,7 +216,7 @@ impl Schema<'_> {
     pub(super) async fn check_deferrable_keys(&mut self, table: &Table, read_mode: ReadMode) -> Result<()> {
         let (mut seen, mut next) = (vec![BTreeSet::new(); table.indexes.len()], Some(Bytes::new()));
         while let Some(rows) = self.next_rows(table, &mut next, read_mode).await? {
-            for (index, seen) in table.indexes.iter().zip(&mut seen) {
+            for (index, seen) in table.indexes.iter().zip(&mut seen).filter(|(index, _)| !index.is_invalid) {
                 for row in &rows {
                     if let Some(key) = deferrable_key(table, index, &row.values)
                         && !remember(seen, key)?

@@ -19,6 +19,7 @@ mod column_types;
 mod comment;
 mod constraint;
 pub mod continuous;
+mod corrections;
 mod database;
 mod dependent_views;
 mod drop;
@@ -64,6 +65,7 @@ mod view;
 mod writers;
 
 pub use analyze::sample_table;
+pub use corrections::may_be_invalid;
 pub use database::template_of;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};

@@ -92,7 +92,6 @@ impl Schema<'_> {
         placement: Placement,
     ) -> Result<()> {
         self.drop_automatic_indexes(table);
-        self.record_rewrite(table, &Vec::from_iter(new.iter().map(|(place, _)| *place)));
         // The version of a partitioned table stands for the rows of its partitions.
         if !table.is_partitioned() {
             table.collation_version = None;
@@ -263,6 +262,7 @@ impl Schema<'_> {
     }
 
     /// `REINDEX`. Rows store the values of index expressions, so the tables are rewritten with all their indexes.
+    /// An invalid index becomes valid, or the statement fails.
     pub(super) async fn reindex(&mut self, kind: ObjectKind, name: &QualifiedName) -> Result<()> {
         let tables = match kind {
             ObjectKind::Database if name.name() != self.catalog.database_name() => {
@@ -290,7 +290,15 @@ impl Schema<'_> {
         for before in tables.iter().filter(|table| {
             table.has_stale_collation() || table.indexes.iter().any(|index| !index.is_automatic)
         }) {
-            self.move_rows(before).await?;
+            let mut valid = Table::clone(before);
+            for index in valid.indexes.iter_mut().filter(|index| index.is_invalid) {
+                (index.is_invalid, index.is_unique) =
+                    (false, !index.is_deferrable_key() && !index.is_exclusion());
+            }
+            self.move_rows(&valid).await?;
+            if before.indexes.iter().any(|index| index.is_invalid && index.is_deferrable_key()) {
+                self.check_deferrable_keys(&self.table_copy(before.id)?, ReadMode::Checked).await?;
+            }
         }
 
         // In another order, a row may belong to another partition.

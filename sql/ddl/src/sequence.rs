@@ -251,7 +251,7 @@ fn with_options(
     let (before, (least, greatest)) = (Type::of_oid(sequence.type_id).map_or((0, 0), bounds), bounds(ty));
     let kept = |value: i64, old: i64, new: i64| (!is_new).then_some(if value == old { new } else { value });
     let (mut min, mut max) = (kept(sequence.min, before.0, least), kept(sequence.max, before.1, greatest));
-    let mut start = Some(sequence.start).filter(|_| !is_new);
+    let mut start = (!is_new).then_some(sequence.start);
     sequence.type_id = ty.oid();
     for option in options {
         match *option {

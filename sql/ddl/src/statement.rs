@@ -100,9 +100,7 @@ impl Schema<'_> {
                 Ddl::RenamePolicy { table, name, to } => self.rename_policy(table, name, to),
                 Ddl::DropPolicy { table, name, if_exists } => self.drop_policy(table, name, *if_exists),
 
-                Ddl::Rename { kind, name, if_exists, to } => {
-                    self.rename(*kind, name, *if_exists, to).await
-                }
+                Ddl::Rename { kind, name, if_exists, to } => self.rename(*kind, name, *if_exists, to).await,
                 Ddl::SetSchema { kind, name, if_exists, schema } => {
                     self.set_schema(*kind, name, *if_exists, &schema.name).await
                 }

@@ -70,7 +70,6 @@ impl Schema<'_> {
             self.notices
                 .extend(is_cascaded.then(|| format!("truncate cascades to table \"{}\"", table.name)));
             self.empty(&table, None).await?;
-            self.record_truncation(table.id, truncate)?;
             for sequence in self.sequences_of(table.id).into_iter().filter(|_| truncate.restarts_identity) {
                 self.restart_sequence((*sequence).clone(), None).await?;
             }

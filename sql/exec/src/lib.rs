@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `lazy` | maps and sets that are created on first use |
 //! | `database` | the cluster's services, and a key-value transaction on them |
+//! | `spill` | rows and sorted keys in temporary files |
 //! | `locks` | advisory and table locks |
 //! | `kv` | the SQL transaction, and the stored forms that it reads and writes |
 //! | `row_ids` | keys for tables without a primary key |
@@ -25,4 +26,5 @@ pub mod locks;
 pub mod operators;
 mod row_ids;
 pub mod sequences;
+pub mod spill;
 pub mod system;

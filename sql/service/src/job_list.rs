@@ -9,7 +9,8 @@ use trandb_backend::{Backend, FIRST_SQL_JOB_ID, RequestContext};
 use trandb_cluster::Timestamp;
 use trandb_cluster::jobs::{JobState, JobView, Progress};
 use trandb_runtime::calendar::format_time;
-use trandb_sql::session::{JobPhase, JobStatus, NodeState, Shared, list_jobs};
+use trandb_sql::jobs::{JobPhase, JobStatus, list_jobs};
+use trandb_sql::session::{NodeState, Shared};
 use trandb_sql::store::{CATALOG, ReadAt};
 
 /// Backups and restores must be listed even while the catalog's partition is unavailable, so the list waits no longer for it.

@@ -15,7 +15,8 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trandb_backend::SqlJobs;
-use trandb_sql::session::{DueJob, JobRun, Schedule, Session, Shared};
+use trandb_sql::jobs::{DueJob, JobRun, Schedule};
+use trandb_sql::session::{Session, Shared};
 use trandb_sql::store::CATALOG;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -158,7 +159,7 @@ async fn run(session: Session, job: DueJob) {
     let (began, kind, key) = (Instant::now(), job.kind(), String::from_utf8_lossy(&job.key));
     let running = Running(gauge!("trandb_sql_jobs_running", "kind" => kind));
     running.0.increment(1);
-    let outcome = match session.run_due_job(&job).await {
+    let outcome = match trandb_sql::jobs::run_due_job(session, &job).await {
         Ok(JobRun::Skipped) => return,
         Ok(JobRun::Succeeded) => "ok",
         Ok(JobRun::Failed(error)) => {

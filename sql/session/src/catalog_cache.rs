@@ -5,10 +5,11 @@ use futures_util::future::{BoxFuture, select};
 use futures_util::lock::{Mutex, OwnedMutexGuard};
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode, ReadMode, ReadScope, Snapshot};
 use trandb_sql_exec::kv::catalog::{ANNOUNCED, Announcement, VERSION, load};
-use trandb_sql_exec::kv::{CatalogEpoch, Database, Fault, Feature, SessionResources, counter_value};
+use trandb_sql_exec::kv::{CatalogEpoch, Database, Feature, SessionResources, counter_value};
 use trandb_sql_exec::sequences::Renewal;
 use trandb_sql_types::error::Result;
 
@@ -44,8 +45,8 @@ struct Check {
 }
 
 /// See the [module](self).
-pub(crate) struct CatalogCache {
-    pub(crate) catalog: Arc<Catalog>,
+pub struct CatalogCache {
+    pub catalog: Arc<Catalog>,
     verified: Option<Verified>,
     check: Option<Check>,
 }
@@ -114,7 +115,7 @@ impl Shared {
     ///
     /// # Errors
     /// Database errors.
-    pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+    pub async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         if now {
             // Unless the version has changed, this needs no snapshot.
             let check = self.check_latest(self.database.catalog_epoch(), Renewal::default());
@@ -222,8 +223,8 @@ impl Shared {
         let mut numbers =
             values.iter().map(|value| counter_value(value.as_deref())).collect::<Result<Vec<_>>>()?;
 
-        let is_planted = self.database.is_planted(Fault::RenewalOverwritesInvalidation);
-        let epoch = if is_planted { self.database.catalog_epoch() } else { epoch };
+        let is_faulty = is_planted(Planted::RenewalOverwritesInvalidation);
+        let epoch = if is_faulty { self.database.catalog_epoch() } else { epoch };
         let version = numbers.pop();
         self.sequences.end_renewal(&renewal, &numbers, epoch);
         if version != Some(known.version) {

@@ -7,12 +7,12 @@ pub(crate) fn without_transaction() -> SqlError {
     SqlError::internal("a statement has no transaction")
 }
 
-pub(crate) fn failed() -> SqlError {
+pub fn failed() -> SqlError {
     let message = "current transaction is aborted, commands ignored until end of transaction block";
     SqlError::new(state::IN_FAILED_SQL_TRANSACTION, message)
 }
 
-pub(crate) fn concurrent_change() -> SqlError {
+pub fn concurrent_change() -> SqlError {
     SqlError::new(
         state::SERIALIZATION_FAILURE,
         "could not serialize access due to a concurrent schema change",
@@ -29,6 +29,6 @@ pub(crate) fn read_only_transaction(command: &str) -> SqlError {
     SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message)
 }
 
-pub(crate) fn inside_transaction_block(command: &str) -> SqlError {
+pub fn inside_transaction_block(command: &str) -> SqlError {
     SqlError::new(state::ACTIVE_SQL_TRANSACTION, format!("{command} cannot run inside a transaction block"))
 }

@@ -10,11 +10,11 @@
 //! | `routines/` | functions, procedures and PL/pgSQL, whose statements re-enter the session |
 //! | `forwarding/` | runs a statement in a session on another node |
 //! | `statement/` | runs and retries statements; cursors, `COPY` and `EXPLAIN` |
-//! | `transaction/` | begin, commit and rollback; savepoints, deferred checks and notifications |
+//! | `transaction/` | begin, commit and rollback; savepoints, deferred checks, notifications and the change log |
 //! | `introspection/` | system views and functions that show the session's own state |
 //! | `access/` | the session's role and database; statements about roles and privileges |
-//! | `jobs/` | scheduled jobs, the index advisor, `ANALYZE` and `VACUUM` |
-//! | `replication/` | the change log, logical decoding and subscriptions; table data for feeds and restores |
+//! | `maintenance/` | `ANALYZE` and `VACUUM` |
+//! | `external/` | table data for feeds and restores |
 //! | `time_series/` | hypertables and continuous aggregates |
 //! | `large_objects/` | large objects and their descriptors |
 //! | `natives/` | the interface of built-in routines that run in the session |
@@ -22,41 +22,44 @@
 //! | `planning/` | prepared statements, their plans and the plan cache |
 //! | `settings/` | the settings, `SET` and `SHOW` |
 //!
+//! Replication and jobs are crates above this one, which sessions reach through [`Hooks`].
+//!
 //! An autocommit statement is a transaction of its own. After a conflict it is retried here, so at the default isolation level clients
 //! never see the error 40001 for such statements.
 //!
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
+#![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
+
 mod access;
 mod catalog_cache;
-mod dump;
-mod errors;
+pub mod dump;
+pub mod errors;
+pub mod external;
 pub mod forwarding;
-mod introspection;
-mod jobs;
-mod large_objects;
+pub mod introspection;
+pub mod large_objects;
+pub mod maintenance;
 mod memory;
-mod natives;
-mod notices;
+pub mod natives;
+pub mod notices;
 mod open_transaction;
-mod planning;
-mod replication;
+pub mod planning;
 mod routines;
-mod schema;
+pub mod schema;
 mod session;
-mod settings;
+pub mod settings;
 mod shared;
 mod statement;
-mod statement_result;
+pub mod statement_result;
 mod temporary;
-mod time_series;
-mod transaction;
+pub mod time_series;
+pub mod transaction;
 
 pub use introspection::functions::Endpoints;
-pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
 pub use planning::prepared::Prepared;
 pub use planning::statement_cache::StatementKey;
-pub use replication::{decoding, external};
+pub use routines::registry::{Hooks, RunSubscriptionStatement};
 pub use schema::placement::PolicyScope;
 pub use schema::table_locks::TableUsers;
 pub use session::{Parsed, Session, Status, Subscribe};
@@ -66,4 +69,4 @@ pub use statement::copy::{CopyIn, Format};
 pub use statement::cursors::{Portal, Rest};
 pub use statement_result::{Receiver, StatementResult, shown};
 
-use open_transaction::Open;
+pub use open_transaction::Open;

@@ -6,7 +6,7 @@ use trandb_sql_types::error::SqlError;
 const BYTES_MAX: usize = 16 << 20;
 
 #[derive(Default)]
-pub(crate) struct Notices {
+pub struct Notices {
     all: Vec<(&'static str, SqlError)>,
     bytes: usize,
     omitted: u64,
@@ -18,7 +18,7 @@ impl Notices {
         if self.bytes <= BYTES_MAX { self.all.push((severity, notice)) } else { self.omitted += 1 }
     }
 
-    pub(crate) fn push(&mut self, (severity, message): (&'static str, String)) {
+    pub fn push(&mut self, (severity, message): (&'static str, String)) {
         self.add(severity, SqlError::notice(severity, &message));
     }
 
@@ -39,7 +39,7 @@ impl Notices {
     }
 
     /// Discards those of an attempt that is retried.
-    pub(crate) fn truncate(&mut self, count: usize) {
+    pub fn truncate(&mut self, count: usize) {
         self.all.truncate(count);
         (self.bytes, self.omitted) = (0, 0);
     }

@@ -1,11 +1,11 @@
 //! The state of a session's open transaction. `transaction/` begins and ends it.
 
 use crate::Settings;
-use crate::jobs::modified_rows::UncommittedRows;
 use crate::large_objects::Descriptors;
-use crate::replication::change_log::ChangeLogState;
+use crate::maintenance::modified_rows::UncommittedRows;
 use crate::schema::online::Staged;
 use crate::schema::table_locks::turns::Turns;
+use crate::transaction::change_log::ChangeLogState;
 use crate::transaction::notifications::ChannelActions;
 use crate::transaction::savepoints::Savepoint;
 use std::collections::BTreeSet;
@@ -19,17 +19,17 @@ use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_exec::lazy::LazySet;
 
 /// An open transaction.
-pub(crate) struct Open {
-    pub(crate) store: Box<SqlTransaction>,
-    pub(crate) begin: Begin,
+pub struct Open {
+    pub store: Box<SqlTransaction>,
+    pub begin: Begin,
     /// Its commit validates its reads, even if it has become read-only since it began.
     pub(crate) validates_reads: bool,
     /// It was not started by `BEGIN`, and ends with its statement.
     pub(crate) is_implicit: bool,
     /// A statement has read or written something.
-    pub(crate) has_run: bool,
-    pub(crate) now: i64,
-    pub(crate) catalog: Arc<Catalog>,
+    pub has_run: bool,
+    pub now: i64,
+    pub catalog: Arc<Catalog>,
     /// The committed catalog from just before its snapshot, if all statements share one.
     pub(crate) first_catalog: Option<Arc<Catalog>>,
     /// The newest committed catalog that it has followed.
@@ -39,13 +39,13 @@ pub(crate) struct Open {
     pub(crate) changed: Arc<BTreeSet<ObjectId>>,
     pub(crate) logged: ChangeLogState,
     pub(crate) ddl: DdlState,
-    pub(crate) savepoints: Vec<Savepoint>,
+    pub savepoints: Vec<Savepoint>,
     pub(crate) descriptors: Descriptors,
     /// Its pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.
     pub(crate) channel_actions: ChannelActions,
     /// The size of its notifications, once it has any.
     pub(crate) notification_memory: Option<(usize, Charge)>,
-    pub(crate) deferred: Arc<Deferred>,
+    pub deferred: Arc<Deferred>,
     pub(crate) modified_rows: UncommittedRows,
     /// The settings before the transaction, for `SET LOCAL` and for a rollback.
     pub(crate) settings: Settings,
@@ -77,7 +77,7 @@ impl Open {
     }
 
     /// Whether its commit writes anything.
-    pub(crate) fn writes(&self) -> bool {
+    pub fn writes(&self) -> bool {
         !self.store.is_clean() || self.changes_schema()
     }
 }

@@ -4,7 +4,6 @@ use crate::errors::{check_cancelled, without_transaction};
 use crate::forwarding::Forwarded;
 use crate::notices::Notices;
 use crate::planning::statement_cache::StatementCache;
-use crate::replication::decoding::SessionSlots;
 use crate::routines::registry::declarations;
 use crate::routines::{Nesting, Routines, detached_session};
 use crate::schema::table_locks::Registration;
@@ -25,6 +24,7 @@ use trandb_sql_catalog::definitions::{Catalog, ObjectId, RetainedTypes};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, TransactionList};
 use trandb_sql_exec::kv::UsedTokens;
+use trandb_sql_exec::kv::replication::OwnedSlot;
 use trandb_sql_exec::locks::{Entry, HeldTables, Locks};
 use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::access::role_id;
@@ -68,9 +68,9 @@ pub(crate) struct Batch {
 
 /// One connection's SQL session.
 pub struct Session {
-    pub(crate) shared: Arc<Shared>,
+    pub shared: Arc<Shared>,
     pub(crate) user: String,
-    pub(crate) connection: i32,
+    pub connection: i32,
     pub(crate) account: Account,
     /// The memory of its custom settings, once it has had any.
     pub(crate) settings_charge: Option<Charge>,
@@ -80,7 +80,7 @@ pub struct Session {
     pub(crate) query: Option<Arc<str>>,
     pub(crate) seeded: Arc<SeededRandom>,
     /// The current database. `None` for the built-in one.
-    pub(crate) database: Option<String>,
+    pub database: Option<String>,
     /// The OID of that database when the session entered it. Another one may take its name.
     pub(crate) database_id: Option<ObjectId>,
     /// A client's lock on that database.
@@ -90,9 +90,9 @@ pub struct Session {
     /// Subscribes its client to these channels, whenever they change.
     pub subscribe: Option<Subscribe>,
     pub(crate) batch: Batch,
-    pub(crate) settings: Settings,
-    pub(crate) open: Option<Open>,
-    pub(crate) is_failed: bool,
+    pub settings: Settings,
+    pub open: Option<Open>,
+    pub is_failed: bool,
     /// See [`Self::set_pipelined`].
     pub(crate) is_pipelined: bool,
     pub(crate) sequence_values: SessionSequences,
@@ -110,7 +110,8 @@ pub struct Session {
     pub(crate) temporary: Temporary,
     /// Dropped types stay defined until the client's next transaction, for variables and for results that are sent after the commit.
     pub(crate) retained_types: Mutex<RetainedTypes>,
-    pub(crate) slots: SessionSlots,
+    /// The replication slots that the session keeps until it ends: temporary ones, and those of table copies.
+    pub slots: BTreeMap<String, Arc<dyn OwnedSlot>>,
     pub(crate) hypothetical: Hypotheticals,
     pub(crate) prepared: BTreeMap<String, Arc<Prepared>>,
     pub(crate) statement_cache: StatementCache,
@@ -119,10 +120,10 @@ pub struct Session {
     pub is_cancelled: Arc<AtomicBool>,
     pub(crate) counts: Counts,
     /// The role of the running function, if it is not the session's.
-    pub(crate) acting: Option<Arc<Authority>>,
-    pub(crate) nesting: Nesting,
-    pub(crate) routines: Routines,
-    pub(crate) notices: Notices,
+    pub acting: Option<Arc<Authority>>,
+    pub nesting: Nesting,
+    pub routines: Routines,
+    pub notices: Notices,
     /// Set while it runs a statement for a session of another node.
     pub(crate) forwarded: Option<Box<Forwarded>>,
     /// A setting that is reported to clients has changed.
@@ -187,7 +188,7 @@ impl Session {
     }
 
     /// Applies the time zone, date order and output style of the settings.
-    pub(crate) fn apply_zone_settings(&mut self) {
+    pub fn apply_zone_settings(&mut self) {
         let known = self.settings.known();
         let (zone, date_order, style) = &self.zone_settings;
         let has_changed = known.zone != *zone || known.date_order != *date_order || known.style != *style;
@@ -299,7 +300,7 @@ impl Session {
         self.open.as_ref().map_or(next, |open| open.begin)
     }
 
-    pub(crate) fn environment(&self, catalog: Arc<Catalog>) -> Environment {
+    pub fn environment(&self, catalog: Arc<Catalog>) -> Environment {
         self.environment_as(self.authority(), catalog)
     }
 
@@ -345,7 +346,7 @@ impl Session {
     }
 
     /// The catalog as its transaction sees it.
-    pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+    pub async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         match &self.open {
             _ if let Some(catalog) = &self.nesting.shared_catalog => Ok(catalog.clone()),
             Some(open) if open.has_new_catalog || self.nesting.is_catalog_fixed => Ok(open.catalog.clone()),
@@ -354,7 +355,7 @@ impl Session {
     }
 
     /// The catalog without its transaction's changes.
-    pub(crate) async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+    pub async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         let catalog = self.catalog_view(self.shared.catalog(now).await?);
         self.require_own_database(&catalog)?;
         Ok(catalog)
@@ -442,16 +443,16 @@ impl Session {
     }
 
     /// The open transaction of a running statement.
-    pub(crate) fn transaction(&mut self) -> &mut Open {
+    pub fn transaction(&mut self) -> &mut Open {
         self.open.as_mut().expect("a statement runs in a transaction")
     }
 
-    pub(crate) fn open_catalog(&self) -> Result<Arc<Catalog>> {
+    pub fn open_catalog(&self) -> Result<Arc<Catalog>> {
         Ok(self.require_open()?.catalog.clone())
     }
 
     /// The newest catalog that the session has without a request.
-    pub(crate) fn cached_catalog(&self) -> Arc<Catalog> {
+    pub fn cached_catalog(&self) -> Arc<Catalog> {
         match &self.open {
             Some(open) if open.has_new_catalog => open.catalog.clone(),
             _ => {
@@ -462,22 +463,22 @@ impl Session {
     }
 
     /// The environment with the open transaction's catalog.
-    pub(crate) fn current_environment(&mut self) -> Environment {
+    pub fn current_environment(&mut self) -> Environment {
         let catalog = self.transaction().catalog.clone();
         self.environment(catalog)
     }
 
     /// An environment in which stored definitions bind whatever the user's privileges are.
-    pub(crate) fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
+    pub fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
         Environment { authority: Authority::internal(), ..self.environment(catalog) }
     }
 
     /// Between two steps of long work: ends it if the statement is cancelled.
-    pub(crate) fn check_cancelled(&self) -> Result<()> {
+    pub fn check_cancelled(&self) -> Result<()> {
         check_cancelled(&self.is_cancelled)
     }
 
-    pub(crate) fn require_open(&self) -> Result<&Open> {
+    pub fn require_open(&self) -> Result<&Open> {
         self.open.as_ref().ok_or_else(without_transaction)
     }
 

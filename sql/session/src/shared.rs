@@ -1,10 +1,8 @@
 //! The SQL state of a node, and a session's handles to it.
 
 use crate::catalog_cache::CatalogCache;
-use crate::jobs::advisor::Backfills;
-use crate::jobs::modified_rows::ModifiedRows;
-use crate::jobs::orphans::Orphans;
-use crate::replication::decoding::CountedLog;
+use crate::maintenance::modified_rows::ModifiedRows;
+use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::definitions::Catalog;
@@ -27,17 +25,15 @@ pub struct NodeState {
     /// When the node started, in microseconds since 2000.
     pub start_time: OnceLock<i64>,
     sequences: Arc<Sequences>,
-    pub(crate) counted_log: CountedLog,
-    pub(crate) orphans: Orphans,
+    /// See [`Self::part`].
+    parts: Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     /// The sessions that have taken table locks.
     pub table_users: crate::TableUsers,
     /// The statistics of statements.
     pub statements: Arc<Statements>,
-    /// The progress of the automatic indexes that this node fills.
-    pub(crate) backfills: Backfills,
     /// Indexes that are being built.
     pub(crate) builds: Arc<Builds>,
-    pub(crate) modified_rows: ModifiedRows,
+    pub modified_rows: ModifiedRows,
     /// By the hash of a statement's text, and its database.
     token_rules: Mutex<BTreeMap<(u64, ObjectId), TokenRule>>,
     /// Each open transaction above `READ COMMITTED` that has run a schema change holds a reference.
@@ -54,6 +50,13 @@ pub(crate) struct TokenRule {
 }
 
 impl NodeState {
+    /// The node's only value of a type, which holds the state of a crate above this one.
+    pub fn part<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let part = parts.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
+        part.clone().downcast().expect("a part is stored under its type")
+    }
+
     pub(crate) fn token_rules(&self) -> MutexGuard<'_, BTreeMap<(u64, ObjectId), TokenRule>> {
         self.token_rules.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -82,13 +85,13 @@ impl Shared {
         Self { database, sequences: node.sequences.clone(), statement_bytes_max, node }
     }
 
-    pub(crate) fn replication(&self) -> Result<&dyn Replication> {
+    pub fn replication(&self) -> Result<&dyn Replication> {
         self.database
             .replication()
             .ok_or_else(|| SqlError::unsupported("logical replication in this database"))
     }
 
-    pub(crate) fn copy(&self) -> MutexGuard<'_, CatalogCache> {
+    pub fn copy(&self) -> MutexGuard<'_, CatalogCache> {
         self.node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -100,11 +100,11 @@ pub(crate) fn done(tag: &str) -> Result<StatementResult> {
     Ok(StatementResult::Done(tag.to_owned()))
 }
 
-pub(crate) type Typed = (Value, Type);
+pub type Typed = (Value, Type);
 
 /// The result of a statement.
 #[derive(Default)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// None if it is not one that returns rows.
     pub(crate) rows: Option<(Arc<[Field]>, Vec<Row>)>,
     /// The rows that it has processed. None for a utility command.

@@ -4,6 +4,7 @@ use crate::harness::{now, shown};
 use crate::memory::Memory;
 use std::sync::Arc;
 use trandb_sql::catalog::{AccessData, Object};
+use trandb_sql::jobs::{JobRun, Schedule};
 use trandb_sql::session::{Session, Shared};
 
 /// One result of each correction.
@@ -13,8 +14,40 @@ const NEW: (&str, &str) = (PROBE, "10.50|t|'ad':1");
 const OLD_STEMS: (&str, &str) = (PROBE, "10.50|t|'add':1");
 const PENDING: &str = "SELECT correction, object_name FROM trandb_pending_corrections";
 
+const PROBLEMS: &str =
+    "SELECT object_name, problem FROM trandb_pending_corrections WHERE problem IS NOT NULL ORDER BY 1, 2";
+
+/// `10` by the old meaning for `10.50`, and `10.50` by the new one.
+const PART: &str = r"substring(a, '\d+|\d+\.\d+')";
+
+fn node(memory: &Memory) -> Arc<Shared> {
+    Arc::new(Shared::new(Arc::new(memory.clone()), Arc::default(), 64 << 20))
+}
+
 fn session(memory: &Memory) -> Session {
-    Session::new(Arc::new(Shared::new(Arc::new(memory.clone()), Arc::default(), 64 << 20)), "trandb", 1)
+    Session::new(node(memory), "trandb", 1)
+}
+
+/// Runs the migration, which must be due. Returns its SQLSTATE if it fails.
+fn migrate(memory: &Memory) -> Option<String> {
+    let node = node(memory);
+    let jobs = now(Schedule::default().poll(&node, "trandb")).expect("polls");
+    let job = jobs.iter().find(|job| job.kind() == "corrections").expect("is due");
+    match now(trandb_sql::jobs::run_due_job(Session::new(node.clone(), "trandb", 2), job)).expect("runs") {
+        JobRun::Succeeded => None,
+        JobRun::Failed(error) => Some(format!("{}: {error}", error.state())),
+        JobRun::Skipped => panic!("the job was skipped"),
+    }
+}
+
+/// A session on a cluster that has had these statements before its upgrade and its migration.
+#[track_caller]
+fn migrated(statements: &[&str]) -> Session {
+    let memory = upgraded(statements);
+    assert_eq!(migrate(&memory), None);
+    let mut session = session(&memory);
+    check(&mut session, &[OLD_STEMS]);
+    session
 }
 
 #[track_caller]
@@ -210,4 +243,244 @@ fn a_temporary_index_is_not_used_after_its_meaning_has_changed() {
             (r"SELECT substring('10.50', '\d+|\d+\.\d+')", "10.50"),
         ],
     );
+}
+
+#[test]
+fn the_migration_recomputes_columns_and_indexes() {
+    let function =
+        format!("CREATE FUNCTION part(a text) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT {PART} $$");
+    let table = format!(
+        "CREATE TABLE t (id int PRIMARY KEY, a text, b timestamp, c text GENERATED ALWAYS AS ({PART}) STORED,
+            d time GENERATED ALWAYS AS (b::time) STORED)"
+    );
+    let mut session = migrated(&[
+        &function,
+        &table,
+        "CREATE INDEX ON t (part(a))",
+        "CREATE INDEX ON t (id) WHERE part(a) = a",
+        "INSERT INTO t SELECT n, n || '.50', 'infinity' FROM generate_series(1, 5000) n",
+    ]);
+    check(
+        &mut session,
+        &[
+            ("SELECT count(*), count(d) FROM t WHERE c = a", "5000|0"),
+            ("SET enable_seqscan = off", ""),
+            ("SELECT id FROM t WHERE part(a) = '4999.50'", "4999"),
+            ("SELECT id FROM t WHERE part(a) = '4999'", ""),
+            ("DELETE FROM t WHERE id > 1", ""),
+            ("SELECT count(*) FROM t WHERE part(a) = a", "1"),
+            (PENDING, "stemmers|NULL"),
+        ],
+    );
+}
+
+#[test]
+fn violated_indexes_and_checks_are_reported_and_refuse_new_violations() {
+    // The old meaning tells the rows apart by `.50` and `.75`.
+    let rest = r"regexp_replace(a, '\d+|\d+\.\d+', '')";
+    let mut session = migrated(&[
+        &format!(
+            "CREATE DOMAIN code AS text CONSTRAINT short CHECK (length({}) < 3)",
+            PART.replace("(a,", "(VALUE,")
+        ),
+        &format!(
+            "CREATE TABLE t (id int PRIMARY KEY, a text, b code, CONSTRAINT ten CHECK ({PART} NOT LIKE '%.%'), CHECK (a ~ '1'))"
+        ),
+        &format!("CREATE UNIQUE INDEX rest ON t ({rest})"),
+        &format!("CREATE UNIQUE INDEX whole ON t (({PART} || id))"),
+        &format!("ALTER TABLE t ADD CONSTRAINT apart EXCLUDE ({rest} WITH =)"),
+        "INSERT INTO t VALUES (1, '10.50', '10.50'), (2, '10.75', NULL)",
+    ]);
+    let problems =
+        ["code|constraint \"short\"", "t|constraint \"ten\"", "t|index \"apart\"", "t|index \"rest\""];
+    let problems = problems.map(|problem| format!("{problem} is violated by some row")).join("\n");
+    let invalid =
+        "SELECT indexrelid::regclass::text, indisunique FROM pg_index WHERE NOT indisvalid ORDER BY 1";
+    check(
+        &mut session,
+        &[
+            (PROBLEMS, &problems),
+            (invalid, "apart|f\nrest|t"),
+            ("SELECT conname FROM pg_constraint WHERE NOT convalidated ORDER BY 1", "short\nten"),
+            ("SET enable_seqscan = off", ""),
+            (&format!("SELECT id FROM t WHERE {rest} = '' ORDER BY 1"), "1\n2"),
+            ("INSERT INTO t VALUES (3, '11.5x')", "ERROR:  23514"),
+            ("INSERT INTO t VALUES (3, '11x', '11.5')", "ERROR:  23514"),
+            ("REINDEX TABLE t", "ERROR:  23505"),
+            ("DELETE FROM t WHERE id = 1", ""),
+            ("ALTER TABLE t DROP CONSTRAINT apart", ""),
+            ("INSERT INTO t VALUES (3, '11')", "ERROR:  23505"),
+            ("UPDATE t SET a = '10'", ""),
+            ("REINDEX TABLE t", ""),
+            ("ALTER TABLE t VALIDATE CONSTRAINT ten", ""),
+            ("ALTER DOMAIN code VALIDATE CONSTRAINT short", ""),
+            (invalid, ""),
+            (PROBLEMS, ""),
+            ("INSERT INTO t VALUES (3, '11')", "ERROR:  23505"),
+        ],
+    );
+}
+
+#[test]
+fn a_foreign_key_on_a_recomputed_column_is_validated() {
+    let child = format!(
+        "CREATE TABLE c (a text, b text GENERATED ALWAYS AS ({PART}) STORED CONSTRAINT known REFERENCES p)"
+    );
+    let mut session = migrated(&[
+        "CREATE TABLE p (b text PRIMARY KEY)",
+        &child,
+        "INSERT INTO p VALUES ('10')",
+        "INSERT INTO c VALUES ('10.50')",
+    ]);
+    let problem = "c|constraint \"known\" is violated by some row";
+    check(&mut session, &[(PROBLEMS, problem), ("INSERT INTO c VALUES ('10.5')", "ERROR:  23503")]);
+}
+
+#[test]
+fn the_migration_moves_rows_to_their_partitions() {
+    let rows = "INSERT INTO t SELECT n, n || '.50' FROM generate_series(1, 3000) n";
+    let by_list = [
+        &format!("CREATE TABLE t (id int, a text) PARTITION BY LIST (({PART} = a))"),
+        "CREATE TABLE one PARTITION OF t FOR VALUES IN (false)",
+        "CREATE TABLE two (a text, id int PRIMARY KEY)",
+        "ALTER TABLE t ATTACH PARTITION two FOR VALUES IN (true)",
+    ];
+    let by_hash = [
+        &format!("CREATE TABLE t (id int, a text) PARTITION BY HASH (({PART}))"),
+        "CREATE TABLE one PARTITION OF t FOR VALUES WITH (MODULUS 2, REMAINDER 0)",
+        "CREATE TABLE two PARTITION OF t FOR VALUES WITH (MODULUS 2, REMAINDER 1)",
+        "CREATE INDEX ON t (id)",
+    ];
+    let trigger = [
+        "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'fired'; END $$",
+        "CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON t FOR EACH ROW EXECUTE FUNCTION refuse()",
+    ];
+    for tables in [by_list, by_hash] {
+        let mut session = migrated(&[&tables[..], &[rows], &trigger[..]].concat());
+        check(
+            &mut session,
+            &[
+                ("SELECT count(*), count(DISTINCT id) FROM t WHERE a = id || '.50'", "3000|3000"),
+                ("DROP TRIGGER refuse ON t", ""),
+                // Each partition refuses a row that does not belong to it.
+                ("UPDATE one SET a = a", ""),
+                ("UPDATE two SET a = a", ""),
+                ("SET enable_seqscan = off", ""),
+                ("SELECT a FROM t WHERE id = 2999", "2999.50"),
+            ],
+        );
+    }
+}
+
+#[test]
+fn a_migration_that_would_lose_a_row_changes_nothing() {
+    let key = r"CREATE TABLE t (a text, b text PRIMARY KEY GENERATED ALWAYS AS (regexp_replace(a, '\d+|\d+\.\d+', '')) STORED)";
+    let partitioned = format!("CREATE TABLE t (a text) PARTITION BY LIST (({PART}))");
+    let cases = [
+        (vec![key], "23505"),
+        (vec![&partitioned, "CREATE TABLE ten PARTITION OF t FOR VALUES IN ('10')"], "23514"),
+    ];
+    for (tables, state) in cases {
+        let others = ["INSERT INTO t VALUES ('10.50'), ('10.75')", r"CREATE VIEW v AS SELECT 'a b' ~ '\bb'"];
+        let memory = upgraded(&[&tables[..], &others[..]].concat());
+        assert_eq!(migrate(&memory).as_deref().map(|error| &error[..5]), Some(state));
+        let steps =
+            [(PROBE, "10|t|'add':1"), ("SELECT a FROM t ORDER BY 1", "10.50\n10.75"), ("TABLE v", "t")];
+        check(&mut session(&memory), &steps);
+    }
+}
+
+#[test]
+fn aggregates_are_recomputed_where_their_rows_remain() {
+    let daily = format!(
+        "CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
+            SELECT time_bucket('1 day', at) AS day, max({PART}) AS part FROM m GROUP BY 1"
+    );
+    let mut session = migrated(&[
+        "CREATE EXTENSION timescaledb",
+        "CREATE TABLE m (at timestamp NOT NULL, a text)",
+        "DO $$ BEGIN PERFORM create_hypertable('m', 'at', chunk_time_interval => interval '1 day'); END $$",
+        "INSERT INTO m SELECT '2020-01-01'::timestamp + n * interval '1 day', n || '.50' FROM generate_series(1, 4) n",
+        &daily,
+        "CREATE MATERIALIZED VIEW yearly WITH (timescaledb.continuous) AS
+            SELECT time_bucket('1 year', day), max(part) AS part FROM daily GROUP BY 1",
+        "DO $$ BEGIN PERFORM drop_chunks('m', older_than => '2020-01-03'::timestamp); END $$",
+        "DELETE FROM m WHERE a = '3.50'",
+    ]);
+    check(
+        &mut session,
+        &[("SELECT part FROM daily ORDER BY day", "1\n2.50\n3\n4.50"), ("SELECT part FROM yearly", "4.50")],
+    );
+}
+
+#[test]
+fn stored_patterns_keep_their_meaning() {
+    let cases = [
+        (r"'a cat' ~ '\bcat\b'", "t"),
+        (r"'a cat' !~* E'\\BAT\\z'", "f"),
+        (r"'a cat' OPERATOR(pg_catalog.~) ('\b' || 'cat' || '\b')", "t"),
+        (r"'a cat' ~ ANY (ARRAY['dog', '\bcat'])", "t"),
+        (r"'a\b' ~ '\\b'", "t"),
+        (r"'a\b' LIKE '%\\b'", "t"),
+        (r"regexp_like('a\b', '\b', 'q')", "t"),
+        (r"regexp_replace('cat scat', '\bcat', '<\0\b>', 'g')", r"<cat\b> scat"),
+        (r"substring('scat cat1' FROM '\b(?P<word>cat.)')", "cat1"),
+        (r"'a cat' SIMILAR TO '%\bcat'", "t"),
+        (r"'a cat' SIMILAR TO '%#bcat' ESCAPE '#'", "t"),
+        (r"'Ab€' ~ '^\x41b\x{20ac}'", "t"),
+        (r#"'"a cat"'::jsonb @? '$ ? (@ like_regex "\\bcat")'"#, "t"),
+    ];
+    for (expression, value) in cases {
+        let query = format!("SELECT {expression} AS it");
+        let view = format!("CREATE VIEW v AS {query}");
+        let function = format!(
+            "CREATE FUNCTION f() RETURNS text LANGUAGE plpgsql AS $f$
+                DECLARE a text; b text;
+                BEGIN SELECT {expression} INTO a; EXECUTE $q${query}$q$ INTO b; RETURN a = b AND a = (SELECT it::text FROM v); END $f$"
+        );
+        let memory = upgraded(&["CREATE TABLE t (a text CHECK (a ~ 'a'))", &view, &function]);
+        check(&mut session(&memory), &[("TABLE v", value), ("SELECT f()::bool", "t")]);
+        assert_eq!(migrate(&memory), None);
+        check(
+            &mut session(&memory),
+            &[OLD_STEMS, ("TABLE v", value), ("SELECT f()::bool", "t"), (PROBLEMS, "")],
+        );
+    }
+}
+
+#[test]
+fn a_policy_keeps_its_meaning_or_denies() {
+    let function = "CREATE FUNCTION has(a text, p text) RETURNS bool LANGUAGE sql AS 'SELECT a ~ p'";
+    let denies = "t|policy \"hides\" denies, because a pattern has no translation";
+    let cases = [(r"a !~ '\bsecret\b'", "public", ""), (r"NOT has(a, '\bsecret\b')", "", denies)];
+    for (condition, visible, problems) in cases {
+        let mut session = migrated(&[
+            function,
+            "CREATE TABLE t (a text)",
+            "INSERT INTO t VALUES ('public'), ('top secret')",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            &format!("CREATE POLICY hides ON t USING ({condition} AND a ~ '.')"),
+            "CREATE ROLE ada",
+            "GRANT SELECT ON t TO ada",
+        ]);
+        check(&mut session, &[(PROBLEMS, problems), ("SET ROLE ada", ""), ("TABLE t", visible)]);
+    }
+}
+
+#[test]
+fn a_new_database_reads_escapes_as_postgres_does() {
+    let memory = Memory::default();
+    let view = r"CREATE VIEW v AS SELECT 'a b' ~ '\bb', E'\b' ~ '\b' AS backspace";
+    check(&mut session(&memory), &[(view, ""), ("CREATE TABLE t (a text)", "")]);
+    check(&mut session(&memory), &[NEW, ("TABLE v", "f|t"), (PENDING, "")]);
+}
+
+#[test]
+fn a_writer_that_began_before_the_migration_stores_no_old_value() {
+    let memory = upgraded(&[&format!("CREATE TABLE t (a text, b text GENERATED ALWAYS AS ({PART}) STORED)")]);
+    let mut writer = session(&memory);
+    check(&mut writer, &[("BEGIN ISOLATION LEVEL REPEATABLE READ", ""), (PROBE, "10|t|'add':1")]);
+    assert_eq!(migrate(&memory), None);
+    check(&mut writer, &[("INSERT INTO t VALUES ('10.50')", ""), ("COMMIT", "")]);
+    check(&mut session(&memory), &[("SELECT b FROM t", "10.50")]);
 }

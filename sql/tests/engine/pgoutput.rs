@@ -1,4 +1,4 @@
-//! The codec of logical replication. `tests/replication/` checks it against PostgreSQL.
+//! The codec of logical replication. `tests/postgres/replication/` checks it against PostgreSQL.
 
 use bytes::Bytes;
 use std::fmt::Debug;

@@ -1,6 +1,6 @@
 //! The parser of replication commands.
 
-use trandb_sql::session::decoding::{Command, SnapshotAction};
+use trandb_sql::decoding::{Command, SnapshotAction};
 
 const CREATE: &str =
     r#"create_replication_slot "a""b" TEMPORARY LOGICAL PgOutput (SNAPSHOT 'use', TWO_PHASE false);"#;

@@ -16,9 +16,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import median
 
-from suite.cluster import GRPC, POSTGRES, Cluster, free_ports, running
+from suite.cluster import Cluster, running
 from suite.install import TOOLS, build
 from suite.processes import PATIENCE_S, run, wait_for
+from tests.lab import free_port
+from tests.lab.node import GRPC, POSTGRES
 
 HERE = Path(__file__).resolve().parent
 GENERATORS = {
@@ -51,7 +53,7 @@ def generator(command: list[str]) -> Iterator[Turn]:
 
 @contextmanager
 def etcd(folder: Path) -> Iterator[list[str]]:
-    first = free_ports(6)
+    first = free_port()
     addresses = [f"127.0.0.1:{first + n}" for n in range(3)]
     peers = [f"http://127.0.0.1:{first + 3 + n}" for n in range(3)]
     with ExitStack() as cleanup:

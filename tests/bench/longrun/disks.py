@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 import psycopg
-from workloads import POSTGRES
+
+from tests.lab.node import POSTGRES
 
 from .load import ATTEMPT_SECONDS_MAX
 from .nodes import Cluster, Fault

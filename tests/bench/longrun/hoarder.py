@@ -16,7 +16,8 @@ from concurrent.futures import ProcessPoolExecutor
 from typing import NamedTuple
 
 import psycopg
-from workloads import POSTGRES
+
+from tests.lab.node import POSTGRES
 
 from .load import ATTEMPT_SECONDS_MAX
 from .nodes import Cluster, Fault

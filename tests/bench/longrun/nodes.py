@@ -1,17 +1,15 @@
 """Nodes that can be stopped and restarted, and the schedule of kills."""
 
 import json
-import os
-import subprocess
 import sys
 import time
-import urllib.request
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 
-from workloads import HTTP, NEXT_NODE, PEER, Node, output
+from tests import lab
+from tests.bench.workloads import READY_SECONDS_MAX, output
 
 from .users import ADMIN
 
@@ -33,62 +31,32 @@ class Fault(NamedTuple):
     end: float
 
 
-def get(port: int, path: str) -> str:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    request = urllib.request.Request(f"http://127.0.0.1:{port + HTTP}{path}", headers=ADMIN.http_headers())
-    with opener.open(request, timeout=10) as response:
-        return str(response.read().decode())
-
-
 class Cluster:
     def __init__(self, programs: Path, home: Path, port: int, size: int, memory_mib: int) -> None:
-        self.programs, self.home, self.memory_mib = programs, home, memory_mib
-        self.library, self.password_file = home / "sync_faults.so", home / "password"
-        self.ports = [port + NEXT_NODE * nth for nth in range(size)]
-        self.nodes: list[Node] = []
+        self.programs, self.home, self.memory_mib, self.library = programs, home, memory_mib, home / "sync_faults.so"
+        self.servers = lab.Cluster(
+            programs / "trandb-node",
+            size,
+            flags=["--end-with-parent"],
+            environment={"TRANDB_MEMORY__LIMIT": f"{memory_mib}MiB", "LD_PRELOAD": str(self.library), "SYNC_FAULTS": str(home)},
+            folder=home,
+            first_port=port,
+            password=ADMIN.password,
+            ready_seconds=READY_SECONDS_MAX,
+        )
+        self.ports, self.nodes = self.servers.native, self.servers.nodes
         self.faults: list[Fault] = []
 
-    def __enter__(self) -> "Cluster":
-        self.home.mkdir(mode=0o700)
-        self.password_file.write_text(ADMIN.password)
+    def __enter__(self) -> Self:
         output("cc", "-O2", "-shared", "-fPIC", "-o", self.library, Path(__file__).with_name("sync_faults.c"))
-        try:
-            for port in self.ports:
-                self.nodes.append(self._start(port))
-            for node in self.nodes:
-                node.wait_ready()
-        except BaseException:
-            self.__exit__()
-            raise
+        self.servers.__enter__()
         return self
 
     def __exit__(self, *_: object) -> None:
-        for node in self.nodes:
-            node.process.kill()
-            node.process.wait()
-
-    def _start(self, port: int) -> Node:
-        command = [f"{self.programs}/trandb-node", "--data-dir", f"{self.home}/{port}", "--port-base", str(port), "--end-with-parent"]
-        if len(self.ports) > 1:
-            command += ["--seeds", ",".join(f"127.0.0.1:{seed + PEER}" for seed in self.ports)]
-        environment = os.environ | {
-            "TRANDB_AUTH__ADMIN_PASSWORD_FILE": str(self.password_file),
-            "TRANDB_MEMORY__LIMIT": f"{self.memory_mib}MiB",
-            "LD_PRELOAD": str(self.library),
-            "SYNC_FAULTS": str(self.home),
-        }
-        log = self.home / f"{port}.log"
-        with log.with_suffix(".out").open("wb") as out, log.open("ab") as errors:
-            return Node(subprocess.Popen(command, stdout=out, stderr=errors, env=environment), port, log)
-
-    def _restart(self, index: int) -> None:
-        self.nodes[index] = self._start(self.ports[index])
-        self.nodes[index].wait_ready()
+        self.servers.close()
 
     def command(self, *arguments: str | Path) -> str:
-        addresses = ",".join(f"127.0.0.1:{port}" for port in self.ports)
-        login = ["--user", ADMIN.name, "--password-file", str(self.password_file)]
-        return output(self.programs / "trandb", "--addr", addresses, *login, "--output", "json", *arguments)
+        return output(*self.servers.command("--output", "json", *arguments))
 
     def backups(self, destination: Path) -> list[dict[str, Any]]:
         return list(json.loads(self.command("backup", "list", destination)))
@@ -99,7 +67,7 @@ class Cluster:
                 sys.exit(f"a node exited with {node.process.returncode}:\n{node.log.read_text()[-4000:]}")
 
     def _status(self, index: int) -> dict[str, Any]:
-        return dict(json.loads(get(self.ports[index], "/admin/cluster")))
+        return dict(json.loads(self.nodes[index].http("/admin/cluster", seconds=10)))
 
     def oracle(self) -> int:
         """The node that leads the system group."""
@@ -129,12 +97,11 @@ class Cluster:
     def kill(self, index: int, down_seconds: int) -> None:
         cause = "leader_kill" if self.partitions_led(index) else "follower_kill"
         killed = time.monotonic()
-        self.nodes[index].process.kill()
-        self.nodes[index].process.wait()
+        self.servers.kill(index)
         time.sleep(down_seconds)
 
         restarted = time.monotonic()
-        self._restart(index)
+        self.servers.start(index)
         self.faults += [Fault(cause, index, killed, restarted), Fault("restart_after_kill", index, restarted, time.monotonic())]
 
     def rolling_restart(self) -> None:
@@ -143,7 +110,7 @@ class Cluster:
             node.process.terminate()
             if node.process.wait(STOP_SECONDS_MAX) != 0:
                 sys.exit(f"a node exited with {node.process.returncode} after SIGTERM:\n{node.log.read_text()[-4000:]}")
-            self._restart(index)
+            self.servers.start(index)
             self.faults.append(Fault("rolling_restart", index, stopped, time.monotonic()))
 
     def plan_faults(self, seconds: int, kill_every: int, down_seconds: int) -> list[Step]:

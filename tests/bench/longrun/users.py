@@ -1,8 +1,9 @@
 """The users of the run. Their passwords are random, and the nodes listen on loopback only."""
 
-import base64
 import secrets
 from typing import NamedTuple
+
+from tests.lab import authorization
 
 
 class User(NamedTuple):
@@ -11,7 +12,7 @@ class User(NamedTuple):
     database: str
 
     def http_headers(self) -> dict[str, str]:
-        return {"Authorization": "Basic " + base64.b64encode(f"{self.name}:{self.password}".encode()).decode()}
+        return {"Authorization": authorization(self.name, self.password)}
 
 
 # The first user sends the measured load.

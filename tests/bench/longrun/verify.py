@@ -3,10 +3,9 @@
 import json
 import urllib.parse
 
-from workloads import POSTGRES
+from tests.lab.node import POSTGRES, Node
 
 from .kv_client import KvClient
-from .nodes import get
 from .sql_client import ACCOUNTS, OPENING_BALANCE, SqlClient, connect
 
 # All rows and keys, by a description such as "events 7".
@@ -23,23 +22,23 @@ def expected_contents(sql_clients: list[SqlClient], kv_clients: list[KvClient]) 
     return contents | {f"key {key}": entry.value for client in kv_clients for key, entry in client.entries.items()}
 
 
-def read_contents(port: int) -> Contents:
+def read_contents(node: Node) -> Contents:
     contents: Contents = {}
-    with connect([port + POSTGRES]) as connection:
+    with connect([node.port + POSTGRES]) as connection:
         for table in ("accounts", "clients", "events"):
             contents |= {f"{table} {key}": value for key, value in connection.execute(f"SELECT * FROM {table}".encode())}
 
     query = ""
     while True:
-        page = json.loads(get(port, f"/keys{query}"))
+        page = json.loads(node.http(f"/keys{query}", seconds=10))
         contents |= {f"key {entry['key']}": entry["value"] for entry in page["entries"]}
         if not page["cursor"]:
             return contents
         query = "?" + urllib.parse.urlencode({"cursor": page["cursor"]})
 
 
-def differences(port: int, expected: Contents) -> list[str]:
-    found = read_contents(port)
+def differences(node: Node, expected: Contents) -> list[str]:
+    found = read_contents(node)
     different = sorted(name for name in found.keys() | expected.keys() if found.get(name) != expected.get(name))
     return [f"{name} is {found.get(name)!r}, expected {expected.get(name)!r}" for name in different]
 

@@ -17,10 +17,12 @@ import traceback
 from pathlib import Path
 
 import psycopg
-from workloads import positive
+
+from tests.bench.workloads import positive
+from tests.lab import ROOT
 
 from . import pages, provenance, results
-from .context import PORTS, ROOT, Run, wait_until_idle
+from .context import PORTS, Run, wait_until_idle
 from .sections import PROFILE_GUIDED, SECTIONS
 
 SECONDS_MIN = 10
@@ -75,7 +77,7 @@ def measure_section(section: str, run: Run, described: dict[str, str], directory
         rows = SECTIONS[section](run)
         result = results.Result(described, datetime.date.today().isoformat(), time.monotonic() - began, rows)
         results.save(directory, section, result)
-    except (SystemExit, OSError, psycopg.Error, subprocess.SubprocessError):
+    except (SystemExit, AssertionError, OSError, psycopg.Error, subprocess.SubprocessError):
         traceback.print_exc(limit=-1)
         return False
 

@@ -3,24 +3,21 @@
 import argparse
 import contextlib
 import json
+import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
-import workloads
+from tests.bench import workloads
+from tests.lab import Node, Postgres, eventually
+from tests.lab.node import POSTGRES
 
-from .postgres import postgres_cluster
-
-ROOT = Path(__file__).resolve().parents[3]
 PORTS = 500
 POSTGRES_PORT_OFFSET = 50
 TURN_PAUSE_SECONDS_MAX = 1
 LOAD_PAUSE_SECONDS_MAX = 5
-
-Side = TypeVar("Side")
 
 
 @dataclass(frozen=True)
@@ -38,29 +35,29 @@ class Run:
         """A trial loads a fiftieth of the data."""
         return max(1, full // 50) if self.is_trial else full
 
-    def cluster(self, nodes: int, *flags: str) -> contextlib.AbstractContextManager[list[workloads.Node]]:
-        return workloads.cluster(self.programs / "trandb-node", argparse.Namespace(port=self.port, nodes=nodes), *flags)
+    def cluster(self, nodes: int, *flags: str) -> contextlib.AbstractContextManager[list[Node]]:
+        return workloads.cluster(self.programs / "trandb-node", nodes, self.port, *flags)
 
     @contextlib.contextmanager
     def sql_servers(self, nodes: int, *flags: str) -> Iterator[argparse.Namespace]:
         """Starts as many TranDB nodes as PostgreSQL servers. Yields the URLs `trandb` and `postgres`, and the `ports` of all nodes."""
         primary = self.port + POSTGRES_PORT_OFFSET
         with self.cluster(nodes, *flags) as cluster, postgres_cluster(self.postgres_programs, primary, nodes) as postgres:
-            ports = [node.port + workloads.POSTGRES for node in cluster]
-            yield argparse.Namespace(trandb=f"postgresql://trandb@127.0.0.1:{ports[0]}/trandb", postgres=postgres, ports=ports)
+            ports = [node.port + POSTGRES for node in cluster]
+            yield argparse.Namespace(trandb=cluster[0].url(), postgres=postgres, ports=ports)
 
-    def cli(self, nodes: Sequence[workloads.Node], *arguments: str) -> str:
+    def cli(self, nodes: Sequence[Node], *arguments: str) -> str:
         addresses = ",".join(f"127.0.0.1:{node.port}" for node in nodes)
         return workloads.output(self.programs / "trandb", "--addr", addresses, "-o", "json", *arguments)
 
-    def bench(self, nodes: Sequence[workloads.Node], arguments: str) -> dict[str, float]:
+    def bench(self, nodes: Sequence[Node], arguments: str) -> dict[str, float]:
         """Runs `trandb bench`, and returns its figures for all kinds of requests together."""
         report = json.loads(self.cli(nodes, "bench", *arguments.split()))
         if report["errors"]:
             sys.exit(f"requests of trandb bench {arguments} failed: {report['errors']}")
         return {name: float(report["results"][-1][name]) for name in ("ops_per_second", "p50_us", "p99_us")}
 
-    def alternate(self, measure: Callable[[Side], float], sides: Sequence[Side]) -> list[list[float]]:
+    def alternate[Side](self, measure: Callable[[Side], float], sides: Sequence[Side]) -> list[list[float]]:
         """Returns the figures of each side. The order alternates, so that a drift in the machine's speed favors neither."""
         figures: list[list[float]] = [[] for _ in sides]
         for nth in range(self.rounds):
@@ -68,6 +65,19 @@ class Run:
                 found.append(measure(side))
                 wait_until_idle(TURN_PAUSE_SECONDS_MAX)
         return figures
+
+
+@contextlib.contextmanager
+def postgres_cluster(programs: Path, port: int, servers: int) -> Iterator[str]:
+    """Yields the URL of the primary. With standbys, a commit waits until one of them has synced it."""
+    settings = {"shared_buffers": "512MB"}
+    quorum = {"synchronous_standby_names": "ANY 1 (*)" if servers > 1 else ""}
+    with Postgres(settings | quorum, port=port, password=None, programs=programs) as primary:
+        for nth in range(1, servers):
+            primary.enter_context(Postgres(settings, port=port + nth, password=None, programs=programs, primary=primary.url()))
+        eventually("the standbys", lambda: primary.admin.value("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == servers - 1)
+        os.sync()
+        yield primary.url()
 
 
 def busy_ticks() -> int:

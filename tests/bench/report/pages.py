@@ -9,9 +9,10 @@ import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from tests.lab import ROOT
+
 from .baselines import disagreements
 from .chart import chart
-from .context import ROOT
 from .results import OTHER_SYSTEMS, RATE_UNITS, Result, Row
 from .sections import PROFILE_GUIDED
 
@@ -75,9 +76,6 @@ def grouped(header: Sequence[str], rows: Iterable[Row]) -> str:
 def benchmarks_page(results: dict[str, Result]) -> str:
     tables = {section: comparison(result.rows) for section, result in results.items()}
     tables.setdefault(PROFILE_GUIDED, "This run did not measure that build.")
-    race = results["key_value"].rows
-    tables["key_value"] = comparison(row for row in race if row.baseline != "defaults")
-    tables["ractor_sled"] = comparison(row for row in race if row.baseline == "defaults")
     tables["operations"] = grouped(["requests", "throughput", "p50", "p99"], results["operations"].rows)
     tables["metrics"] = grouped(["load", "recording", "with all clock reads and shared code"], results["metrics"].rows)
 

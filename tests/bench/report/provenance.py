@@ -9,9 +9,10 @@ import sys
 from pathlib import Path
 from xml.etree import ElementTree
 
-from workloads import output, require
+from tests.bench.workloads import output, require
+from tests.lab import ROOT
 
-from .context import ROOT, Run
+from .context import Run
 
 DEBIAN_PACKAGES = {
     "etcd": "etcd-server",
@@ -28,6 +29,7 @@ PROGRAMS = ("trandb-node", "trandb", "etcd-load")
 def require_tools(postgres_programs: Path) -> None:
     for program, package in DEBIAN_PACKAGES.items():
         require(program, f"install it (Debian: apt-get install {package})")
+    require("micromamba", "install it; it fetches the generator of TPC-H's data")
     require(postgres_programs / "postgres", "install PostgreSQL, or name its directory with --postgres")
 
 

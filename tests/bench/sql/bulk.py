@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times bulk jobs (bulk_jobs.py) on TranDB at two sizes, and on PostgreSQL at the larger one.
 
 Exits with 1 if a result differs, or if a job takes over half a second and over 15 times as long at ten times the size.
@@ -11,8 +10,9 @@ import time
 from typing import NamedTuple
 
 import psycopg
-from bulk_jobs import JOBS, Job
-from servers import argument_parser, scratch_database
+
+from .bulk_jobs import JOBS, Job
+from .servers import argument_parser, scratch_database
 
 FACTOR = 10
 GROWTH_MAX = 15

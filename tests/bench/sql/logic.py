@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs files in SQLite's sqllogictest format on TranDB.
 
 A record passes if TranDB returns the file's result. Otherwise PostgreSQL decides: if it returns the same rows or the same
@@ -14,7 +13,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import psycopg
-from servers import Database, Pair, argument_parser, scratch_pair
+
+from .servers import Database, Pair, argument_parser, scratch_pair
 
 
 class Record(NamedTuple):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures what a publication of all tables costs TPC-B, and how the time of decoding grows with a slot's backlog.
 
 It starts the nodes on this machine. Runs with and without the publication alternate.
@@ -7,11 +6,12 @@ It starts the nodes on this machine. Runs with and without the publication alter
 import argparse
 import statistics
 import subprocess
-import tempfile
 import time
 from pathlib import Path
 
-from subscription import POSTGRES_BIN, ROOT, Database, Lab, pgbench, rate_of  # type: ignore[attr-defined]
+from tests.lab import POSTGRES_BIN, ROOT, Lab
+
+from .subscription import pgbench, rate_of
 
 CLIENTS = 4
 SLOT = "SELECT pg_create_logical_replication_slot('measured', 'pgoutput')"
@@ -20,7 +20,7 @@ UNPUBLISH = "SELECT pg_drop_replication_slot('measured')", "DROP PUBLICATION p"
 
 
 def measure(lab: Lab, scale: int, seconds: int, rounds: int) -> None:
-    database: Database = lab.cluster.create_database("bank")
+    database = lab.cluster.create_database("bank")
     subprocess.run([POSTGRES_BIN / "pgbench", "-iq", f"-s{scale}", database.url], check=True, capture_output=True)
     rate_of(pgbench(lab, database, CLIENTS, seconds))
 
@@ -50,7 +50,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=10, help="the duration of a run")
     parser.add_argument("--rounds", type=int, default=5, help="the number of pairs of runs")
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder, Lab(options.node.resolve(), Path(folder), options.size, timeouts={}) as lab:
+    with Lab(options.node.resolve(), options.size, timeouts={}) as lab:
         measure(lab, options.scale, options.seconds, options.rounds)
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times SQL workloads on TranDB and PostgreSQL, in turns, and compares their results.
 
   everyday  an application's statements with bound parameters (helpdesk.sql, statements.sql)
@@ -8,7 +7,7 @@
   search    full-text and jsonb lookups with GIN indexes
   tpcc      the five TPC-C transactions and their consistency conditions (tpcc.py)
 
-Exits with 1 if any result differs. Needs the packages in requirements.txt, and pgbench for pgbench and tpcc.
+Exits with 1 if any result differs. Needs the packages in requirements.txt, micromamba for tpch, and pgbench for pgbench and tpcc.
 """
 
 import functools
@@ -23,12 +22,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-import duckdb
 import psycopg
-import tpcc
-from servers import Database, Pair, Row, argument_parser, scratch_pair
+
+from . import tpcc
+from .servers import Database, Pair, Row, argument_parser, scratch_pair
 
 HERE = Path(__file__).parent
+DUCKDB = HERE.parents[2] / "target/tools/duckdb"
 WORKLOADS = ("everyday", "growth", "tpch", "pgbench", "search", "tpcc")
 ROUNDS_MAX = 9
 SECONDS_PER_STATEMENT = 2
@@ -103,15 +103,22 @@ def helpdesk(pair: Pair, tickets: int, statements: Sequence[Statement]) -> list[
     return [measure(pair, statement) for statement in statements]
 
 
+def duckdb_python() -> Path:
+    """Installs the interpreter for generate_tpch.py, once."""
+    python = DUCKDB / "bin/python"
+    if not python.exists():
+        create = ["micromamba", "create", "-q", "-y", "-p", str(DUCKDB), "--override-channels", "-c", "conda-forge"]
+        subprocess.run([*create, "python-duckdb=1.1.3"], check=True)
+    return python
+
+
 def tpch(pair: Pair, scale: float) -> list[Timing]:
-    source = duckdb.connect(config={"autoinstall_known_extensions": False})
-    source.execute(f"CALL dbgen(sf = {scale})")
     with tempfile.TemporaryDirectory() as directory:
-        for table, definition in source.execute("SELECT table_name, sql FROM duckdb_tables()").fetchall():
+        source = json.loads(subprocess.check_output([duckdb_python(), "-I", HERE / "generate_tpch.py", str(scale), directory]))
+        for table, definition in source["tables"]:
             primary, *foreign = TPCH_KEYS[table]
             pair.execute(f"{definition.removesuffix(');')}, PRIMARY KEY ({primary}))")
             file = Path(directory, f"{table}.csv")
-            source.table(table).write_csv(str(file), header=False)
             for database in pair:
                 command = f"COPY {table} FROM STDIN (FORMAT csv)".encode()
                 with database.connection.cursor().copy(command) as copy, file.open("rb") as rows:
@@ -120,8 +127,7 @@ def tpch(pair: Pair, scale: float) -> list[Timing]:
             for columns in foreign:
                 pair.execute(f"CREATE INDEX ON {table} ({columns})")
     analyze(pair)
-    queries = source.execute("SELECT query_nr, query FROM tpch_queries()").fetchall()
-    return [measure(pair, Statement(f"query {number}", text)) for number, text in queries]
+    return [measure(pair, Statement(f"query {number}", text)) for number, text in source["queries"]]
 
 
 def search(pair: Pair, rows: int) -> list[Timing]:

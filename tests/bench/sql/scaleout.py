@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Projects what more nodes would gain, from the CPU time of each node of a cluster on one machine.
 
 With a machine for each node, the busiest node limits the cluster. The projected speed-up is therefore the CPU time per transaction of one
@@ -11,25 +10,26 @@ Needs pgbench, and the packages in requirements.txt.
 
 import argparse
 import contextlib
-import os
 import re
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 import psycopg
-import tpcc
+
+from tests.lab import Cluster, Node
+from tests.lab.node import NEXT_NODE
+
+from . import tpcc
 
 PARTITIONS_PER_NODE = 4
 CLIENTS_PER_NODE = 8
 TENANTS_PER_NODE = 8
-HTTP_PORT, POSTGRES_PORT = 2, 5
 
 # Slow heartbeats keep the idle cost small, and prevent elections among nodes that share their cores.
 TIMERS = {
@@ -80,66 +80,25 @@ WORKLOADS = [
 ]
 
 
-class Node(NamedTuple):
-    process: subprocess.Popen[bytes]
-    port_base: int
-
-    @property
-    def url(self) -> str:
-        return f"postgresql://trandb@127.0.0.1:{self.port_base + POSTGRES_PORT}/trandb"
-
-    def get(self, path: str) -> str:
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port_base + HTTP_PORT}{path}", timeout=30) as response:
-            return str(response.read().decode())
-
-    def counters(self) -> list[float]:
-        """Its CPU seconds, the messages that it has sent, and its clients' statements."""
-        page = self.get("/metrics")
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        seconds = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-        names = ("trandb_peer_messages_total", "trandb_sql_statements_total")
-        return [seconds, *(sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", page, re.MULTILINE))) for name in names)]
-
-
-def wait_ready(node: Node) -> None:
-    deadline = time.monotonic() + 120
-    while time.monotonic() < deadline and node.process.poll() is None:
-        with contextlib.suppress(OSError):
-            node.get("/readyz")
-            return
-        time.sleep(0.2)
-    sys.exit(f"the node on port {node.port_base} is not ready")
-
-
-@contextlib.contextmanager
-def cluster(program: str, size: int, first_port: int) -> Iterator[list[Node]]:
-    bases = [first_port + 10 * number for number in range(size)]
-    flags = ["--seeds", ",".join(f"127.0.0.1:{base + 1}" for base in bases), "--partitions", str(PARTITIONS_PER_NODE * size)]
-    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        nodes = []
-        for base in bases:
-            command = [program, "--data-dir", f"{folder}/{base}", "--port-base", str(base), *(flags if size > 1 else [])]
-            process = stack.enter_context(subprocess.Popen(command, env=os.environ | TIMERS, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-            stack.callback(process.kill)
-            nodes.append(Node(process, base))
-        for node in nodes:
-            wait_ready(node)
-        yield nodes
+def counters(node: Node) -> list[float]:
+    """The node's CPU seconds, the messages that it has sent, and its clients' statements."""
+    page, names = node.http("/metrics"), ("trandb_peer_messages_total", "trandb_sql_statements_total")
+    return [node.cpu_seconds(), *(sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", page, re.MULTILINE))) for name in names)]
 
 
 def load(node: Node, tenants: int) -> None:
     schema = re.sub(r"\b\d+\b", lambda number: TPCC_SIZES.get(number[0], number[0]), (tpcc.HERE / "tpcc.sql").read_text())
     warehouses = (f"DO $$ BEGIN CALL load_warehouse({w}); FOR d IN 1..10 LOOP CALL load_district({w}, d); END LOOP; END $$" for w in range(1, tenants + 1))
-    with psycopg.connect(node.url, autocommit=True) as connection:
+    with psycopg.connect(node.url(), autocommit=True) as connection:
         for script in (schema, tpcc.REFERENCE_TABLES, *warehouses, SHOP.replace("{tenants}", str(tenants)), "ANALYZE"):
             connection.execute(script.encode())
 
 
 def rates(nodes: list[Node], wait: Callable[[], object]) -> list[list[float]]:
     """The increase of each node's counters per second."""
-    before, began = [node.counters() for node in nodes], time.monotonic()
+    before, began = [counters(node) for node in nodes], time.monotonic()
     wait()
-    after, seconds = [node.counters() for node in nodes], time.monotonic() - began
+    after, seconds = [counters(node) for node in nodes], time.monotonic() - began
     return [[(late - early) / seconds for early, late in zip(*pair, strict=True)] for pair in zip(before, after, strict=True)]
 
 
@@ -155,7 +114,7 @@ def measure(nodes: list[Node], workload: Workload, idle: list[list[float]], seco
             command += ["-f", f"{script}@{weight}"]
         generators = []
         for node in nodes[-1:] if workload.is_report else nodes:
-            generators.append(stack.enter_context(subprocess.Popen([*command, node.url], stdout=subprocess.DEVNULL)))
+            generators.append(stack.enter_context(subprocess.Popen([*command, node.url()], stdout=subprocess.DEVNULL)))
             stack.callback(generators[-1].kill)
         time.sleep(seconds / 2)
         busy = rates(nodes, lambda: time.sleep(seconds))
@@ -170,7 +129,10 @@ def measure(nodes: list[Node], workload: Workload, idle: list[list[float]], seco
 @contextlib.contextmanager
 def loaded_cluster(arguments: argparse.Namespace, size: int) -> Iterator[Callable[[Workload], tuple[float, float]]]:
     """Returns the function that measures it."""
-    with cluster(arguments.node, size, arguments.first_port + 10 * (size > 1)) as nodes:
+    flags = ["--partitions", str(PARTITIONS_PER_NODE * size)] if size > 1 else []
+    port = arguments.first_port + NEXT_NODE * (size > 1)
+    with Cluster(arguments.node, size, flags=flags, environment=TIMERS, first_port=port, password=None) as cluster:
+        nodes = cluster.nodes
         load(nodes[0], TENANTS_PER_NODE * size)
         time.sleep(arguments.seconds)
         idle = rates(nodes, lambda: time.sleep(arguments.seconds))
@@ -179,7 +141,7 @@ def loaded_cluster(arguments: argparse.Namespace, size: int) -> Iterator[Callabl
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--node", default="target/release/trandb-node", help="the program")
+    parser.add_argument("--node", type=Path, default="target/release/trandb-node", help="the program")
     parser.add_argument("--sizes", type=int, nargs="+", default=[3, 6, 9], help="the clusters beside the single node")
     parser.add_argument("--seconds", type=int, default=10, help="of each measurement")
     parser.add_argument("--rounds", type=int, default=3)

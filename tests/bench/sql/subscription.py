@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how three nodes with default settings follow PostgreSQL 15 under pgbench, and the pause of a cutover.
 
 It starts all servers on this machine, with fsync. It fails if the subscription falls behind at half of PostgreSQL's peak, if the pause
@@ -9,15 +8,13 @@ import argparse
 import re
 import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 
 import psycopg
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "replication"))
-from harness import POSTGRES_BIN, ROOT, Database, Lab  # type: ignore[import-not-found]
-from imports import run  # type: ignore[import-not-found]
+from tests.lab import POSTGRES_BIN, ROOT, Database, Lab
+from tests.postgres.replication.moves import run
 
 CLIENTS = (4, 8, 16)
 LAG_SECONDS_MAX = 2
@@ -26,7 +23,7 @@ WAIT_SECONDS_MAX = 120
 
 
 def pgbench(lab: Lab, source: Database, clients: int, seconds: int, *options: str) -> subprocess.Popen[str]:
-    command = [POSTGRES_BIN / "pgbench", "-n", "-Mprepared", "-j2", f"-c{clients}", f"-T{seconds}", *options, source.url]
+    command = [str(POSTGRES_BIN / "pgbench"), "-n", "-Mprepared", "-j2", f"-c{clients}", f"-T{seconds}", *options, source.url]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     lab.callback(process.kill)
     return process
@@ -89,8 +86,9 @@ def main() -> None:
     parser.add_argument("--scale", type=int, default=10, help="pgbench's scale factor")
     parser.add_argument("--seconds", type=int, default=25, help="the duration of the load at half of the peak")
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder, Lab(options.node.resolve(), Path(folder), timeouts={}) as lab:
-        sys.exit(0 if measure(lab, options.scale, options.seconds) else "a target was missed")
+    with Lab(options.node.resolve(), timeouts={}) as lab:
+        is_met = measure(lab, options.scale, options.seconds)
+    sys.exit(0 if is_met else "a target was missed")
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from servers import Database, Pair
+from .servers import Database, Pair
 
 HERE = Path(__file__).parent
 CLIENTS = 8

@@ -9,7 +9,7 @@
 
   <properties>
     <ycsb.version>0.17.0</ycsb.version>
-    <jdbc.version>42.7.7</jdbc.version>
+    <jdbc.version>42.7.15</jdbc.version>
   </properties>
 
   <dependencies>

@@ -7,7 +7,6 @@ use rand::rngs::StdRng;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use trandb_cluster::PartitionId;
 use trandb_runtime::disk::Disk;
 use trandb_runtime::engine::{Engine, EngineError, MemoryEngine};
@@ -173,12 +172,10 @@ impl Image {
             DiskOperation::Engine(partition, step) => {
                 let engine = &self.engine;
                 let done = match step {
-                    Step::Put(versions) => engine.put(*partition, versions),
-                    Step::Remove(names) => engine.remove(*partition, names),
                     Step::Commit(meta) => engine.commit(*partition, meta),
                     Step::Drop => engine.drop_partition(*partition),
                     Step::Run(id, blocks) => store_run(engine, *id, blocks),
-                    Step::DeleteRun(id) => Arc::new(engine.clone()).runs().delete(*id),
+                    Step::DeleteRun(id) => engine.runs().delete(*id),
                 };
                 done.expect("memory does not fail");
             }
@@ -202,15 +199,6 @@ impl Image {
                     }
                     from = to;
                 }
-            }
-            // Any subset of an engine's puts or removals may survive; other events are atomic.
-            DiskOperation::Engine(partition, Step::Put(versions)) => {
-                let kept = versions.iter().filter(|_| random.random_bool(share)).cloned().collect();
-                self.apply(&DiskOperation::Engine(*partition, Step::Put(kept)), file);
-            }
-            DiskOperation::Engine(partition, Step::Remove(names)) => {
-                let gone = names.iter().filter(|_| random.random_bool(share)).cloned().collect();
-                self.apply(&DiskOperation::Engine(*partition, Step::Remove(gone)), file);
             }
             // An unsynced commit is dropped, because a surviving one would imply all earlier changes.
             DiskOperation::Engine(_, Step::Commit(_)) => {}
@@ -270,15 +258,15 @@ impl Image {
 
 /// Stores a finished run with these blocks.
 pub fn store_run(engine: &MemoryEngine, id: u64, blocks: &[Bytes]) -> Result<(), EngineError> {
-    let mut writer = Arc::new(engine.clone()).runs().create(id)?;
+    let mut writer = engine.runs().create(id)?;
     blocks.iter().try_for_each(|block| writer.append(block))?;
     writer.finish()
 }
 
 /// Copies the contents of an engine into another one, with the same commits.
-pub fn copy_engine(from: &MemoryEngine, to: Arc<dyn Engine>) {
+pub fn copy_engine(from: &MemoryEngine, to: &dyn Engine) {
     const MEMORY: &str = "memory does not fail";
-    let (runs, copies) = (Arc::new(from.clone()).runs(), to.clone().runs());
+    let (runs, copies) = (from.runs(), to.runs());
     for id in runs.list().expect(MEMORY) {
         let (run, mut copy) = (runs.open(id).expect(MEMORY), copies.create(id).expect(MEMORY));
         for block in (0..).map_while(|number| run.read(number).expect(MEMORY)) {
@@ -287,9 +275,6 @@ pub fn copy_engine(from: &MemoryEngine, to: Arc<dyn Engine>) {
         copy.finish().expect(MEMORY);
     }
     for partition in from.partitions().expect(MEMORY) {
-        let mut versions = Vec::new();
-        from.load(partition, &mut |version| versions.push(version)).expect(MEMORY);
-        to.put(partition, &versions).expect(MEMORY);
         if let Some(meta) = from.meta(partition).expect(MEMORY) {
             to.commit(partition, &meta).expect(MEMORY);
         }

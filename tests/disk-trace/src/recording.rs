@@ -3,8 +3,7 @@
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use trandb_cluster::mvcc::StoredVersion;
-use trandb_cluster::{EncodedKey, PartitionId, Timestamp};
+use trandb_cluster::PartitionId;
 
 /// Identifies a file independently of its name.
 pub type FileId = usize;
@@ -42,8 +41,6 @@ pub enum DiskOperation {
 /// A call to a storage engine.
 #[derive(Debug, Clone)]
 pub enum Step {
-    Put(Vec<StoredVersion>),
-    Remove(Vec<(EncodedKey, Timestamp)>),
     Commit(Bytes),
     /// A run was finished, with these blocks.
     Run(u64, Vec<Bytes>),
@@ -55,7 +52,7 @@ impl DiskOperation {
     /// Whether this is one of the rare operations that are critical for recovery, as opposed to one of the many writes.
     pub fn is_turning_point(&self) -> bool {
         match self {
-            Self::Write { .. } | Self::Sync(_) | Self::Engine(_, Step::Put(_) | Step::Remove(_)) => false,
+            Self::Write { .. } | Self::Sync(_) => false,
             Self::MakeDir(_)
             | Self::Create(..)
             | Self::Rename(..)
@@ -63,7 +60,7 @@ impl DiskOperation {
             | Self::Length { .. }
             | Self::Allocate { .. }
             | Self::SyncDir(_)
-            | Self::Engine(_, Step::Commit(_) | Step::Drop | Step::Run(..) | Step::DeleteRun(_)) => true,
+            | Self::Engine(..) => true,
         }
     }
 }

@@ -78,12 +78,7 @@ impl Standby<'_> {
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
         let has_origin = matches!(asked, ReplicationRequest::Changes { origin: Some(_), .. });
-        let response = match self
-            .client()
-            .replicate(asked, node)
-            .await
-            .map_err(|error| Error::at_primary(error.into()))?
-        {
+        let response = match self.client().replicate(asked, node).await.map_err(Error::at_primary)? {
             ReplicationResponse::Verified(response) => *response,
             // The primary was rolled back to a release without timelines.
             _ if has_origin => {
@@ -98,7 +93,7 @@ impl Standby<'_> {
     }
 
     async fn reach(&self) -> Result<(), Error> {
-        self.client().with_timeout(REACH_MAX).ping().await.map_err(|error| Error::at_primary(error.into()))
+        self.client().with_timeout(REACH_MAX).ping().await.map_err(Error::at_primary)
     }
 
     fn version(&self) -> ClusterVersion {

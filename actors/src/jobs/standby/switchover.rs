@@ -152,7 +152,7 @@ impl Standby<'_> {
         match client.replicate(ReplicationRequest::Switchover(Box::new(request)), node).await {
             Ok(ReplicationResponse::Switchover(reply)) => Ok(reply),
             Ok(_) => Err(unexpected()),
-            Err(error) => Err(Error::at_primary(error.into())),
+            Err(error) => Err(Error::at_primary(error)),
         }
     }
 

@@ -113,7 +113,7 @@ pub(crate) enum Distribution {
 /// Runs the benchmark and prints the report.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     let runtime = match args.threads {
-        1 => super::runtime()?,
+        1 => crate::setup::runtime()?,
         threads => tokio::runtime::Builder::new_multi_thread()
             .worker_threads(usize::from(threads))
             .enable_all()
@@ -133,15 +133,15 @@ async fn measure(global: &Global, args: &Args) -> Result<Report, Failure> {
     if addrs.is_empty() {
         return Err(Failure::new(super::failure::USAGE, "no address to connect to"));
     }
-    let client = super::connect(global).await?;
+    let client = crate::setup::connect(global).await?;
     let topology = client.topology().await?;
     let partitions = Arc::new(Partitions::new(&topology, global.keyspace.as_deref(), args.keys));
     let leader_for = |connection| partitions.leader_for(connection).filter(|_| args.to_leaders);
     let load = Load::new(args);
     let templates = Arc::new(Templates::new(load.value_bytes, global.keyspace.clone(), args.isolation));
     let records = Arc::new(Records::new(args.keys));
-    let dialer = super::dialer(global.tls_dir.as_deref())?;
-    let connector = Connector { dialer, credentials: super::credentials(global)? };
+    let dialer = crate::setup::dialer(global.tls_dir.as_deref())?;
+    let connector = Connector { dialer, credentials: crate::setup::credentials(global)? };
     let mut workers = Vec::new();
     for i in 0..args.connections {
         let leader = leader_for(i).and_then(|leader| topology.nodes.iter().find(|(node, _)| *node == leader));

@@ -43,7 +43,7 @@ pub(crate) fn run(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
         folder: folder.0.clone(),
         nodes: NODES,
         port_base,
-        dialer: super::dialer(None)?,
+        dialer: crate::setup::dialer(None)?,
         network: None,
         options: Vec::new(),
     };
@@ -79,7 +79,7 @@ async fn begin(cluster: Cluster, global: &Global) -> Result<Playground, Failure>
     let mut nodes = cluster.start()?;
     all_ready(&mut nodes.0).await?;
     let global = Global { timeout_ms: global.timeout_ms.min(TIMEOUT_MS_MAX), ..global.clone() };
-    let client = super::client(&global, &nodes.addresses())?;
+    let client = crate::setup::client(&global, &nodes.addresses())?;
     let keys = sample::write(&client).await?;
     sample::create_tables(cluster.port_base + PORT_OFFSET).await?;
     eprintln!(

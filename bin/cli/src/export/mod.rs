@@ -58,8 +58,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
     if !to_stdout && args.file.exists() {
         args.confirm.ask(&format!("{} exists. Replace it?", args.file.display()))?;
     }
-    super::runtime()?.block_on(async {
-        let client = super::connect(global).await?;
+    crate::setup::runtime()?.block_on(async {
+        let client = crate::setup::connect(global).await?;
         let keyspace = global.keyspace.as_deref().unwrap_or("default");
         let KeyspaceResponse::List(keyspaces) = client.keyspaces(KeyspaceRequest::List).await? else {
             return Err(Error::internal("the node did not return a list of keyspaces").into());

@@ -151,8 +151,8 @@ impl Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
     args.check_guessed_key()?;
     let (rows, bytes) = args.open()?;
-    super::runtime()?.block_on(async {
-        let client = super::connect(global).await?;
+    crate::setup::runtime()?.block_on(async {
+        let client = crate::setup::connect(global).await?;
         let progress = progress(global, args, &client).await?;
         let from = progress.as_ref().and_then(Progress::from);
         let meter = Meter::new(bytes);

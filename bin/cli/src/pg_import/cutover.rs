@@ -301,7 +301,7 @@ impl<'a> Cutover<'a> {
         let tables: Vec<Table> = self.tables.iter().filter(is_due).cloned().collect();
         let comparison = Comparison::of_all(&tables, &mut self.source, &mut self.target)?;
         comparison.require_agreement(global.output)?;
-        self.verified = Some(comparison).filter(|_| tables.len() == self.tables.len());
+        self.verified = (tables.len() == self.tables.len()).then_some(comparison);
         Ok(())
     }
 

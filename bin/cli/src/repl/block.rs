@@ -3,8 +3,8 @@
 //! Nobody reads an error before the next line runs. So after a failure, also one of `begin` itself, the remaining lines of the block are
 //! refused, and its `commit` aborts.
 
-use super::super::args::Online;
 use super::super::failure::{FAILED, Failure, USAGE};
+use super::super::online::Online;
 use super::grammar::LineCommand;
 use super::session::{Session, Turn};
 use std::io::Write;

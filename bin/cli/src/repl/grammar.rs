@@ -1,6 +1,7 @@
 //! The REPL's commands and their parser.
 
-use super::super::args::{Format, Online};
+use super::super::args::Format;
+use super::super::online::Online;
 use super::super::playground::NodeCommand;
 use super::super::suggestions;
 use super::words::{self, Word};

@@ -7,13 +7,11 @@
 mod block;
 mod complete;
 mod grammar;
-mod history;
 mod piped;
 mod session;
 mod terminal;
 mod words;
 
-pub(crate) use history::with_history;
 pub(crate) use session::Session;
 
 use super::args::Global;
@@ -32,7 +30,7 @@ pub(crate) struct Args {
 /// Connects, and runs lines until the input ends.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     let runtime = runtime()?;
-    let client = runtime.block_on(super::connect(global))?;
+    let client = runtime.block_on(crate::setup::connect(global))?;
     let mut session = Session::new(client, global, None);
     if !std::io::stdin().is_terminal() {
         return runtime.block_on(piped::run(&mut session, piped::standard_input()));

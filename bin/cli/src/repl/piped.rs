@@ -12,9 +12,9 @@
 //!
 //! A line that fails stops only its [transaction](super::block). Each failure names its line, and the first one decides the exit code.
 
-use super::super::args::{Global, Online};
+use super::super::args::Global;
 use super::super::failure::{FAILED, Failure};
-use super::super::online;
+use super::super::online::{Online, online};
 use super::super::output::ScriptOutput;
 use super::super::place::Place;
 use super::super::suggestions::may_mean_begin;

@@ -5,9 +5,10 @@
 
 use super::super::args::Global;
 use super::super::failure::{Failure, USAGE};
+use super::super::online::online;
 use super::super::place::Place;
 use super::super::playground::Playground;
-use super::super::{online, txn};
+use super::super::txn;
 use super::grammar::{Grammar, LineCommand};
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

@@ -3,8 +3,8 @@
 use super::super::failure::{Failure, INTERRUPTED, USAGE};
 use super::complete::Completions;
 use super::grammar;
-use super::history::with_history;
 use super::session::{Session, Turn};
+use crate::history::with_history;
 use reedline::{
     ColumnarMenu, Emacs, KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode, PromptHistorySearch,
     Reedline, ReedlineEvent, ReedlineMenu, Signal, default_emacs_keybindings,

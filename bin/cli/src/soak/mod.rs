@@ -120,7 +120,7 @@ pub(crate) fn run(args: Args) -> Result<ExitCode, Failure> {
         folder,
         nodes: args.nodes,
         port_base: args.port_base,
-        dialer: super::dialer(None)?,
+        dialer: crate::setup::dialer(None)?,
         network: network(&args)?,
         options: args.node_options.clone(),
     };

@@ -128,10 +128,11 @@ fn choose_node(global: &Global) -> Result<&str, Failure> {
     if addrs.len() < 2 {
         return Ok(addrs.first().copied().unwrap_or_default());
     }
-    crate::runtime()?.block_on(async {
-        let cluster = crate::connect(global).await?.cluster_status().await?.cluster_id;
+    crate::setup::runtime()?.block_on(async {
+        let cluster = crate::setup::connect(global).await?.cluster_status().await?.cluster_id;
         let probe = async |addr| {
-            let found = crate::builder(global)?.connect(addr).await?.cluster_status().await?.cluster_id;
+            let found =
+                crate::setup::builder(global)?.connect(addr).await?.cluster_status().await?.cluster_id;
             let foreign = || Failure::new(UNAVAILABLE, format!("{addr} belongs to another cluster"));
             if found == cluster { Ok(addr) } else { Err(foreign()) }
         };
@@ -166,7 +167,7 @@ pub(crate) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Resu
         .application_name("trandb sql")
         .connect_timeout(Duration::from_millis(global.timeout_ms))
         .ssl_mode(if tls.0.is_some() { SslMode::Require } else { SslMode::Disable });
-    match super::super::credentials(global)? {
+    match crate::setup::credentials(global)? {
         None => config.user(USER_DEFAULT),
         Some(Credentials::Password { user, password }) => config.user(&user).password(password.0),
         Some(Credentials::Token(_)) => {

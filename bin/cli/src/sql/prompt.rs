@@ -1,10 +1,10 @@
 //! The interactive SQL prompt.
 
 use super::super::failure::Failure;
-use super::super::repl::with_history;
 use super::connect::Tls;
 use super::script::Script;
 use super::session::{Origin, Session};
+use crate::history::with_history;
 use postgres::{Client, SimpleQueryMessage};
 use reedline::{
     ColumnarMenu, Completer, CompletionResult, Emacs, KeyCode, KeyModifiers, MenuBuilder, Prompt,
@@ -135,7 +135,7 @@ fn editor(names: &CatalogNames, history: Option<PathBuf>) -> Reedline {
 /// Cancels the running statement whenever ctrl-c is pressed.
 #[allow(clippy::disallowed_methods, reason = "the command line is not simulated")]
 fn cancel_on_ctrl_c(client: &Client, tls: Tls) -> Result<(), Failure> {
-    let (token, runtime) = (client.cancel_token(), super::super::runtime()?);
+    let (token, runtime) = (client.cancel_token(), crate::setup::runtime()?);
     std::thread::spawn(move || {
         while runtime.block_on(tokio::signal::ctrl_c()).is_ok() {
             // If the request fails, the statement keeps running and can be canceled again.
@@ -181,12 +181,8 @@ pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> R
             match session.run(text.as_bytes(), Origin::Prompt, &mut std::io::stdout()) {
                 Ok(()) if shows_time => eprintln!("{:.3} ms", began.elapsed().as_secs_f64() * 1000.0),
                 Ok(()) => {}
-                Err(failure) => {
-                    failure.report();
-                    if session.client.is_closed() {
-                        return Ok(ExitCode::from(failure.exit));
-                    }
-                }
+                Err(failure) if session.client.is_closed() => return Ok(failure.report()),
+                Err(failure) => failure.print(),
             }
             let first = text.split_whitespace().next().unwrap_or_default().to_uppercase();
             if ["CREATE", "ALTER", "DROP"].contains(&first.as_str()) {
@@ -195,7 +191,7 @@ pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> R
         }
     }
     if let Err(failure) = session.finish() {
-        failure.report();
+        failure.print();
     }
     Ok(ExitCode::SUCCESS)
 }

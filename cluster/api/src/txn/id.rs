@@ -1,6 +1,6 @@
 //! The IDs of transactions.
 
-use crate::wire::Error;
+use crate::Error;
 use crate::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::fmt;

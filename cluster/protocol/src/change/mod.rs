@@ -71,12 +71,6 @@ pub enum ChangeError {
     Damaged,
 }
 
-impl From<ChangeError> for trandb_api::wire::Error {
-    fn from(misfit: ChangeError) -> Self {
-        Error::from(misfit).into()
-    }
-}
-
 impl From<ChangeError> for Error {
     fn from(misfit: ChangeError) -> Self {
         match misfit {

@@ -3,7 +3,7 @@
 use super::request::{TxnKey, TxnOp, TxnWrite};
 use crate::condition::Condition;
 use crate::read::{Entry, ScanRequest};
-use trandb_api::wire::Error;
+use trandb_api::Error;
 
 const PAGE_KEYS: u32 = 2000;
 

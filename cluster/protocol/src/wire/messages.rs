@@ -1,9 +1,9 @@
 //! The types that implement [`Message`].
 
-use super::{Hello, Page, RequestFrame, Response, ServerFrame, Versioned};
+use super::{ClientFrame, Hello, Page, RequestFrame, Response, ServerFrame, Versioned};
 use crate::codec::Message;
 use crate::colocation::DatabasePlacement;
-use crate::extension::{ExtensionFrame, Part, SqlFrame};
+use crate::extension::Part;
 use crate::feed::WatchPage;
 use crate::jobs::JobResponse;
 use crate::keyspace::KeyspaceView;
@@ -13,8 +13,8 @@ use crate::replication::ReplicationResponse;
 use crate::{Timestamp, implement_codec};
 
 // Frames.
-implement_codec!(Message; RequestFrame, ServerFrame, Response);
-implement_codec!(Message; rare: Hello, ExtensionFrame, SqlFrame);
+implement_codec!(Message; ClientFrame, RequestFrame, ServerFrame, Response);
+implement_codec!(Message; rare: Hello);
 
 // Responses to extension frames.
 implement_codec!(Message; (), u32, u64, Option<Timestamp>, Option<Versioned>, Page, Part, WatchPage);

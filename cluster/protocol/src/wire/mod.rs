@@ -16,11 +16,12 @@
 mod messages;
 
 pub use crate::read::{Entry, Page, ScanRequest, Versioned};
-pub use trandb_api::wire::Error;
+pub use trandb_api::Error;
 
 use crate::access::{AccessRequest, AccessResponse, Credentials};
 use crate::change::Change;
 use crate::condition::Condition;
+use crate::extension::{Extension, UpgradeRequest};
 use crate::health::Health;
 use crate::ids::{ClusterId, Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::Token;
@@ -54,7 +55,33 @@ pub struct Hello {
     pub client: String,
 }
 
-/// A frame from a client after its [`Hello`].
+/// Any frame from a client after its [`Hello`]. It has one of `body`, `extension`, `upgrade` and `postgres`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientFrame {
+    /// Chosen by the client, repeated in the response; unique among its requests in flight.
+    pub id: u64,
+    /// How long the client will wait, in milliseconds; zero means the node's default.
+    #[serde(default)]
+    pub deadline_ms: u32,
+    /// The span this request is part of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<TraceContext>,
+    /// A request for data, or a common one about the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body: Option<Request>,
+    /// A less common request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub extension: Option<Box<Extension>>,
+    /// A request about a rolling upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<UpgradeRequest>,
+    /// Turns the connection into an SQL session of its user, in this major version of the PostgreSQL protocol: 3. After
+    /// the response, both sides speak that protocol from its startup message on, without authentication.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub postgres: Option<u8>,
+}
+
+/// A [`ClientFrame`] with a `body`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestFrame {
     /// Chosen by the client, repeated in the response; unique among its requests in flight.

@@ -1,6 +1,6 @@
-//! Outcomes are retained for the promised time, and are identical on a replica that was restored from a snapshot.
+//! Outcomes are retained for the promised time, and are identical on a replica that was restored from a checkpoint.
 
-use super::super::PartitionState;
+use super::super::{PartitionRestore, PartitionState};
 use super::outcome::{Bounds, Outcome};
 use crate::command::{Applied, Command};
 use crate::ids::NodeId;
@@ -180,25 +180,20 @@ fn next(random: &mut u64, below: u64) -> u64 {
     (*random >> 33) % below
 }
 
-/// A replica restored from a snapshot of the current state.
-fn copy(state: &mut PartitionState) -> PartitionState {
-    let header = state.pin_snapshot();
-    let mut restore = PartitionState::restore_from_snapshot(header.clone());
-    let (versions, cursor) = state.snapshot_chunk(header.index, None, usize::MAX);
-    assert!(cursor.is_none());
-    versions.into_iter().for_each(|version| restore.add(version));
-    state.unpin_snapshot(header.index);
+/// A replica that has only the versions of the current state.
+fn copy(state: &PartitionState) -> PartitionState {
+    let mut restore = PartitionRestore::new(state.header());
+    state.dump().iter().try_for_each(|version| restore.add(version)).expect("is readable");
     let mut copy = restore.finish().expect("all of it is there");
+    copy.count_outcomes();
     copy.outcomes.bounds = state.outcomes.bounds;
     copy
 }
 
-/// Writes a checkpoint, so that superseded versions can be removed.
+/// Ends a checkpoint, so that superseded versions can be removed.
 fn checkpoint(state: &mut PartitionState) {
-    state.begin_checkpoint();
-    while state.checkpoint_puts(usize::MAX).is_some() {}
+    drop(state.begin_flush());
     state.end_checkpoint(true);
-    while !state.checkpoint_removes(usize::MAX).is_empty() {}
     state.gc_outcomes(10_000);
 }
 
@@ -206,7 +201,7 @@ fn checkpoint(state: &mut PartitionState) {
 fn restored_replica_has_the_same_outcomes_in_any_order() {
     for seed in 0..6 {
         let (mut random, mut bench) = (seed, Bench::new(BOUNDS));
-        let mut replica = copy(&mut bench.state);
+        let mut replica = copy(&bench.state);
         let mut open: Vec<TxnId> = Vec::new();
         let mut ended: BTreeMap<TxnId, Option<Timestamp>> = BTreeMap::new();
         for round in 0..8000 {
@@ -242,7 +237,7 @@ fn restored_replica_has_the_same_outcomes_in_any_order() {
                 open.push(txn);
             }
             if next(&mut random, 500) == 0 {
-                replica = copy(&mut bench.state);
+                replica = copy(&bench.state);
             }
             if next(&mut random, 300) == 0 {
                 checkpoint(&mut bench.state);
@@ -284,7 +279,7 @@ fn loose_outcomes_of_older_entries_are_packed_by_newer_ones() {
     bench.apply(vec![TxnStep::Abort { txn: aborted, why: "as asked".into() }]);
     assert_eq!(bench.state.outcomes.loose, 2001);
     // The state depends only on the records, not on the entries that wrote them.
-    bench.state = copy(&mut bench.state);
+    bench.state = copy(&bench.state);
     bench.packs_outcomes = true;
     bench.pass(TXN_OUTCOME_MS_MIN + 1000);
     for _ in 0..2000 {

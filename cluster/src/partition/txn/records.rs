@@ -50,7 +50,7 @@ enum Record {
         txn: TxnId,
         staged: Staged,
     },
-    /// Only in the record format. A run has an entry for each part instead.
+    /// Only the migration of old checkpoints reads this. A run has an entry for each part instead.
     StagedPart {
         txn: TxnId,
         part: u32,
@@ -70,23 +70,10 @@ pub(in crate::partition) fn first_key(index: u64) -> EncodedKey {
     EncodedKey::from_parts(KeyspaceId::INTERNAL, &[&[TAG][..], &index.to_be_bytes()].concat())
 }
 
-/// The holdings at log index `index` for the record format, in the order of their keys.
+/// The holdings at log index `index` as entries of a run, in the order of their keys.
 pub(in crate::partition) fn encode(holdings: &Holdings, index: u64) -> Vec<StoredVersion> {
-    let parts = holdings.stages.unflushed_parts();
-    let parts = parts.map(|(txn, part, encoded)| Record::StagedPart { txn, part, encoded: encoded.clone() });
-    encode_with(parts.collect(), holdings, index)
-}
-
-/// The same for a run.
-pub(in crate::partition) fn encode_for_run(holdings: &Holdings, index: u64) -> Vec<StoredVersion> {
-    let mut entries = holdings.stages.unflushed_versions();
-    entries.extend(encode_with(Vec::new(), holdings, index));
-    entries
-}
-
-fn encode_with(mut records: Vec<Record>, holdings: &Holdings, index: u64) -> Vec<StoredVersion> {
-    records
-        .extend(holdings.stages.states().map(|(txn, staged)| Record::Staged { txn, staged: staged.clone() }));
+    let staged = holdings.stages.states().map(|(txn, staged)| Record::Staged { txn, staged: staged.clone() });
+    let mut records: Vec<_> = staged.collect();
     for (&txn, held) in &holdings.held {
         let Held { anchor, expires, before, .. } = *held;
         records.push(Record::Held { txn, anchor, expires, before });
@@ -113,7 +100,9 @@ fn encode_with(mut records: Vec<Record>, holdings: &Holdings, index: u64) -> Vec
             },
         }
     };
-    records.into_iter().enumerate().map(stored).collect()
+    let mut entries = holdings.stages.unflushed_versions();
+    entries.extend(records.into_iter().enumerate().map(stored));
+    entries
 }
 
 /// Restores one record, which must belong to the header's index.
@@ -130,10 +119,7 @@ pub(in crate::partition) fn restore(holdings: &mut Holdings, stored: &StoredVers
             held.expires = expires;
         }),
         Record::Part { txn, part, effects, are_ranges_released } => {
-            // A snapshot's chunk may come twice.
-            if holdings.get(txn).is_none_or(|held| !held.parts.contains_key(&part)) {
-                holdings.hold(txn, part, effects, are_ranges_released);
-            }
+            holdings.hold(txn, part, effects, are_ranges_released);
         }
         Record::Staged { txn, staged } => holdings.stages.restore(txn, staged),
         Record::StagedPart { txn, part, encoded } => {

@@ -268,10 +268,6 @@ impl Stages {
         self.all.iter().map(|(&txn, staged)| (txn, staged))
     }
 
-    pub(super) fn unflushed_parts(&self) -> impl Iterator<Item = (TxnId, u32, &Bytes)> {
-        self.unflushed.iter().map(|(&(txn, part), (_, encoded))| (txn, part, encoded))
-    }
-
     pub(super) fn restore(&mut self, txn: TxnId, staged: Staged) {
         self.all.insert(txn, staged);
     }

@@ -98,9 +98,9 @@ async function readStep(keyspace, key) {
     const version = headers.get('etag')?.match(/\d+/)?.[0] ?? null;
     const expires = version && headers.get('x-trandb-ends');
     stored = { ...textOrBase64(content), version, expires_ms: expires ? Number(expires) : undefined, ttl_ms: transaction.writes.get(url)?.ttl_ms };
-  } catch (/** @type {any} */ { code, message }) {
-    if (code === 'conflict') failTransaction(message);
-    if (code !== 'not_found') throw new Error(message);
+  } catch (/** @type {any} */ error) {
+    if (error.code === 'conflict') failTransaction(error.message);
+    if (error.code !== 'not_found') throw new Error(error.message, { cause: error });
   }
   transaction.latest = { url, at: Date.now() };
   return stored;
@@ -122,10 +122,10 @@ async function writeInTransaction(write) {
   const [{ url }, ttl] = [transaction.latest, expires === undefined ? write.ttl_ms : Math.max(1, expires - Date.now())];
   try {
     await (value === null ? sendInOrder('DELETE', url) : sendInOrder('PUT', url + (ttl === undefined ? '' : `&ttl=${ttl}ms`), value));
-  } catch (/** @type {any} */ { code, message, isOutcomeUnknown }) {
+  } catch (/** @type {any} */ error) {
     // A write that may be buffered must never commit.
-    if (code === 'conflict' || isOutcomeUnknown) failTransaction(message);
-    throw new Error(message);
+    if (error.code === 'conflict' || error.isOutcomeUnknown) failTransaction(error.message);
+    throw new Error(error.message, { cause: error });
   }
   transaction.writes.set(url, { ...write, ttl_ms: ttl });
   noteStep(value === null ? 'Delete' : 'Write', keyspace, key, ttl ? `, to expire ${duration(ttl / 1000)} after the commit` : '');

@@ -1,4 +1,4 @@
-//! `tests/models/prometheus.py` compares both protocols with Prometheus, and fuzzes their parsers.
+//! `tests/postgres/models/prometheus.py` compares both protocols with Prometheus, and fuzzes their parsers.
 
 use super::*;
 

@@ -83,7 +83,7 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;
     let BatchBody { id, isolation, ops } = parse(&body.bytes)?;
-    let id: Option<TxnId> = id.map(|id| id.parse()).transpose().map_err(Error::from)?;
+    let id: Option<TxnId> = id.map(|id| id.parse()).transpose()?;
     let ops = ops
         .into_iter()
         .enumerate()

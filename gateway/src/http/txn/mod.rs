@@ -156,7 +156,7 @@ fn parse_txn_id(request: &Request) -> Result<TxnId, Failure> {
 fn split(request: &Request) -> Result<(TxnId, &str), Failure> {
     let path = request.uri().path().strip_prefix(PREFIX).expect("routed by this prefix");
     let (id, rest) = path.split_once('/').unwrap_or((path, ""));
-    Ok((id.parse().map_err(Error::from)?, rest))
+    Ok((id.parse()?, rest))
 }
 
 /// Reads a JSON body.

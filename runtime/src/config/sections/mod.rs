@@ -12,7 +12,7 @@ pub use listeners::{
 };
 pub use node::{LogFormat, NodeConfig, RaftConfig, ShutdownConfig};
 pub use security::{AuditConfig, AuthConfig, ClientCertificates, JwtConfig, TlsConfig};
-pub use storage::{CompactionStrategy, EngineChoice, EngineKind, MemoryConfig, StorageConfig};
+pub use storage::{CompactionStrategy, EngineKind, MemoryConfig, StorageConfig};
 
 use serde::{Deserialize, Serialize};
 

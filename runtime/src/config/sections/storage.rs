@@ -4,16 +4,14 @@ use crate::cipher::Algorithm;
 use crate::config::secret::Secret;
 use crate::config::size::MemorySize;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::path::PathBuf;
 
 /// Log, checkpoints and history.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct StorageConfig {
-    /// The engine that stores checkpoints. If the directory uses a different on-disk engine, its checkpoints are converted at startup. An
-    /// ephemeral node always uses memory.
-    pub engine: EngineChoice,
+    /// The engine that stores checkpoints. An ephemeral node always uses memory.
+    pub engine: EngineKind,
     /// The interval between checkpoints of a partition that has changed.
     pub checkpoint_interval_ms: u64,
     /// The most log bytes that a partition writes before it is checkpointed ahead of the interval. The threshold falls to an eighth of the
@@ -65,7 +63,7 @@ impl StorageConfig {
 impl Default for StorageConfig {
     fn default() -> Self {
         Self {
-            engine: EngineChoice::Auto,
+            engine: EngineKind::Sled,
             checkpoint_interval_ms: 30_000,
             checkpoint_log_bytes: 256 << 20,
             // Large enough for three values of the maximum size, and to rotate only every other second under small writes. Small enough
@@ -127,62 +125,26 @@ impl Default for MemoryConfig {
     }
 }
 
-/// A storage engine for checkpoints.
+/// The storage engine for checkpoints.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "lowercase", try_from = "String")]
 pub enum EngineKind {
-    /// sled, on disk.
-    Sled,
-    /// fjall, on disk. The default for a new data directory.
+    /// sled and run files, in the data directory.
     #[default]
-    Fjall,
+    Sled,
     /// In memory. Only data that is still in the log survives a restart.
     Memory,
 }
 
-impl fmt::Display for EngineKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Sled => "sled",
-            Self::Fjall => "fjall",
-            Self::Memory => "memory",
-        })
-    }
-}
+impl TryFrom<String> for EngineKind {
+    type Error = String;
 
-/// The configured storage engine.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EngineChoice {
-    /// The data directory's current engine, or [`EngineKind::default`] for a new directory.
-    #[default]
-    Auto,
-    /// [`EngineKind::Sled`].
-    Sled,
-    /// [`EngineKind::Fjall`].
-    Fjall,
-    /// [`EngineKind::Memory`].
-    Memory,
-}
-
-impl EngineChoice {
-    /// The engine that is named; none if the data directory decides.
-    pub fn named(self) -> Option<EngineKind> {
-        match self {
-            Self::Auto => None,
-            Self::Sled => Some(EngineKind::Sled),
-            Self::Fjall => Some(EngineKind::Fjall),
-            Self::Memory => Some(EngineKind::Memory),
-        }
-    }
-}
-
-impl From<EngineKind> for EngineChoice {
-    fn from(kind: EngineKind) -> Self {
-        match kind {
-            EngineKind::Sled => Self::Sled,
-            EngineKind::Fjall => Self::Fjall,
-            EngineKind::Memory => Self::Memory,
+    fn try_from(name: String) -> Result<Self, String> {
+        match name.as_str() {
+            "sled" | "auto" => Ok(Self::Sled),
+            "memory" => Ok(Self::Memory),
+            "fjall" => Err("\"fjall\" was replaced by \"sled\", which migrates its data at startup".into()),
+            _ => Err(format!("expected \"sled\" or \"memory\", found {name:?}")),
         }
     }
 }

@@ -72,7 +72,7 @@ def settings(r: Json) -> Json:
 
 def arguments(r: Json) -> Json:
     """The keyword arguments of a key-value call."""
-    result = {name: r[name] for name in ("key", "prefix", "start", "end", "reverse", "limit") if name in r}
+    result: Json = {name: r[name] for name in ("key", "prefix", "start", "end", "reverse", "limit") if name in r}
     if "value" in r:
         result["value"] = bytes.fromhex(r["value"])
     if "if" in r:

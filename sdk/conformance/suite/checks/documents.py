@@ -3,8 +3,10 @@
 import json
 import re
 
+from tests.lab.node import GRPC
+
 from .. import processes
-from ..cluster import GRPC, program, running
+from ..cluster import program, running
 from ..install import ROOT, TOOLS, build
 from ..processes import equal
 from ..run import Run

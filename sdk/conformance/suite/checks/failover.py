@@ -53,7 +53,7 @@ def calls_resume_on_discovered_nodes(run: Run) -> None:
 
 def stalls_do_not_cancel_calls(run: Run, sdk: Interpreter) -> None:
     """Neither a stalled client nor its only node, frozen, is reason to give up on a call."""
-    for discovery, process in (True, sdk.process), (False, run.cluster.nodes[0]):
+    for discovery, process in (True, sdk.process), (False, run.cluster.nodes[0].process):
         sdk.connect(run.addresses(sdk)[:1], discovery=discovery)
         sdk.send(request("execute", **statement("select pg_sleep(4.5)")))
         time.sleep(0.5)

@@ -1,7 +1,8 @@
 """What is particular to one language: its values, its garbage collector and its packaging."""
 
+from tests.lab.node import GRPC
+
 from .. import processes
-from ..cluster import GRPC
 from ..install import PACKAGES, ROOT, build
 from ..run import Run
 

@@ -1,7 +1,8 @@
 """Mistakes that only the dynamically typed languages let through to the SDK."""
 
+from tests.lab.node import GRPC
+
 from .. import processes
-from ..cluster import GRPC
 from ..install import ROOT, build
 from ..run import Run
 

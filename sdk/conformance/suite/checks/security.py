@@ -3,7 +3,8 @@
 import shutil
 from random import Random
 
-from ..cluster import GRPC, HTTP, POSTGRES
+from tests.lab.node import GRPC, HTTP, POSTGRES
+
 from ..interpreter import Interpreter, Json, connection, integer, request, statement
 from ..processes import equal, wait_for
 from ..run import Run

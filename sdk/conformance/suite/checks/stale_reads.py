@@ -5,7 +5,8 @@ from contextlib import closing
 from http.client import HTTPConnection
 from itertools import count
 
-from ..cluster import HTTP
+from tests.lab.node import HTTP
+
 from ..interpreter import Interpreter, request, statement
 from ..processes import PATIENCE_S, equal, wait_for
 from ..run import Run

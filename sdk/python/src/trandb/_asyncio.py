@@ -5,14 +5,15 @@ from collections.abc import Coroutine
 from contextlib import suppress
 from functools import lru_cache
 from time import monotonic
-from typing import Any, Generic, cast
+from typing import Any, cast
 from weakref import WeakSet
 
 import grpc
 import grpc.aio
+from google.protobuf.message import Message
 
 from ._errors import Error, from_status, lost
-from ._runtime import CHANNEL_OPTIONS, Metadata, Method, R, unary_stubs
+from ._runtime import CHANNEL_OPTIONS, Metadata, Method, unary_stubs
 
 
 def _interpret(cancelled: asyncio.CancelledError) -> BaseException:
@@ -21,7 +22,7 @@ def _interpret(cancelled: asyncio.CancelledError) -> BaseException:
     return cancelled if task is not None and task.cancelling() else lost("the connection was closed")
 
 
-class Call(Generic[R]):
+class Call[R: Message]:
     def __init__(self, call: Any) -> None:
         self._call = call
 
@@ -61,7 +62,7 @@ class Channel:
         # grpcio would convert a tuple for every call.
         self._convert = lru_cache(maxsize=1)(grpc.aio.Metadata)
 
-    async def unary(self, method: Method[R], request: bytes, timeout: float, metadata: Metadata) -> R:
+    async def unary[R: Message](self, method: Method[R], request: bytes, timeout: float, metadata: Metadata) -> R:
         try:
             call = self._unary[method](request, timeout=timeout, metadata=self._convert(*metadata))
         except grpc.aio.UsageError as closed:
@@ -78,7 +79,7 @@ class Channel:
         finally:
             self._calls.discard(call)
 
-    def stream(self, method: Method[R], request: bytes | None, metadata: Metadata) -> Call[R]:
+    def stream[R: Message](self, method: Method[R], request: bytes | None, metadata: Metadata) -> Call[R]:
         start: Any = self._channel.stream_stream if request is None else self._channel.unary_stream
         try:
             call = start(method.path, None, method.parse)(request, metadata=metadata)

@@ -5,18 +5,17 @@ import queue
 import threading
 from collections.abc import Coroutine
 from time import monotonic
-from typing import Any, Generic, TypeVar
+from typing import Any
 from weakref import WeakSet
 
 import grpc
+from google.protobuf.message import Message
 
 from ._errors import Error, from_status, lost
-from ._runtime import CHANNEL_OPTIONS, Metadata, Method, R, unary_stubs
-
-T = TypeVar("T")
+from ._runtime import CHANNEL_OPTIONS, Metadata, Method, unary_stubs
 
 
-def run(task: Coroutine[Any, Any, T]) -> T:
+def run[T](task: Coroutine[Any, Any, T]) -> T:
     try:
         task.send(None)
     except StopIteration as finished:
@@ -61,7 +60,7 @@ class Watchdog:
                 self._changed.wait(self._wake_at - now)
 
 
-class Call(Generic[R]):
+class Call[R: Message]:
     def __init__(self, call: Any, requests: queue.SimpleQueue[bytes | None], watchdog: Watchdog) -> None:
         self._call = call
         self._requests = requests
@@ -76,7 +75,7 @@ class Call(Generic[R]):
                 self._requests.put(request)
             response: R = next(self._call)
             return response
-        except (StopIteration, ValueError):
+        except StopIteration, ValueError:
             raise lost("the stream ended") from None
         except grpc.RpcError as status:
             raise (lost("timed out") if monotonic() >= deadline else from_status(status)) from None
@@ -96,7 +95,7 @@ class Channel:
         self._watchdog = watchdog
         self._unary = unary_stubs(channel)
 
-    async def unary(self, method: Method[R], request: bytes, timeout: float, metadata: Metadata) -> R:
+    async def unary[R: Message](self, method: Method[R], request: bytes, timeout: float, metadata: Metadata) -> R:
         try:
             response: R = self._unary[method](request, timeout, metadata)
             return response
@@ -105,7 +104,7 @@ class Channel:
         except ValueError as closed:
             raise Error("unavailable", str(closed)) from None
 
-    def stream(self, method: Method[R], request: bytes | None, metadata: Metadata) -> Call[R]:
+    def stream[R: Message](self, method: Method[R], request: bytes | None, metadata: Metadata) -> Call[R]:
         # Holds at most one request, because each is answered before the next is sent.
         requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         start: Any = self._channel.stream_stream if request is None else self._channel.unary_stream

@@ -3,16 +3,13 @@
 import random
 from collections.abc import Awaitable, Callable
 from time import monotonic
-from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
 from ._cluster import Cluster
 from ._errors import Error, retryable, without_effect
 from ._node import Node
-from ._runtime import Method, R
-
-T = TypeVar("T")
+from ._runtime import Method
 
 BACKOFF_FIRST_S = 0.01
 BACKOFF_MAX_S = 0.3
@@ -27,7 +24,7 @@ async def back_off(cluster: Cluster, deadline: float, failures: int) -> bool:
     return True
 
 
-async def retry(cluster: Cluster, deadline: float, attempt: Callable[[], Awaitable[T]]) -> T:
+async def retry[T](cluster: Cluster, deadline: float, attempt: Callable[[], Awaitable[T]]) -> T:
     failures = 0
     while True:
         try:
@@ -38,7 +35,7 @@ async def retry(cluster: Cluster, deadline: float, attempt: Callable[[], Awaitab
         failures += 1
 
 
-async def call_node(
+async def call_node[R: Message](
     cluster: Cluster, node: Node, method: Method[R], request: Message, deadline: float, *, writes: bool
 ) -> R:
     try:
@@ -52,7 +49,7 @@ async def call_node(
     return response
 
 
-def call(
+def call[R: Message](
     cluster: Cluster, method: Method[R], request: Message, timeout: float, *, writes: bool, near: bool = False
 ) -> Awaitable[R]:
     deadline = monotonic() + timeout
@@ -61,7 +58,7 @@ def call(
     )
 
 
-class Stream(Generic[R]):
+class Stream[R: Message]:
     """A streaming call to one node. Any failure closes it, including a timeout or a cancellation."""
 
     def __init__(

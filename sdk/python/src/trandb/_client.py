@@ -5,7 +5,7 @@ from contextlib import closing
 from dataclasses import replace
 from inspect import isasyncgen, isawaitable, isgenerator
 from time import monotonic
-from typing import Self, TypeVar, Unpack
+from typing import Self, Unpack
 
 from . import _locks, _sql
 from ._blocking import BlockingRuntime, run
@@ -19,10 +19,8 @@ from ._transactions import OpenTransaction
 from ._types import BatchResult, Condition, Data, Delete, Entry, Event, Get, Isolation, Leader, Outcome, Put, Result
 from .v1.kv_pb2 import ScanRequest
 
-T = TypeVar("T")
 
-
-def _finished(value: T) -> T:
+def _finished[T](value: T) -> T:
     if isawaitable(value):
         raise TypeError("an async transaction function needs trandb.aio")
     if isgenerator(value) or isasyncgen(value):
@@ -57,7 +55,7 @@ class Transaction:
         end: Data | None = None,
         reverse: bool = False,
         limit: int = 0,
-    ) -> Generator[Entry, None, None]:
+    ) -> Generator[Entry]:
         """Iterates over a range, like `Client.scan`."""
         keys, more = key_range(prefix, start, end), True
         request = ScanRequest(keyspace=self._open.keyspace, range=keys, reverse=reverse, limit=limit)
@@ -186,11 +184,11 @@ class Client:
     def __init__(self, core: Core) -> None:
         self._core = core
 
-    def with_timeout(self, timeout: float) -> "Client":
+    def with_timeout(self, timeout: float) -> Client:
         """Returns a client with another timeout, in seconds, that shares this one's connections."""
         return Client(replace(self._core, timeout=Settings(timeout=timeout).timeout))
 
-    def with_keyspace(self, keyspace: str) -> "Client":
+    def with_keyspace(self, keyspace: str) -> Client:
         """Returns a client for another keyspace that shares this one's connections."""
         return Client(replace(self._core, keyspace=keyspace))
 
@@ -224,7 +222,7 @@ class Client:
         limit: int = 0,
         at: int | None = None,
         staleness: float | None = None,
-    ) -> Generator[Entry, None, None]:
+    ) -> Generator[Entry]:
         """Iterates over one snapshot of a range: the current one, or that of the version `at`. `end` is exclusive.
 
         With `staleness`, the nearest replicas serve a snapshot that is at most so many seconds old.
@@ -235,7 +233,7 @@ class Client:
 
     def watch(
         self, prefix: Data = b"", *, table: str = "", after: int | None = None, schema_events: bool = False
-    ) -> Generator[Event, None, None]:
+    ) -> Generator[Event]:
         """Iterates over commits to a prefix or a table. Without `after`, it starts when the iteration does."""
         with closing(self._core.watch(prefix, table, after, schema_events)) as feed:
             while True:
@@ -245,7 +243,7 @@ class Client:
         """Runs operations in order, as one serializable transaction."""
         return run(self._core.batch(operations))
 
-    def transact(
+    def transact[T](
         self, body: Callable[[Transaction], T], *, isolation: Isolation = "serializable", staleness: float | None = None
     ) -> T:
         """Runs `body` and commits. It is rerun after a conflict or a lost node; any other exception rolls back.
@@ -288,7 +286,7 @@ class Client:
         """Inserts all rows or none, and returns their number. Names are unquoted; no columns means all."""
         return run(_sql.bulk_insert(self._core.pool, Load(table, columns, rows, schema), self._core.timeout))
 
-    def sql_transact(self, body: Callable[[SqlTransaction], T], *, isolation: Isolation = "serializable") -> T:
+    def sql_transact[T](self, body: Callable[[SqlTransaction], T], *, isolation: Isolation = "serializable") -> T:
         """Like `transact`, for SQL."""
 
         async def adapted(block: _sql.Block) -> T:

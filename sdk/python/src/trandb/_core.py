@@ -4,7 +4,6 @@ import weakref
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from time import monotonic
-from typing import TypeVar
 
 from . import _messages as messages
 from . import _sql, _transactions
@@ -17,8 +16,6 @@ from ._runtime import DELETE, DELETE_RANGE, GET, INCREMENT, OUTCOME, PUT, Runtim
 from ._session import OpenSession, open_session
 from ._types import BatchResult, Condition, Data, Delete, Entry, Get, Isolation, Outcome, Put
 from .v1 import kv_pb2 as pb
-
-T = TypeVar("T")
 
 OUTCOMES: dict[int, Outcome] = {
     pb.OUTCOME_COMMITTED: "committed",
@@ -85,7 +82,7 @@ class Core:
         request = pb.BatchRequest(operations=[messages.operation(self.keyspace, step) for step in operations])
         return await _transactions.batch(self.cluster, request, self.timeout)
 
-    async def transact(
+    async def transact[T](
         self,
         body: Callable[[_transactions.OpenTransaction], Awaitable[T]],
         isolation: Isolation,
@@ -102,7 +99,7 @@ class Core:
         request = pb.GetOutcomeRequest(id=transaction_id)
         return OUTCOMES.get((await call(self.cluster, OUTCOME, request, self.timeout, writes=False)).outcome, "open")
 
-    async def sql_transact(self, body: Callable[[_sql.Block], Awaitable[T]], isolation: Isolation) -> T:
+    async def sql_transact[T](self, body: Callable[[_sql.Block], Awaitable[T]], isolation: Isolation) -> T:
         deadline = monotonic() + self.timeout
         return await retry(self.cluster, deadline, lambda: _sql.transact_once(self.pool, body, isolation, deadline))
 
@@ -118,5 +115,5 @@ async def start(addresses: str | Iterable[str], settings: Settings, runtime: Run
     await cluster.connect(addresses)
     # Everything that the application can hold refers to the pool, and the probes do not.
     pool = Pool(cluster, settings)
-    weakref.finalize(pool, cluster.abandon).atexit = False  # type: ignore[misc]
+    weakref.finalize(pool, cluster.abandon).atexit = False
     return Core(cluster, pool, settings.database, settings.keyspace, settings.timeout)

@@ -2,7 +2,6 @@
 
 from collections.abc import Awaitable, Callable
 from time import monotonic
-from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
@@ -10,11 +9,9 @@ from ._calls import Stream, retry
 from ._cluster import Cluster
 from ._errors import Error
 from ._messages import entry
-from ._runtime import RESULT_BYTES_MAX, SCAN, WATCH, Method, R
+from ._runtime import RESULT_BYTES_MAX, SCAN, WATCH, Method
 from ._types import Change, Entry, Event, SchemaEvent
 from .v1 import kv_pb2 as pb
-
-T = TypeVar("T")
 
 # An idle feed is silent for this long, which does not count against the timeout.
 PROGRESS_INTERVAL_S = 1.0
@@ -30,7 +27,7 @@ def advance(request: pb.ScanRequest, page: pb.ScanResponse) -> tuple[list[Entry]
     return [entry(message) for message in page.entries], more
 
 
-class Resumable(Generic[R]):
+class Resumable[R: Message]:
     def __init__(self, cluster: Cluster, method: Method[R], timeout: float, *, near: bool = False) -> None:
         self._near = near
         self._cluster = cluster
@@ -38,7 +35,7 @@ class Resumable(Generic[R]):
         self._timeout = timeout
         self._stream: Stream[R] | None = None
 
-    async def _read(self, request: Message, read: Callable[[Stream[R], float], Awaitable[T]]) -> T:
+    async def _read[T](self, request: Message, read: Callable[[Stream[R], float], Awaitable[T]]) -> T:
         deadline = monotonic() + self._timeout
 
         async def attempt() -> T:

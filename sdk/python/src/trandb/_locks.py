@@ -8,15 +8,12 @@ import re
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from time import monotonic
-from typing import TypeVar
 
 from . import _messages as messages
 from ._core import Core
 from ._errors import Error, UnknownOutcomeError, retryable
 from ._transactions import OpenTransaction
 from ._types import Data, Delete, Leader, Put
-
-T = TypeVar("T")
 
 # A holder gives up this long before the TTL ends. A key may expire early by half a second plus the nodes' clock skew.
 EXPIRY_MARGIN_S = 1
@@ -153,7 +150,7 @@ async def changed(core: Core, key: Data, known: Leader | None, timeout: float | 
     return (await _poll(core, timeout, "the leader did not change within the timeout", differing))[0]
 
 
-async def _poll(core: Core, timeout: float | None, message: str, attempt: Callable[[], Awaitable[T | None]]) -> T:
+async def _poll[T](core: Core, timeout: float | None, message: str, attempt: Callable[[], Awaitable[T | None]]) -> T:
     """Repeats an attempt until it has a result, through any outage. A key taken with an unknown outcome expires.
 
     The timeout does not interrupt an attempt, which could leave the key taken without a holder.

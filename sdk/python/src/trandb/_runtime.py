@@ -5,14 +5,13 @@ them instead, so they finish in a single step without an event loop. Deadlines a
 """
 
 from collections.abc import Coroutine
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 import grpc
 from google.protobuf.message import Message
 
 from .v1 import cluster_pb2, kv_pb2, sql_pb2
 
-R = TypeVar("R", bound=Message, covariant=True)
 Metadata = tuple[tuple[str, str], ...]
 
 # One SQL result or feed transaction is held in memory. A larger one fails with `too_large`.
@@ -30,7 +29,7 @@ CHANNEL_OPTIONS = (
 )
 
 
-class Method(Generic[R]):
+class Method[R: Message]:
     """An RPC. Requests are serialized by the caller, so that a failure to do so is not mistaken for a lost response."""
 
     def __init__(self, name: str, response: type[R]) -> None:
@@ -59,7 +58,7 @@ def unary_stubs(channel: Any) -> dict[object, Any]:
     return {method: channel.unary_unary(method.path, None, method.parse, _registered_method=True) for method in UNARY}
 
 
-class Call(Protocol[R]):
+class Call[R: Message](Protocol):
     async def receive(self, deadline: float, request: bytes | None) -> R:
         """Sends the request, if any, and returns the next response."""
 
@@ -68,9 +67,9 @@ class Call(Protocol[R]):
 
 
 class Channel(Protocol):
-    async def unary(self, method: Method[R], request: bytes, timeout: float, metadata: Metadata) -> R: ...
+    async def unary[R: Message](self, method: Method[R], request: bytes, timeout: float, metadata: Metadata) -> R: ...
 
-    def stream(self, method: Method[R], request: bytes | None, metadata: Metadata) -> Call[R]:
+    def stream[R: Message](self, method: Method[R], request: bytes | None, metadata: Metadata) -> Call[R]:
         """Starts a server stream, or without a request a bidirectional one."""
 
     async def close(self) -> None:

@@ -4,7 +4,6 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from time import monotonic
-from typing import TypeVar
 
 from ._bulk import Load
 from ._errors import Error
@@ -12,8 +11,6 @@ from ._pool import Pool
 from ._session import Done, OpenSession, result, statement
 from ._types import Isolation, Result
 from .v1.sql_pb2 import SessionRequest
-
-T = TypeVar("T")
 
 LEVELS = {"serializable": "serializable", "snapshot": "repeatable read", "read_committed": "read committed"}
 COMMIT = re.compile(r"(?:commit|end)\b", re.IGNORECASE)
@@ -82,7 +79,9 @@ class Block:
         return result(await self._session.request(statement(sql, parameters), self._deadline, writes=False))
 
 
-async def transact_once(pool: Pool, body: Callable[[Block], Awaitable[T]], isolation: Isolation, deadline: float) -> T:
+async def transact_once[T](
+    pool: Pool, body: Callable[[Block], Awaitable[T]], isolation: Isolation, deadline: float
+) -> T:
     session, _ = await pool.start(statement(f"begin isolation level {LEVELS[isolation]}"), deadline, writes=False)
     block = Block(session, deadline)
     try:

@@ -3,7 +3,6 @@
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from time import monotonic
-from typing import TypeVar
 
 from . import _messages as messages
 from ._calls import Stream, back_off, call_node, retry
@@ -13,8 +12,6 @@ from ._errors import Error, UnknownOutcomeError, from_message, retryable, withou
 from ._runtime import BATCH, OUTCOME, RESERVE, TRANSACT
 from ._types import BatchResult, Data, Delete, Entry, Put
 from .v1 import kv_pb2 as pb
-
-T = TypeVar("T")
 
 
 class OpenTransaction:
@@ -74,7 +71,7 @@ class OpenTransaction:
             failures += 1
 
 
-async def transact(
+async def transact[T](
     cluster: Cluster,
     keyspace: str,
     begin: pb.TransactRequest.Begin,

@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Seque
 from contextlib import closing
 from dataclasses import replace
 from time import monotonic
-from typing import Self, TypeVar, Unpack
+from typing import Self, Unpack
 
 from . import _locks, _sql
 from ._asyncio import AsyncioRuntime
@@ -19,8 +19,6 @@ from ._types import BatchResult, Condition, Data, Delete, Entry, Event, Get, Iso
 from .v1.kv_pb2 import ScanRequest
 
 __all__ = ["Client", "Election", "Lock", "Session", "SqlTransaction", "Statement", "Transaction", "connect"]
-
-T = TypeVar("T")
 
 
 class Transaction:
@@ -50,7 +48,7 @@ class Transaction:
         end: Data | None = None,
         reverse: bool = False,
         limit: int = 0,
-    ) -> AsyncGenerator[Entry, None]:
+    ) -> AsyncGenerator[Entry]:
         """Iterates over a range, like `Client.scan`."""
         keys, more = key_range(prefix, start, end), True
         request = ScanRequest(keyspace=self._open.keyspace, range=keys, reverse=reverse, limit=limit)
@@ -180,11 +178,11 @@ class Client:
     def __init__(self, core: Core) -> None:
         self._core = core
 
-    def with_timeout(self, timeout: float) -> "Client":
+    def with_timeout(self, timeout: float) -> Client:
         """Returns a client with another timeout, in seconds, that shares this one's connections."""
         return Client(replace(self._core, timeout=Settings(timeout=timeout).timeout))
 
-    def with_keyspace(self, keyspace: str) -> "Client":
+    def with_keyspace(self, keyspace: str) -> Client:
         """Returns a client for another keyspace that shares this one's connections."""
         return Client(replace(self._core, keyspace=keyspace))
 
@@ -218,7 +216,7 @@ class Client:
         limit: int = 0,
         at: int | None = None,
         staleness: float | None = None,
-    ) -> AsyncGenerator[Entry, None]:
+    ) -> AsyncGenerator[Entry]:
         """Iterates over one snapshot of a range: the current one, or that of the version `at`. `end` is exclusive.
 
         With `staleness`, the nearest replicas serve a snapshot that is at most so many seconds old.
@@ -230,7 +228,7 @@ class Client:
 
     async def watch(
         self, prefix: Data = b"", *, table: str = "", after: int | None = None, schema_events: bool = False
-    ) -> AsyncGenerator[Event, None]:
+    ) -> AsyncGenerator[Event]:
         """Iterates over commits to a prefix or a table. Without `after`, it starts when the iteration does."""
         with closing(self._core.watch(prefix, table, after, schema_events)) as feed:
             while True:
@@ -240,7 +238,7 @@ class Client:
         """Runs operations in order, as one serializable transaction."""
         return await self._core.batch(operations)
 
-    async def transact(
+    async def transact[T](
         self,
         body: Callable[[Transaction], Awaitable[T]],
         *,
@@ -283,7 +281,7 @@ class Client:
         """Inserts all rows or none, and returns their number. Names are unquoted; no columns means all."""
         return await _sql.bulk_insert(self._core.pool, Load(table, columns, rows, schema), self._core.timeout)
 
-    async def sql_transact(
+    async def sql_transact[T](
         self, body: Callable[[SqlTransaction], Awaitable[T]], *, isolation: Isolation = "serializable"
     ) -> T:
         """Like `transact`, for SQL."""

@@ -62,8 +62,8 @@ const OPERATIONS: [(&str, Work, [Cost; 2]); 4] = [
     ("session", Work::Session, [[540.0, 0.5], [550.0, 0.5]]),
 ];
 
-/// The runs of one measurement, and the time that it lasts. That has a constant number of heartbeats.
-const RUNS: u32 = 40;
+/// The runs of one measurement, and the time that it lasts. The heartbeats in that time vary by a few, which many runs make negligible.
+const RUNS: u32 = 120;
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// The lowest of so many measurements counts. The first fills the caches, and periodic work can add to another.

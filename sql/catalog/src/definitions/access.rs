@@ -135,6 +135,9 @@ pub struct DatabaseAccess {
     /// The corrections that the database's stored values depend on.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub corrections: super::Corrections,
+    /// The indexes, constraints and objects that the migration to the corrected results has left for their owners to repair.
+    #[serde(skip_serializing_if = "super::is_default")]
+    pub uncorrected: Arc<BTreeSet<ObjectId>>,
 }
 
 /// The OID and SQL attributes of a user or role of the cluster. See `privileges/directory.rs`.

@@ -50,6 +50,9 @@ pub struct Index {
     /// It is a deferrable primary key. Rows may share its values for a time, so they are stored by a row ID.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_deferrable_primary: bool,
+    /// Stored rows violate its uniqueness or its exclusion constraint, so `is_unique` is false. It refuses new violations. Needs cluster version 13.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_invalid: bool,
 }
 
 /// The progress of an index that is loaded from a snapshot of its table.
@@ -80,6 +83,12 @@ impl Index {
     #[inline]
     pub fn is_deferrable_key(&self) -> bool {
         self.deferral != Deferral::Never && !self.is_exclusion()
+    }
+
+    /// Whether its entries may be equal, and duplicates are looked for after they are written.
+    #[inline]
+    pub fn is_checked_key(&self) -> bool {
+        (self.deferral != Deferral::Never || self.is_invalid) && !self.is_exclusion()
     }
 
     /// The columns that it depends on.

@@ -5,9 +5,9 @@
 //!
 //! - A correction is *implied* in a database that has no [dependent](Catalog::depending_on) object.
 //! - It is *recorded* by `CREATE DATABASE`, or by the commit that adds the first such object, and then stays.
-//! - Otherwise the database has objects of an earlier version, and keeps the old results.
+//! - Otherwise the database has objects of an earlier version, and keeps the old results until a job has migrated it.
 //!
-//! So finalizing writes nothing, and a backup or a standby carries the decision in its catalog.
+//! So a backup or a standby carries the decision in its catalog. The stemmers are never migrated, because applications store stems.
 //!
 //! **Caveat:** expressions are examined as text, so one may count as dependent although its result is the same. Temporary tables do not count:
 //! their session fails its queries instead, once the meaning has changed.
@@ -34,6 +34,9 @@ pub enum Correction {
 
 impl Correction {
     pub const ALL: [Self; 3] = [Self::RegularExpressions, Self::Casts, Self::Stemmers];
+
+    /// The corrections to which a database is migrated.
+    pub const MIGRATED: [Self; 2] = [Self::RegularExpressions, Self::Casts];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -132,7 +135,56 @@ impl Catalog {
     pub fn has_correction(&self, correction: Correction) -> bool {
         let key = self.own_database_key();
         let in_force = self.in_force.as_ref().and_then(|in_force| in_force.by_database.get(&key));
-        in_force.or_else(|| self.recorded_corrections(key)).is_some_and(|all| all.contains(&correction))
+        in_force.into_iter().chain(self.recorded_corrections(key)).any(|all| all.contains(&correction))
+    }
+
+    /// Whether the database is still to be migrated.
+    pub fn awaits_corrections(&self) -> bool {
+        !Correction::MIGRATED.into_iter().all(|correction| self.has_correction(correction))
+    }
+
+    /// The tables whose rows the migration examines or reads, in a database that awaits it.
+    pub fn tables_to_correct(&self) -> BTreeSet<ObjectId> {
+        let mut ids = BTreeSet::new();
+        for correction in Correction::MIGRATED.into_iter().filter(|known| !self.has_correction(*known)) {
+            for object in self.depending_on(correction) {
+                match object {
+                    Object::Table(table) if !computed(object).is_empty() => {
+                        let root = self.ancestors(table).into_iter().rfind(|it| it.is_partitioned());
+                        ids.extend(self.descendants(root.unwrap_or(table).id).iter().map(|it| it.id));
+                        ids.extend(self.references_to(table.id).iter().map(|(from, _)| from.id));
+                    }
+                    Object::Type(own) => {
+                        ids.extend(self.columns_containing(own.id).iter().map(|(it, _)| it.id))
+                    }
+                    _ => {}
+                }
+            }
+        }
+        // An aggregate has a greater OID than its source, so one pass in each direction follows stacked aggregates.
+        let aggregates = Vec::from_iter(self.marked_tables(Mark::Continuous));
+        for table in aggregates.iter().chain(aggregates.iter().rev()) {
+            if let Some(continuous) = &table.continuous
+                && (ids.contains(&table.id) || ids.contains(&continuous.source))
+            {
+                ids.extend([table.id, continuous.source]);
+            }
+        }
+        ids
+    }
+
+    /// Whether a function of this name may use a regular expression.
+    pub fn has_function_with_patterns(&self, name: &str) -> bool {
+        let has_patterns =
+            |object: &&Object| matches!(object, Object::Function(routine) if may_use_regex(&routine.body));
+        self.with_name(name, None).iter().any(has_patterns)
+    }
+
+    /// Whether the database has had tables before the corrections existed, as its stemmers show.
+    fn predates_corrections(&self) -> bool {
+        let recorded = self.recorded_corrections(self.own_database_key());
+        recorded.is_none_or(|all| !all.contains(&Correction::Stemmers))
+            && (self.database.is_some() || self.permanent_tables().next().is_some())
     }
 
     pub fn semantics(&self) -> Semantics {
@@ -145,7 +197,7 @@ impl Catalog {
         }
     }
 
-    /// The tables and domains whose stored values may depend on a correction. One may be repeated.
+    /// The objects whose stored values or patterns may depend on a correction. One may be repeated.
     pub fn depending_on(&self, correction: Correction) -> Box<dyn Iterator<Item = &Object> + '_> {
         let permanent = move |mark| self.marked(mark).filter(|object| !object.is_temporary());
         let callers = permanent(Mark::ComputedWithObjects)
@@ -154,9 +206,9 @@ impl Catalog {
             // A function resolves its names at each call, so it may reach any other function or view.
             Correction::RegularExpressions => {
                 let may_reach_regex = permanent(Mark::RegexInCode).next().is_some();
-                Box::new(
-                    permanent(Mark::ComputedWithRegex).chain(callers.take_while(move |_| may_reach_regex)),
-                )
+                let untranslated = permanent(Mark::WordBoundary).take_while(|_| self.predates_corrections());
+                let callers = callers.take_while(move |_| may_reach_regex);
+                Box::new(permanent(Mark::ComputedWithRegex).chain(callers).chain(untranslated))
             }
             // The text of a function does not show its conversions.
             Correction::Casts => Box::new(permanent(Mark::ComputedWithCasts).chain(callers)),
@@ -240,8 +292,15 @@ fn may_print_float(text: &str, table: Option<&Arc<Table>>) -> bool {
     makes_text && words.iter().any(|word| is_float(word))
 }
 
+impl Object {
+    /// Whether a definition of the object may depend on a migrated correction.
+    pub fn may_need_correction(&self) -> bool {
+        marks(self).iter().any(|(_, is_marked)| *is_marked)
+    }
+}
+
 /// The marks by which [`Catalog::depending_on`] finds an object.
-pub(super) fn marks(object: &Object) -> [(Mark, bool); 4] {
+pub(super) fn marks(object: &Object) -> [(Mark, bool); 5] {
     let (computed, table) = (computed(object), object.as_table());
     let stores_time = table.iter().flat_map(|table| &table.columns).any(|column| {
         !column.is_dropped && column.generated.is_some() && column.ty().contains(&|ty| ty == Type::Time)
@@ -254,7 +313,21 @@ pub(super) fn marks(object: &Object) -> [(Mark, bool); 4] {
         Object::View(view) => may_use_regex(&view.query),
         _ => false,
     };
+    let code = match object {
+        Object::Function(routine) => Some(&routine.body),
+        Object::View(view) => Some(&view.query),
+        Object::Table(table) => table.holds.as_ref().map(|view| &view.query),
+        _ => None,
+    };
+    let policies = table.iter().flat_map(|table| &table.security.policies);
+    let mut uncomputed = policies
+        .flat_map(|policy| policy.using.iter().chain(&policy.check))
+        .chain(object.triggers().iter().filter_map(|trigger| trigger.condition.as_ref()))
+        .chain(code);
+    let has_word_boundary =
+        |text: &String| (text.contains(r"\b") || text.contains(r"\B")) && may_use_regex(text);
     [
+        (Mark::WordBoundary, uncomputed.any(has_word_boundary)),
         (Mark::ComputedWithRegex, computed.iter().any(|text| may_use_regex(text))),
         (
             Mark::ComputedWithCasts,

@@ -34,12 +34,14 @@ pub enum Mark {
     LongName,
     /// A table or domain with an index expression, generated column or check that may use a regular expression.
     ComputedWithRegex,
-    /// The same for a cast to `time`, or from a float to text.
+    /// A table or domain with such an expression that may cast to `time`, or a float to text.
     ComputedWithCasts,
-    /// The same for another object, such as a function.
+    /// A table or domain with such an expression that refers to another object, such as a function.
     ComputedWithObjects,
     /// A function or view that may use a regular expression.
     RegexInCode,
+    /// A view, function, policy or trigger that may have `\b` or `\B` in a regular expression.
+    WordBoundary,
 }
 
 /// A key under which objects are listed.
@@ -71,8 +73,6 @@ type NameEntry = (Arc<str>, ObjectId, ObjectId);
 pub(super) struct Indexes {
     pub(super) links: SharedSet<(Link, ObjectId)>,
     pub(super) names: SharedSet<NameEntry>,
-    /// Each table, by the keyspace of its rows.
-    pub(super) keyspaces: SharedSet<(Arc<str>, ObjectId)>,
     /// Each schema, by its database and name.
     pub(super) schemas: SharedSet<(Option<String>, String, ObjectId)>,
     /// Each parent table with each of its children.
@@ -102,10 +102,6 @@ impl Indexes {
             links(object).into_iter().map(|link| (link, object.id())).collect()
         });
         update(&mut self.names, versions, names);
-        update(&mut self.keyspaces, versions, |object| match object {
-            Object::Table(table) => vec![(table.rows.keyspace.clone(), table.id)],
-            _ => Vec::new(),
-        });
         update(&mut self.schemas, versions, |object| match object {
             Object::Schema(schema) => vec![(schema.database.clone(), schema.name.clone(), schema.id)],
             _ => Vec::new(),

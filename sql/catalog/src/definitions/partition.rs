@@ -181,7 +181,7 @@ impl Catalog {
         let has_it = |child: &&Arc<Table>| {
             child.index_attached_to(index.id).is_some_and(|own| self.is_index_valid(child, own))
         };
-        !table.is_partitioned() || self.children(table.id).iter().all(has_it)
+        !index.is_invalid && (!table.is_partitioned() || self.children(table.id).iter().all(has_it))
     }
 
     /// Returns the foreign keys that reference the rows of a partition because they reference one of its ancestors.

@@ -140,7 +140,7 @@ impl Partitions {
         use PartitionBound::{Default, Hash, List, Range};
         let has_null = key.iter().any(Value::is_null);
         match *self.by_bound.last_where(|known| *known.0 != Default)?.0 {
-            List(_) => self.listing(Some(&key[0]).filter(|_| !has_null)),
+            List(_) => self.listing((!has_null).then_some(&key[0])),
             Hash { .. } => self.hashing(partition_hash(key)),
             Range { .. } if !has_null => {
                 let is_above = |limit: &[RangeDatum<Value>]| {

@@ -77,7 +77,7 @@ pub struct Membership {
     pub filter_columns: Vec<u32>,
 }
 
-/// Tells logical decoding why a table has a new keyspace. It is maintained while the table's database has a publication.
+/// Tells the decoding of transactions from before the change log why a table has a new keyspace. Nothing writes it.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageOrigin {
     /// The number of `TRUNCATE` statements so far. The next two fields describe the last one.
@@ -207,13 +207,7 @@ impl Catalog {
         [table].into_iter().chain(self.table(table.id))
     }
 
-    /// Whether a [partial](Publication::is_partial) publication includes a table.
-    pub fn publishes_partially(&self, table: ObjectId) -> bool {
-        let includes = |known| self.table(table).is_some_and(|table| self.publishing(known, table).is_some());
-        self.publications().iter().filter(|known| known.is_partial()).any(includes)
-    }
-
-    /// Whether slots reconstruct changes from the committed rows, as before cluster version 12.
+    /// Whether the database has publications but no change log, so that slots reconstruct changes from the committed rows.
     #[inline]
     pub fn has_legacy_decoding(&self) -> bool {
         self.publisher()
@@ -245,31 +239,12 @@ impl Catalog {
         Some(Publishing { publication, as_table, membership })
     }
 
-    /// Whether writers log all changes of a table for legacy decoding.
-    #[inline]
-    pub fn needs_legacy_records(&self, table: ObjectId) -> bool {
-        self.has_legacy_decoding() && self.publishes_partially(table)
-    }
-
     /// The tables under whose names a publication sends changes.
     pub fn published_tables<'a>(&'a self, publication: &'a Publication) -> Vec<Publishing<'a>> {
         let own = |table: &'a Arc<Table>| {
             self.publishing(publication, table).filter(|found| found.as_table.id == table.id)
         };
         self.permanent_tables().filter_map(own).collect()
-    }
-
-    /// A publication that sends changes of a table's rows, but would not send a `TRUNCATE` of these tables for it.
-    pub fn publication_without_truncate(
-        &self,
-        table: &Arc<Table>,
-        truncated: &[ObjectId],
-    ) -> Option<&Publication> {
-        self.publications().iter().filter(|known| !known.operations.is_empty()).find(|known| {
-            self.publishing(known, table).is_some_and(|found| {
-                !known.operations.contains(&Operation::Truncate) || !truncated.contains(&found.as_table.id)
-            })
-        })
     }
 
     /// Fails if a table publishes an update or a delete, and subscribers could not identify its row.

@@ -82,16 +82,6 @@ impl Catalog {
         self.own_object(id).or_else(|| self.owner_of_part(id))
     }
 
-    /// The tables whose rows are in these keyspaces.
-    pub fn tables_in(&self, keyspaces: &BTreeSet<Arc<str>>) -> Vec<&Arc<Table>> {
-        let mut ids = BTreeSet::new();
-        for keyspace in keyspaces {
-            let from = self.indexes.keyspaces.seek(|(known, _)| known < keyspace);
-            ids.extend(from.take_while(|(known, _)| known == keyspace).map(|(_, id)| *id));
-        }
-        ids.into_iter().filter_map(|id| self.own_object(id)?.as_table()).collect()
-    }
-
     /// Foreign keys of other tables, or of the same one, that refer to a table.
     pub fn references_to(&self, table: ObjectId) -> Vec<(Arc<Table>, ForeignKey)> {
         let tables = self.linked(Link::References(table)).filter_map(Object::as_table);

@@ -196,7 +196,7 @@ impl Schema<'_> {
     /// Fills an index within the transaction, and validates its exclusion constraint.
     pub(crate) async fn fill_in_transaction(&mut self, table: &Table, index: &Index) -> Result<()> {
         self.write_all_entries(table, index).await?;
-        if index.is_exclusion() {
+        if index.is_exclusion() && !index.is_invalid {
             Box::pin(self.validate_exclusion(Exclusion { table, index })).await?;
         }
         Ok(())

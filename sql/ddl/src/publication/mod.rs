@@ -174,13 +174,7 @@ impl Editor<'_> {
     fn put_publications(&mut self, publications: Vec<Publication>) {
         let key = self.catalog.own_database_key();
         let mut database = self.database_access(key);
-        database.change_log = match database.change_log {
-            // Slots may be decoding the rows of writers that log nothing.
-            ChangeLog::Off if !database.publications.is_empty() => ChangeLog::Starting,
-            ChangeLog::Starting => ChangeLog::Starting,
-            ChangeLog::Off | ChangeLog::On if publications.is_empty() => ChangeLog::Off,
-            ChangeLog::Off | ChangeLog::On => ChangeLog::On,
-        };
+        database.change_log = if publications.is_empty() { ChangeLog::Off } else { ChangeLog::On };
         database.publications = publications;
         self.put_database(key, database);
     }

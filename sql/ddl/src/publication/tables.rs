@@ -2,12 +2,9 @@
 
 use crate::Schema;
 use crate::errors::fail;
+use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::definitions::publications::refuse_compression;
-use trandb_sql_catalog::definitions::{ObjectId, Table};
-use trandb_sql_catalog::row_version::RowVersion;
-use trandb_sql_expr::functions::routines::transaction_id;
 use trandb_sql_types::error::{Result, state};
-use trandb_sql_types::parse::ast;
 
 impl Schema<'_> {
     /// After any schema change: fails if a published table can no longer be published.
@@ -30,35 +27,6 @@ impl Schema<'_> {
             }
         }
         Ok(())
-    }
-
-    pub(crate) fn record_truncation(&mut self, table: ObjectId, truncate: &ast::Truncate) -> Result<()> {
-        if !self.catalog.has_legacy_decoding() {
-            return Ok(());
-        }
-        self.edit_table(table, |table| {
-            let origin = &mut table.storage_origin;
-            origin.truncations += 1;
-            (origin.cascade, origin.restarts_identity) = (truncate.cascade, truncate.restarts_identity);
-        })
-    }
-
-    /// `computed` has the positions of the columns that get new values.
-    pub(crate) fn record_rewrite(&self, table: &mut Table, computed: &[usize]) {
-        if !self.catalog.has_legacy_decoding() {
-            table.storage_origin.rewritten_by = None;
-            return;
-        }
-        let computes_key = table
-            .rows
-            .columns
-            .iter()
-            .filter_map(|part| table.place(part.column))
-            .any(|place| computed.contains(&place));
-        let origin = &mut table.storage_origin;
-        origin.rewritten_by = Some(RowVersion::inserted_by(transaction_id(self.environment)).xmin());
-        origin.conversions += u64::from(!computed.is_empty());
-        origin.key_conversions += u64::from(computes_key);
     }
 
     /// For `DROP DATABASE`. The session drops the inactive slots after the commit.

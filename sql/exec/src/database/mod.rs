@@ -2,7 +2,6 @@
 
 mod epoch;
 mod errors;
-mod fault;
 mod forwarded;
 mod load;
 pub mod lsn;
@@ -16,7 +15,6 @@ mod transaction;
 
 pub use epoch::CatalogEpoch;
 pub use errors::{lost_locks, node_out_of_memory, translated};
-pub use fault::Fault;
 pub use forwarded::ForwardedCommit;
 pub use load::SortedLoad;
 pub use memory::{out_of_memory, spill_bytes};

@@ -1,6 +1,6 @@
 //! The services of the cluster that SQL needs, with one trait for each concern.
 
-use super::{CatalogEpoch, Fault, ForwardedCommit, Publishers, ReferenceCopies, SnapshotReader};
+use super::{CatalogEpoch, ForwardedCommit, Publishers, ReferenceCopies, SnapshotReader};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::pin::Pin;
@@ -264,13 +264,15 @@ pub trait CatalogInvalidation: Send + Sync {
 pub enum Feature {
     /// Schema changes wait for readers, and commit roles with their transaction.
     SchemaLocks,
+    /// Databases are migrated to the corrected results of functions, which can leave invalid indexes.
+    Corrections,
 }
 
 impl Feature {
     /// The first cluster version that has it.
     pub const fn since(self) -> u32 {
         match self {
-            Self::SchemaLocks => 13,
+            Self::SchemaLocks | Self::Corrections => 13,
         }
     }
 }
@@ -401,10 +403,6 @@ pub trait Runtime: Send + Sync {
     }
     /// A random number.
     fn random(&self) -> u64;
-    /// True only in a simulation with this planted fault.
-    fn is_planted(&self, _fault: Fault) -> bool {
-        false
-    }
     /// False only in a simulation with a planted fault: schema changes then overwrite concurrent ones.
     fn compares_footprints(&self) -> bool {
         true

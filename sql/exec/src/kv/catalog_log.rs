@@ -4,10 +4,11 @@
 //! a restore or a standby can continue the version numbers with another history. The log is only a hint: if an entry is missing, the node reads
 //! the whole catalog.
 
-use super::{Database, Fault, SqlTransaction};
+use super::{Database, SqlTransaction};
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId};
 use trandb_sql_catalog::store::{CATALOG, ReadMode};
 use trandb_sql_types::error::Result;
@@ -58,7 +59,7 @@ pub fn log_change<'f>(
     base: &Catalog,
     mut changed: Vec<ObjectId>,
 ) -> BoxFuture<'f, Result<Option<(i64, u64)>>> {
-    if database.is_planted(Fault::CatalogLogOmitsChanges) {
+    if is_planted(Planted::CatalogLogOmitsChanges) {
         changed.retain(|id| base.object(*id).is_none());
     }
     let entry = (changed.len() <= CHANGED_MAX).then(|| Entry {

@@ -180,8 +180,8 @@ impl<'a> Changes<'a> {
         let before = self.before;
         for id in tables {
             if let Some((old, new)) = before.table(id).zip(after.table(id))
-                && (after.logs_changes(new) && !before.logs_changes(old)
-                    || after.needs_legacy_records(id) && !before.needs_legacy_records(id))
+                && after.logs_changes(new)
+                && !before.logs_changes(old)
             {
                 self.require(id, ShareRowExclusive);
             }
@@ -192,6 +192,13 @@ impl<'a> Changes<'a> {
         let subject = id % OBJECT_ID_END;
         if id == AccessRecord::id_for_database(after.own_database_key()) && !after.publications().is_empty() {
             self.add_published(after.permanent_tables().map(|table| table.id), after);
+        }
+        // No writer may go on computing stored values by the old meaning of a function.
+        if id == AccessRecord::id_for_database(after.own_database_key())
+            && self.before.awaits_corrections()
+            && !after.awaits_corrections()
+        {
+            self.before.tables_to_correct().into_iter().for_each(|id| self.require(id, ShareRowExclusive));
         }
         if id == AccessRecord::id_for_object(subject)
             && self.before.object(subject).and(after.object(subject)).is_some()

@@ -3,7 +3,7 @@
 use super::gather::{Each, compare_all, uncollate};
 use super::pushdown::send_groups;
 use super::running_fragment::RunningFragment;
-use super::spill::Kept;
+use super::spill::SpilledRows;
 use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::eval::{Accumulator, order, ordered_set};
 use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind};
@@ -75,7 +75,7 @@ pub(super) struct Groups<'p> {
     /// The input consists of partial groups with their aggregate states.
     is_partial: bool,
     /// The spilled rows, each list with its spill depth.
-    waiting: Vec<(Kept, u32)>,
+    waiting: Vec<(SpilledRows, u32)>,
     rows: std::vec::IntoIter<Row>,
     /// The statement memory charged for them.
     bytes: usize,
@@ -83,7 +83,7 @@ pub(super) struct Groups<'p> {
 
 enum Source<'p> {
     Plan(Operator<'p>),
-    Disk(Kept),
+    Disk(SpilledRows),
     RunningFragment(RunningFragment<'p>),
 }
 
@@ -121,7 +121,7 @@ impl<'p> Groups<'p> {
 
     async fn gather(&mut self, mut source: Source<'p>, depth: u32, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let (grouping, outer) = (self.grouping, &self.outer);
-        let mut spilled_rows: Vec<Kept> = Vec::new();
+        let mut spilled_rows: Vec<SpilledRows> = Vec::new();
         let sets = match &grouping.sets {
             Some(sets) => sets.clone(),
             None => vec![(0..grouping.groups.len()).collect()],
@@ -177,7 +177,7 @@ impl<'p> Groups<'p> {
                     // With grouping sets a row belongs to several groups, so it is never spilled.
                     let may_wait = grouping.sets.is_none() && depth < DEPTH_MAX;
                     if is_full && may_wait && exec.may_keep(self.bytes) {
-                        spilled_rows.resize_with(LISTS, Kept::default);
+                        spilled_rows.resize_with(LISTS, SpilledRows::default);
                         // The lowest bits are left for the hash table of each spill partition.
                         let list = (hash >> (24 + depth * LISTS.ilog2())) as usize % LISTS;
                         spilled_rows[list].push(&row, exec).await?;

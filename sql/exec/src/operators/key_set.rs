@@ -1,21 +1,12 @@
-//! A set of row keys that continues on disk.
-//!
-//! Spilled keys form sorted runs. For each run, memory holds a Bloom filter of about 11 bits per key and the first key of each page.
+//! A set of row keys that continues on disk, as [sorted runs](crate::spill::sorted_runs).
 
 use super::Exec;
-use super::queue::key_value;
+use crate::spill::sorted_runs::{File, Run};
+use bytes::Bytes;
 use foldhash::quality::FixedState;
 use std::collections::HashSet;
-use std::hash::BuildHasher;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::{pack, unpack};
-
-/// The keys of one page, which a lookup reads.
-const PAGE_KEYS: usize = 256;
-
-/// The keys that share one word of a filter, on average.
-const KEYS_PER_WORD: usize = 6;
 
 /// The memory of a key besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 48;
@@ -27,29 +18,6 @@ pub(super) fn row_key_in(table: ObjectId, key: &[u8]) -> RowKey {
     [&table.to_be_bytes()[..], key].concat().into()
 }
 
-struct Run {
-    filter: Box<[u64]>,
-    /// The first key of each page, and its number on disk.
-    pages: Vec<(RowKey, usize)>,
-    last: RowKey,
-}
-
-/// A key's word in a filter of this length, and its four bits there.
-fn filter_bits(key: &[u8], words: usize) -> (usize, u64) {
-    let hash = FixedState::default().hash_one(key);
-    ((hash >> 24) as usize % words, (0..4).fold(0, |bits, number| bits | 1 << (hash >> (6 * number) & 63)))
-}
-
-impl Run {
-    fn page_of(&self, key: &[u8]) -> Option<usize> {
-        let (word, bits) = filter_bits(key, self.filter.len());
-        if *key > *self.last || self.filter[word] & bits != bits {
-            return None;
-        }
-        Some(self.pages[self.pages.partition_point(|(first, _)| **first <= *key).checked_sub(1)?].1)
-    }
-}
-
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct KeySet {
@@ -57,6 +25,7 @@ pub(super) struct KeySet {
     /// The size of `recent`, and how much of it counts against the statement's memory so far.
     bytes: usize,
     charged: usize,
+    file: Option<File>,
     runs: Vec<Run>,
 }
 
@@ -78,51 +47,34 @@ impl KeySet {
         self.recent.contains(key)
     }
 
-    /// The pages on disk that may have a key, for [`is_on_pages`].
-    pub(super) fn pages_of(&self, key: &[u8]) -> Vec<usize> {
-        self.runs.iter().filter_map(|run| run.page_of(key)).collect()
+    /// False if the key is certainly not on disk.
+    pub(super) fn may_be_on_disk(&self, key: &[u8]) -> bool {
+        self.runs.iter().any(|run| run.may_contain(key))
     }
 
-    /// See [`super::queue::Queue::settle`].
+    pub(super) async fn is_on_disk(&self, key: &[u8]) -> Result<bool> {
+        for run in &self.runs {
+            if run.get(key).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Moves the keys to disk if `is_full` and there is a disk. Otherwise it charges them to the statement.
     pub(super) async fn settle(&mut self, is_full: bool, exec: &mut Exec<'_>) -> Result<()> {
-        if is_full && exec.has_scratch() {
-            self.spill(exec).await?;
+        let spills = is_full && !self.recent.is_empty();
+        if spills && self.file.is_none() {
+            self.file = exec.database.scratch().map(File::new);
+        }
+        if let Some(file) = self.file.as_ref().filter(|_| spills) {
+            let mut run = Run::new(file.clone());
+            run.append(&self.recent.drain().map(|key| (Bytes::from(key), None)).collect()).await?;
             self.bytes = 0;
             exec.release(std::mem::take(&mut self.charged));
+            exec.charge(run.index_bytes)?;
+            self.runs.push(run);
         }
         exec.charge(self.bytes - std::mem::replace(&mut self.charged, self.bytes))
     }
-
-    async fn spill(&mut self, exec: &mut Exec<'_>) -> Result<()> {
-        let mut keys = Vec::from_iter(self.recent.drain());
-        keys.sort_unstable();
-        let Some(last) = keys.last().cloned() else { return Ok(()) };
-
-        let mut filter = vec![0; keys.len().div_ceil(KEYS_PER_WORD)].into_boxed_slice();
-        for key in &keys {
-            let (word, bits) = filter_bits(key, filter.len());
-            filter[word] |= bits;
-        }
-        exec.charge(size_of_val(&*filter))?;
-
-        let mut pages = Vec::new();
-        for keys in keys.chunks(PAGE_KEYS) {
-            let mut page = Vec::new();
-            pack(&Vec::from_iter(keys.iter().map(|key| key_value(key))), &mut page);
-            exec.charge(keys[0].len() + KEY_OVERHEAD_BYTES)?;
-            pages.push((keys[0].clone(), exec.disk()?.keep(page).await?));
-        }
-        self.runs.push(Run { filter, pages, last });
-        Ok(())
-    }
-}
-
-pub(super) async fn is_on_pages(key: &[u8], pages: Vec<usize>, exec: &mut Exec<'_>) -> Result<bool> {
-    for number in pages {
-        let page = exec.disk()?.read(number).await?;
-        if unpack(&mut &page[..])?.contains(&key_value(key)) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

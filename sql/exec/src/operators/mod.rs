@@ -63,7 +63,7 @@ use crate::locks::Locks;
 use crate::operators::dml::Written;
 use crate::sequences::Sequences;
 use futures_util::future::BoxFuture;
-use spill::{Gathering, Shared};
+use spill::{RowCollector, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -194,7 +194,7 @@ impl<'a> Exec<'a> {
     /// Expression and database errors.
     pub(crate) async fn name_rows_of(&mut self, id: usize, plan: &Plan, outer: &Outer) -> Result<()> {
         let mut running = Operator::new(plan, outer.clone());
-        let mut all = Gathering::default();
+        let mut all = RowCollector::default();
         while let Some(rows) = running.next(self).await? {
             let weight = weight(&rows);
             all.add(rows.into_iter(), weight, self).await?;

@@ -12,7 +12,7 @@ use super::recursive::Recursive;
 use super::scan::ScanState;
 use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
-use super::spill::{Held, Kept, Shared};
+use super::spill::{RowsInMemory, Shared, SpilledRows};
 use super::system_scan::{Breadth, SystemScan};
 use super::traverse::Traverse;
 use super::volatile_cte::{CteReader, VolatileCte};
@@ -46,13 +46,13 @@ enum State<'p> {
     /// The rows are in memory.
     Rows(std::vec::IntoIter<Row>),
     /// The rows are in memory, and charged to the statement.
-    Held(Held),
+    InMemory(RowsInMemory),
     /// The rows are in memory, and shared with other readers.
     Shared(Arc<Vec<Row>>, usize),
     /// Set-returning functions produce the rows on demand.
     Made(SideBySide),
     /// The rows are on disk.
-    Kept(Kept),
+    Spilled(SpilledRows),
     /// A transition table, and the number of its next batch.
     Transition(Arc<dyn TransitionRows>, usize),
     /// The rows of a `VALUES` list, which are evaluated one at a time.
@@ -365,14 +365,14 @@ impl<'p> Operator<'p> {
                         None => None,
                     },
                     State::Made(functions) => functions.next(exec)?,
-                    State::Held(held) => held.next(exec),
+                    State::InMemory(held) => held.next(exec),
                     State::Shared(rows, next) => {
                         let end = (*next + BATCH).min(rows.len());
                         let batch = rows[*next..end].to_vec();
                         *next = end;
                         if batch.is_empty() { None } else { Some(batch) }
                     }
-                    State::Kept(kept) => kept.next(exec).await?,
+                    State::Spilled(kept) => kept.next(exec).await?,
                     State::Transition(rows, next) => {
                         *next += 1;
                         rows.batch(*next - 1).await?
@@ -471,7 +471,7 @@ impl<'p> Operator<'p> {
             Plan::Sort { input, keys, limit, presorted } => {
                 match sort(input, keys, (*limit, *presorted), self.first_rows.as_deref(), outer, exec).await?
                 {
-                    Sorted::Here(held) => return Ok(State::Held(held)),
+                    Sorted::Here(held) => return Ok(State::InMemory(held)),
                     Sorted::Merged(merge) => return Ok(State::Merge(merge)),
                 }
             }
@@ -497,7 +497,7 @@ impl<'p> Operator<'p> {
             Plan::Named { id, .. } => {
                 return match exec.named.get(id).cloned() {
                     Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
-                    Some(Shared::Disk(rows)) => Ok(State::Kept(rows)),
+                    Some(Shared::Disk(rows)) => Ok(State::Spilled(rows)),
                     Some(Shared::Transition(rows)) => Ok(State::Transition(rows, 0)),
                     None => Err(SqlError::internal("a CTE was not executed")),
                 };
@@ -506,10 +506,10 @@ impl<'p> Operator<'p> {
             Plan::Change(change) => {
                 let returned = run_part(change, exec).await?.rows;
                 let Some(mut kept) = returned.kept else {
-                    return Ok(State::Held(Held::new(returned.rows, returned.bytes)));
+                    return Ok(State::InMemory(RowsInMemory::new(returned.rows, returned.bytes)));
                 };
                 kept.close(exec).await?;
-                return Ok(State::Kept(kept));
+                return Ok(State::Spilled(kept));
             }
             Plan::Scan(_)
             | Plan::System(_)

@@ -1,6 +1,6 @@
 //! First-in, first-out queues of a statement that continue on disk.
 
-use super::spill::Kept;
+use super::spill::SpilledRows;
 use super::{BATCH, Exec, Operator};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -103,7 +103,7 @@ impl<T> Definitions<T> {
 /// See the [module](self).
 pub(super) struct Queue<T: Queued> {
     /// The oldest items.
-    spilled: Kept,
+    spilled: SpilledRows,
     items: VecDeque<T>,
     /// The size of `items`, and how much of it counts against the statement's memory so far.
     bytes: usize,

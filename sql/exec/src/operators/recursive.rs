@@ -1,6 +1,6 @@
 //! Recursive queries. Each iteration computes its rows from those of the previous one, which may be on disk.
 
-use super::spill::Gathering;
+use super::spill::RowCollector;
 use super::{Exec, Operator, Outer};
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -22,7 +22,7 @@ pub(super) struct Recursive<'p> {
     /// The step has CTEs, through which its subqueries may read the working table.
     has_ctes: bool,
     /// Its rows.
-    fresh: Gathering,
+    fresh: RowCollector,
     /// The statement memory charged for the working table.
     last_bytes: usize,
     /// All rows so far, if duplicates are removed. They must fit in memory.
@@ -39,7 +39,7 @@ impl<'p> Recursive<'p> {
             rounds: 0,
             is_deferred: None,
             has_ctes: has_ctes(step),
-            fresh: Gathering::default(),
+            fresh: RowCollector::default(),
             last_bytes: 0,
             seen: (!all).then(ByHash::default),
         }

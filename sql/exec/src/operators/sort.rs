@@ -4,7 +4,7 @@ use super::gather::Each;
 use super::pushdown::{send_first, top_step};
 use super::rank_limit::FirstRows;
 use super::sort_prefix::sort_keyed;
-use super::spill::{Held, Kept};
+use super::spill::{RowsInMemory, SpilledRows};
 use super::{BATCH, Exec, Operator, Outer, computed_weight};
 use trandb_sql_expr::eval::order;
 use trandb_sql_expr::plan::{Plan, SortKey};
@@ -21,7 +21,7 @@ const MERGED_RUNS_MIN: usize = 16;
 type Keyed = (Row, Row);
 
 pub(super) enum Sorted<'p> {
-    Here(Held),
+    Here(RowsInMemory),
     Merged(Merge<'p>),
 }
 
@@ -37,13 +37,13 @@ struct Run {
     number: usize,
     next: Row,
     rows: std::vec::IntoIter<Row>,
-    rest: Kept,
+    rest: SpilledRows,
 }
 
 /// Returns the next row, reading from disk if none is buffered.
 async fn pull(
     rows: &mut std::vec::IntoIter<Row>,
-    rest: &mut Kept,
+    rest: &mut SpilledRows,
     exec: &mut Exec<'_>,
 ) -> Result<Option<Row>> {
     loop {
@@ -56,7 +56,7 @@ async fn pull(
 }
 
 impl<'p> Merge<'p> {
-    async fn begin(keys: &'p [SortKey], runs: Vec<Kept>, exec: &mut Exec<'_>) -> Result<Self> {
+    async fn begin(keys: &'p [SortKey], runs: Vec<SpilledRows>, exec: &mut Exec<'_>) -> Result<Self> {
         let mut merge = Self { keys, runs: Vec::with_capacity(runs.len()) };
         for (number, mut rest) in runs.into_iter().enumerate() {
             let mut rows = Vec::new().into_iter();
@@ -99,7 +99,11 @@ impl<'p> Merge<'p> {
 }
 
 /// Merges neighboring runs until one part of each fits in memory.
-async fn reduce_runs(keys: &[SortKey], mut runs: Vec<Kept>, exec: &mut Exec<'_>) -> Result<Vec<Kept>> {
+async fn reduce_runs(
+    keys: &[SortKey],
+    mut runs: Vec<SpilledRows>,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<SpilledRows>> {
     // Rows take about twice as much in memory as on disk.
     let run_bytes = 2 * exec.part_bytes();
     let runs_max = (exec.spill_bytes() / run_bytes).max(MERGED_RUNS_MIN);
@@ -109,7 +113,7 @@ async fn reduce_runs(keys: &[SortKey], mut runs: Vec<Kept>, exec: &mut Exec<'_>)
         let count = (runs.len() - runs_max + 1).min(runs_max);
         position = if position + count > runs.len() { 0 } else { position };
         let mut merge = Merge::begin(keys, runs.drain(position..position + count).collect(), exec).await?;
-        let mut merged = Kept::default();
+        let mut merged = SpilledRows::default();
         while let Some(row) = merge.pop(exec).await? {
             merged.push(&row, exec).await?;
             exec.pause(1).await?;
@@ -128,9 +132,9 @@ fn sort_here(keys: &[SortKey], rows: &mut [Keyed]) -> Result<()> {
 }
 
 /// Sorts the buffered rows, and spills them as a run.
-async fn keep_run(keys: &[SortKey], rows: &mut Vec<Keyed>, exec: &mut Exec<'_>) -> Result<Kept> {
+async fn keep_run(keys: &[SortKey], rows: &mut Vec<Keyed>, exec: &mut Exec<'_>) -> Result<SpilledRows> {
     sort_here(keys, rows)?;
-    let mut run = Kept::default();
+    let mut run = SpilledRows::default();
     for (mut keyed, row) in rows.drain(..) {
         keyed.extend(row);
         run.push(&keyed, exec).await?;
@@ -159,7 +163,7 @@ pub(super) async fn sort<'p>(
     }
     // The keys of the previous row, and those of the last row that is still within the limit.
     let (mut previous, mut threshold, mut count): (Row, Option<Row>, usize) = Default::default();
-    let (mut all, mut runs): (Vec<Keyed>, Vec<Kept>) = Default::default();
+    let (mut all, mut runs): (Vec<Keyed>, Vec<SpilledRows>) = Default::default();
     let mut bytes = 0;
     'input: while let Some(rows) = match &mut sent {
         Some(sent) => sent.next(exec).await?,
@@ -202,7 +206,7 @@ pub(super) async fn sort<'p>(
     if runs.is_empty() {
         sort_here(keys, &mut all)?;
         let rows = all.into_iter().map(|(_, row)| row).take(limit.unwrap_or(usize::MAX)).collect();
-        return Ok(Sorted::Here(Held::new(rows, bytes)));
+        return Ok(Sorted::Here(RowsInMemory::new(rows, bytes)));
     }
     runs.push(keep_run(keys, &mut all, exec).await?);
     exec.release(bytes);

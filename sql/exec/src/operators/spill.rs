@@ -2,12 +2,13 @@
 
 use super::{BATCH, Exec};
 use crate::kv::Scratch;
+use crate::spill::unpack_rows;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::value::{Row, Value, pack, unpack};
+use trandb_sql_types::value::{Row, Value, pack};
 
 /// The maximum size of one write. Each of several lists that are read concurrently holds this much in memory.
 const PART_BYTES: usize = 256 << 10;
@@ -17,7 +18,7 @@ const PAGES_MIN: usize = 6;
 
 /// Spilled rows, in the order in which they were written. After closing, a clone reads them again.
 #[derive(Default, Clone)]
-pub(super) struct Kept {
+pub(super) struct SpilledRows {
     parts: VecDeque<Part>,
     /// The rows that are not written yet.
     open: Vec<u8>,
@@ -45,12 +46,12 @@ pub(super) struct Pages {
 
 /// Buffered rows, whose memory stays charged until they are returned.
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct RowsInMemory {
     rows: std::vec::IntoIter<Row>,
     bytes: usize,
 }
 
-impl Held {
+impl RowsInMemory {
     pub(super) fn new(rows: Vec<Row>, bytes: usize) -> Self {
         Self { rows: rows.into_iter(), bytes }
     }
@@ -68,15 +69,15 @@ impl Held {
 
 /// Collects rows in memory, and moves them to disk at the memory limit.
 #[derive(Default)]
-pub(super) struct Gathering {
+pub(super) struct RowCollector {
     pub(super) rows: Vec<Row>,
     /// The statement memory charged for the rows.
     pub(super) bytes: usize,
     /// All of them, if they are on disk.
-    pub(super) kept: Option<Kept>,
+    pub(super) kept: Option<SpilledRows>,
 }
 
-impl Gathering {
+impl RowCollector {
     /// Adds rows of the given total size.
     pub(super) async fn add(
         &mut self,
@@ -86,7 +87,7 @@ impl Gathering {
     ) -> Result<()> {
         let is_full = self.kept.is_none() && !exec.fits_in_memory(weight);
         if is_full && exec.may_keep(self.bytes + weight) {
-            let kept = self.kept.insert(Kept::default());
+            let kept = self.kept.insert(SpilledRows::default());
             for row in self.rows.drain(..) {
                 kept.push(&row, exec).await?;
             }
@@ -121,7 +122,7 @@ impl Gathering {
 pub(super) enum Shared {
     Here(Arc<Vec<Row>>),
     /// Each reader has a clone.
-    Disk(Kept),
+    Disk(SpilledRows),
     /// They belong to the statement that has fired a trigger.
     Transition(Arc<dyn TransitionRows>),
 }
@@ -158,7 +159,7 @@ impl Exec<'_> {
     }
 }
 
-impl Kept {
+impl SpilledRows {
     pub(super) async fn push(&mut self, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
         reserve(row.iter().map(Value::weight).sum())?;
         pack(row, &mut self.open);
@@ -210,11 +211,7 @@ impl Part {
     pub(super) async fn read(&self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let bytes = exec.disk()?.read(self.number).await?;
         reserve(bytes.len())?;
-        let (mut rest, mut rows) = (&bytes[..], Vec::with_capacity(self.rows));
-        while !rest.is_empty() {
-            rows.push(unpack(&mut rest)?);
-        }
-        Ok(rows)
+        unpack_rows(&bytes)
     }
 }
 

@@ -1,6 +1,6 @@
 //! A volatile `WITH` query runs only as far as its furthest reader has read.
 
-use super::spill::{Kept, Part};
+use super::spill::{Part, SpilledRows};
 use super::{BATCH, Exec, Operator, Outer, out_of_memory};
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_memory::{Charge, Kind};
@@ -92,7 +92,7 @@ impl VolatileCte {
     }
 
     async fn spill(&mut self, exec: &mut Exec<'_>) -> Result<()> {
-        let mut kept = Kept::default();
+        let mut kept = SpilledRows::default();
         for row in std::mem::take(&mut self.recent) {
             kept.push(&row, exec).await?;
         }

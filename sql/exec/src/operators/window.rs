@@ -3,7 +3,7 @@
 
 use super::frame::{At, Column, Peers};
 use super::gather::Each;
-use super::spill::{Gathering, Held, Pages};
+use super::spill::{Pages, RowCollector, RowsInMemory};
 use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::eval::order;
 use trandb_sql_expr::plan::{FrameBound, FrameUnit, Plan, SortKey, WindowCall};
@@ -53,7 +53,7 @@ pub(super) struct Windows<'p> {
     /// Rows of later partitions that have already been read.
     ahead: std::vec::IntoIter<Row>,
     open: Option<Open>,
-    done: Held,
+    done: RowsInMemory,
 }
 
 /// The sort keys within a partition.
@@ -103,7 +103,7 @@ impl<'p> Windows<'p> {
             counts_groups: calls.iter().any(counts_groups),
             ahead: Vec::new().into_iter(),
             open: None,
-            done: Held::default(),
+            done: RowsInMemory::default(),
             outer,
         }
     }
@@ -131,13 +131,13 @@ impl<'p> Windows<'p> {
             if rows.is_empty() {
                 return Ok(None);
             }
-            self.done = Held::new(rows, bytes);
+            self.done = RowsInMemory::new(rows, bytes);
         }
     }
 
     /// Reads the next partition.
     async fn gather(&mut self, exec: &mut Exec<'_>) -> Result<Option<Open>> {
-        let mut rows = Gathering::default();
+        let mut rows = RowCollector::default();
         let (mut first, mut values) = (None, Row::new());
         loop {
             if self.ahead.len() == 0 {

@@ -1,26 +1,85 @@
-//! `trandb_pending_corrections`: the [corrections](trandb_sql_catalog::definitions::Correction) that a database lacks, and the objects that
-//! keep it from getting them.
+//! `trandb_pending_corrections`: the [corrections](trandb_sql_catalog::definitions::Correction) that a database lacks, the objects that
+//! depend on the old results, and those that the migration has left for their owners to repair.
 
 use super::definition::{Definition, computed};
 use std::collections::BTreeSet;
-use trandb_sql_catalog::definitions::{Catalog, Correction, ObjectId};
+use trandb_sql_catalog::definitions::{Catalog, Correction, Object, ObjectId};
+use trandb_sql_expr::functions::regex::translate_definition;
 use trandb_sql_types::data_types::Type::{Name, Text};
 
+/// A correction, the schema and name of an object, and what is wrong with that object.
+type Pending = (Option<Correction>, Option<(ObjectId, String)>, Option<String>);
+
 /// The stemmers are listed once, without an object: dropping a table does not change them.
-fn pending(catalog: &Catalog) -> BTreeSet<(Correction, Option<(ObjectId, String)>)> {
+fn pending(catalog: &Catalog) -> BTreeSet<Pending> {
     let mut rows = BTreeSet::new();
     for correction in Correction::ALL.into_iter().filter(|correction| !catalog.has_correction(*correction)) {
         let dependents = catalog.depending_on(correction).take_while(|_| correction != Correction::Stemmers);
         let mut names: Vec<_> = dependents.map(|object| object.qualified_name()).collect();
         names.resize(names.len().max(1), None);
-        rows.extend(names.into_iter().map(|name| (correction, name)));
+        rows.extend(names.into_iter().map(|name| (Some(correction), name, None)));
+    }
+    for &id in catalog.database_access(catalog.own_database_key()).uncorrected.iter() {
+        if let Some(object) = catalog.own_object(id) {
+            let problems = untranslated(object, catalog).into_iter();
+            rows.extend(
+                problems.map(|it| (Some(Correction::RegularExpressions), object.qualified_name(), Some(it))),
+            );
+        } else if let Some(owner) = catalog.owner_of_part(id) {
+            rows.extend(violation(owner, id).map(|problem| (None, owner.qualified_name(), Some(problem))));
+        }
     }
     rows
 }
 
+/// Describes the definitions of an object that still have a pattern without a translation.
+fn untranslated(object: &Object, catalog: &Catalog) -> Vec<String> {
+    let is_incomplete = |text: &str| {
+        !translate_definition(text, &|name| catalog.has_function_with_patterns(name)).is_complete
+    };
+    let (mut rest, mut problems) = (object.clone(), Vec::new());
+    if let Object::Table(table) = &mut rest {
+        for policy in std::mem::take(&mut std::sync::Arc::make_mut(table).security.policies) {
+            if policy.using.iter().chain(&policy.check).any(|text| is_incomplete(text)) {
+                problems
+                    .push(format!("policy \"{}\" denies, because a pattern has no translation", policy.name));
+            }
+        }
+    }
+    if matches!(object, Object::Function(routine) if is_incomplete(&routine.body))
+        || rest.definitions_mut().into_iter().any(|(_, text)| is_incomplete(text))
+    {
+        problems.push("a pattern has no translation".to_owned());
+    }
+    problems
+}
+
+/// Describes the index or constraint with this OID, while it is not valid.
+fn violation(owner: &Object, id: ObjectId) -> Option<String> {
+    let (kind, name) = match owner {
+        Object::Table(table) => {
+            let indexes = table.indexes.iter().map(|it| (it.id, it.is_invalid, "index", &it.name));
+            let checks = table.checks.iter().map(|it| (it.id, it.is_not_valid, "constraint", &it.name));
+            let keys = table.foreign_keys.iter().map(|it| (it.id, it.is_not_valid, "constraint", &it.name));
+            indexes
+                .chain(checks)
+                .chain(keys)
+                .find(|part| part.0 == id && part.1)
+                .map(|part| (part.2, part.3))?
+        }
+        Object::Type(own) => (
+            "constraint",
+            &own.domain()?.checks.iter().find(|check| check.id == id && check.is_not_valid)?.name,
+        ),
+        _ => return None,
+    };
+    Some(format!("{kind} \"{name}\" is violated by some row"))
+}
+
 pub(super) const TABLES: &[Definition] = &[computed! {
-    12_973 PG_CATALOG.trandb_pending_corrections(_, catalog) for (correction, object) in pending(catalog);
-    correction: Text = correction.name(),
+    12_973 PG_CATALOG.trandb_pending_corrections(_, catalog) for (correction, object, problem) in pending(catalog);
+    correction: Text = correction.map(Correction::name),
     schema_name: Name = object.as_ref().map(|(schema, _)| catalog.schema_name(*schema)),
     object_name: Name = object.as_ref().map(|(_, name)| name),
+    problem: Text = problem,
 }];

@@ -1,7 +1,7 @@
 //! The reference systems that `ST_Transform` refuses although it could compute them.
 
 /// Within their area of use, these differ from PostGIS by more than 20 m, or cannot be compared with it. Their PROJ strings lack a datum
-/// shift, a unit or an axis direction, or are outdated. `tests/models/spatial_transforms.py full` reports missing entries.
+/// shift, a unit or an axis direction, or are outdated. `just models spatial_transforms` reports missing entries.
 pub(super) const INACCURATE_SRIDS: &[i32] = &[
     2000, 2003, 2040, 2042, 2044, 2045, 2062, 2065, 2081, 2082, 2096, 2097, 2098, 2155, 2164, 2167, 2170,
     2194, 2199, 2312, 2313, 2317, 2398, 2399, 2401, 2402, 2403, 2404, 2405, 2406, 2407, 2408, 2409, 2410,

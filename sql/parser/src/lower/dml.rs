@@ -186,15 +186,15 @@ impl Lowering<'_> {
             let mut values: Vec<Expr> =
                 value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;
             if let [only] = &values[..]
-                && self.is_strict()
                 && !value.has(ROW_KW)
             {
                 match only.without_parens() {
-                    Expr::Row(row) => values = row.clone(),
+                    Expr::Row(row) if self.is_strict() || target.nodes().count() > 1 => values = row.clone(),
                     Expr::Subquery(query) => {
                         all.push(Assignment::Subquery(self.whole_columns(target)?, query.clone()));
                         continue;
                     }
+                    _ if !self.is_strict() => {}
                     _ => {
                         let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
                         return Err(ParseError::new("0A000", message, value.offset()));

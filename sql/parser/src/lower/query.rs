@@ -91,7 +91,7 @@ impl Lowering<'_> {
             let with = with.map(|with| this.with(with)).transpose()?;
             let mut query = Box::new(Query { with, ..this.body(node)?.into() });
             this.tail(node, &mut query)?;
-            if this.is_strict() {
+            if this.is_strict() || query.with_ties && query.order_by.is_empty() {
                 merge_parenthesized(&mut query, node)?;
             }
             if query.with_ties && query.order_by.is_empty() {

@@ -62,7 +62,7 @@ fn positions_refer_to_the_whole_body() {
 
 #[test]
 fn valid_statements_mean_the_same_in_an_old_body() {
-    let mut compared = 0;
+    let (mut compared, mut different) = (0, Vec::new());
     for text in crate::fuzz::corpus().iter().filter(|text| significant(text).next().is_some()) {
         let Ok(expected) = statement(text) else { continue };
         let found = in_old_body(text).map(|found| shape(&found));
@@ -70,9 +70,10 @@ fn valid_statements_mean_the_same_in_an_old_body() {
         if found.as_ref().is_ok_and(|found| found.contains("body: Query {")) {
             continue;
         }
-        assert_eq!(found, Ok(shape(&expected)), "{text}");
+        different.extend((found != Ok(shape(&expected))).then(|| text.to_string()));
         compared += 1;
     }
+    assert_eq!(different, [""; 0]);
     assert!(compared > 2000, "{compared}");
 }
 

@@ -82,7 +82,7 @@ impl Binder<'_> {
         let document = |arg: &Expr| {
             let is_document = arg.ty == ty || arg.ty == Type::Unknown;
             self.cast_document(
-                self.implicit(Some(arg.clone()).filter(|_| is_document).ok_or_else(undefined)?, ty)?,
+                self.implicit(is_document.then(|| arg.clone()).ok_or_else(undefined)?, ty)?,
                 Type::Json,
             )
         };

@@ -138,7 +138,7 @@ impl<'a> Paths<'a> {
             .indexes
             .iter()
             .enumerate()
-            .filter(move |(_, index)| !index.is_building && covers(index))
+            .filter(move |(_, index)| !index.is_building && !index.is_invalid && covers(index))
             .filter(|(_, index)| !index.is_automatic || self.estimator.options.reads_automatic)
     }
 

@@ -46,8 +46,12 @@ impl<'a> Operation<'a> {
         if is_key(right) {
             return Some(Self { tested: left, sign, operand: right, is_any });
         }
-        Some(Self { tested: right, sign: commutator(sign)?, operand: left, is_any })
-            .filter(|_| !is_any && is_key(left))
+        (!is_any && is_key(left)).then_some(Self {
+            tested: right,
+            sign: commutator(sign)?,
+            operand: left,
+            is_any,
+        })
     }
 
     /// Distinguishes the operators of all arrays from those of `ltree[]` with the same signs.

@@ -14,8 +14,8 @@ use trandb_runtime::telemetry::{CommitWait, WaitMeter, metered};
 use trandb_sql::Result;
 use trandb_sql::kv::translated;
 use trandb_sql::kv::{
-    CatalogEpoch, CatalogInvalidation, ClusterSessions, Fault, Feature, Resources, Runtime, Scratch,
-    Transactions, VersionGates, Waits,
+    CatalogEpoch, CatalogInvalidation, ClusterSessions, Feature, Resources, Runtime, Scratch, Transactions,
+    VersionGates, Waits,
 };
 use trandb_sql::store::TO_2000;
 use trandb_sql::store::{Activity, Notification, Signal, WeakLock};
@@ -180,7 +180,7 @@ impl Runtime for Source {
         let clock = self.clock() + offset;
         let next =
             |last: i64| if (clock..clock + AHEAD_MICROS_MAX).contains(&last) { last + 1 } else { clock };
-        match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
+        match self.last.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
             Ok(last) | Err(last) => next(last),
         }
     }
@@ -213,33 +213,6 @@ impl Runtime for Source {
 
     fn random(&self) -> u64 {
         self.options.random.next_u64()
-    }
-
-    fn is_planted(&self, fault: Fault) -> bool {
-        is_planted(match fault {
-            Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
-            Fault::UpdatesFreeKeptValues => Planted::UpdatesFreeKeptValues,
-            Fault::IndexKeepsOutdatedEntries => Planted::IndexKeepsOutdatedEntries,
-            Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
-            Fault::TableLocksIgnored => Planted::TableLocksIgnored,
-            Fault::QueriesTakeNoLocks => Planted::QueriesTakeNoLocks,
-            Fault::IndexBuildSkipsWait => Planted::IndexBuildSkipsWait,
-            Fault::DefinitionsUnchecked => Planted::DefinitionsUnchecked,
-            Fault::ExclusionChecksUnguarded => Planted::ExclusionChecksUnguarded,
-            Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
-            Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
-            Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
-            Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
-            Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
-            Fault::SubscriptionPositionApart => Planted::SubscriptionPositionApart,
-            Fault::SubscriptionSkipsReplay => Planted::SubscriptionSkipsReplay,
-            Fault::SubscriptionIgnoresRings => Planted::SubscriptionIgnoresRings,
-            Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
-            Fault::RenewalOverwritesInvalidation => Planted::RenewalOverwritesInvalidation,
-            Fault::ReferenceWritesUnannounced => Planted::ReferenceWritesUnannounced,
-            Fault::ResultsIgnorePredecessors => Planted::ResultsIgnorePredecessors,
-            Fault::CatalogLogOmitsChanges => Planted::CatalogLogOmitsChanges,
-        })
     }
 
     fn compares_footprints(&self) -> bool {

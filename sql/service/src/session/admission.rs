@@ -10,8 +10,8 @@ use std::time::Duration;
 use trandb_backend::{Backend, Place};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
+use trandb_sql::decoding::Consumer;
 use trandb_sql::kv::translated;
-use trandb_sql::session::decoding::Consumer;
 use trandb_sql::session::{Prepared, Session};
 use trandb_sql::types::Type;
 use trandb_sql::value::{Value, from_text};
@@ -142,7 +142,7 @@ pub(super) async fn admit(engine: &SqlEngine, options: &SessionOptions) -> Resul
     }
     session.admit().await?;
     if options.consumer()?.is_some() {
-        session.require_replication_role().await?;
+        trandb_sql::decoding::require_replication_role(&session).await?;
     }
     apply_settings(&mut session, &options.parameters)?;
     Ok((session, pid, place))

@@ -20,7 +20,7 @@ use trandb_backend::Place;
 use trandb_runtime::workers::CpuUsage;
 use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
-use trandb_sql::session::decoding::Consumer;
+use trandb_sql::decoding::Consumer;
 use trandb_sql::session::{Endpoints, Prepared, Settings, Status};
 use trandb_sql::value::zone::OwnZone;
 use trandb_sql::{Result, SqlError, state};

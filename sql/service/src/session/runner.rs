@@ -26,7 +26,7 @@ use tracing::{Instrument, Span};
 use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
 use trandb_runtime::telemetry::{WaitMeter, metered, record_status};
-use trandb_sql::session::decoding::{Command, Consumer, Reply};
+use trandb_sql::decoding::{Command, Consumer, Reply};
 use trandb_sql::session::{
     CopyIn, Prepared, Receiver, Session, Settings, StatementKey, StatementResult, Status,
 };
@@ -135,7 +135,8 @@ impl Runner {
         let shown = self.session.prepare_statement(None, Vec::new()).await?.of_text(text);
         self.registered.update(&self.session, Some(&shown));
 
-        let mut running = self.session.run_replication_command(&command, consumer);
+        let mut running =
+            trandb_sql::decoding::run_replication_command(&mut self.session, &command, consumer);
         let reply = loop {
             match timeout(CONNECTION_CHECK, &mut running).await {
                 Ok(reply) => break reply?,

@@ -11,11 +11,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
+use trandb_sql::decoding::{Consumer, Decoded, Decoder, Sink};
 use trandb_sql::kv::lsn;
 use trandb_sql::kv::replication::{OwnedSlot, Progress, is_table_copy};
 use trandb_sql::pgoutput::Frame;
 use trandb_sql::session::Session;
-use trandb_sql::session::decoding::{Consumer, Decoded, Decoder, Sink};
 use trandb_sql::{Result, SqlError, state};
 
 /// The shortest and the longest time between two polls of a decoder that has caught up.
@@ -153,8 +153,9 @@ impl Connection<'_> {
     /// Advances the slot to what the client has flushed.
     fn confirm(&mut self) {
         // During a copy, a subscriber skips transactions without storing its position. If they were confirmed, it would look restored.
-        let may_copy =
-            |(database, started)| Instant::now() < started || self.session.has_table_copies(database);
+        let may_copy = |(database, started)| {
+            Instant::now() < started || trandb_sql::decoding::has_table_copies(self.session, database)
+        };
         if self.subscriber.is_some_and(may_copy) {
             return;
         }
@@ -245,7 +246,7 @@ pub(super) async fn stream(
     };
 
     let reported = slot.set_progress(Progress { stream: None, ..connection.progress });
-    let finished = session.finish_slot(slot).await;
+    let finished = trandb_sql::decoding::finish_slot(session, slot).await;
     served?;
     finished.and(reported).and(decoded)?;
     connection.client.end_copy_out();

@@ -38,7 +38,7 @@ impl Session {
 
 impl Shared {
     /// The catalog as one database sees it.
-    pub(crate) fn of_database(&self, catalog: Arc<Catalog>, database: Option<&String>) -> Arc<Catalog> {
+    pub fn of_database(&self, catalog: Arc<Catalog>, database: Option<&String>) -> Arc<Catalog> {
         let Some(name) = database else { return catalog };
         let mut views = self.node.databases.lock().unwrap_or_else(PoisonError::into_inner);
         match views.get(name) {

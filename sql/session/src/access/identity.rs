@@ -1,8 +1,8 @@
 //! The role that a session runs as, and whether it may connect.
 
 use crate::Session;
-use crate::jobs::advisor::refuse_database_setting;
 use crate::schema::table_locks::databases::use_database;
+use crate::settings::advisor::refuse_database_setting;
 use crate::settings::is_for_superusers;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;

@@ -5,11 +5,11 @@ mod steps;
 
 use crate::natives::{Input, Native, Returns, required};
 use trandb_sql_expr::functions::definitions::dump::TRIGGER_DEFINITION;
-use trandb_sql_types::data_types::Type::{Array, Bool, Int4, Int8, Oid, Regclass, Text, Void};
+use trandb_sql_types::data_types::Type::{Array, Bool, Int8, Oid, Regclass, Text, Void};
 
 const RELATION: Input = required("relation", Regclass);
 
-pub(crate) const NATIVES: &[Native] = &[
+pub const NATIVES: &[Native] = &[
     Native {
         name: TRIGGER_DEFINITION,
         inputs: &[required("trigger_oid", Oid), required("pretty", Bool)],
@@ -38,11 +38,5 @@ pub(crate) const NATIVES: &[Native] = &[
         ],
         returns: Returns::Value(Void),
         body: |call| Box::pin(restore::aggregate(call)),
-    },
-    Native {
-        name: "trandb_restore_job_id",
-        inputs: &[required("job_id", Int4), required("dumped_id", Int4)],
-        returns: Returns::Value(Int4),
-        body: |call| Box::pin(crate::jobs::restore_job_id(call)),
     },
 ];

@@ -41,7 +41,7 @@ macro_rules! property {
     };
 }
 
-pub(crate) const NATIVES: &[Native] = &[
+pub const NATIVES: &[Native] = &[
     property!("inet_client_addr", Returns::Value(Inet), |call| address(call.session.endpoints.client)),
     property!("inet_client_port", Returns::Value(Int4), |call| Ok(port(call.session.endpoints.client))),
     property!("inet_server_addr", Returns::Value(Inet), |call| address(call.session.endpoints.server)),

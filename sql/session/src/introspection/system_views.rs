@@ -10,7 +10,7 @@ use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Row, Value};
 
-pub(crate) const NATIVES: &[Native] = &[
+pub const NATIVES: &[Native] = &[
     Native {
         name: "pg_stat_reset",
         inputs: &[],

@@ -156,7 +156,7 @@ macro_rules! strict {
     };
 }
 
-pub(crate) const NATIVES: &[Native] = strict! {
+pub const NATIVES: &[Native] = strict! {
     lo_creat(mode: Int4) -> Oid = create;
     lo_create(loid: Oid) -> Oid = create;
     lo_from_bytea(loid: Oid, data: Bytea) -> Oid = create;

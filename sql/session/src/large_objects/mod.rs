@@ -18,4 +18,4 @@ pub(crate) mod statements;
 mod storage;
 
 pub(crate) use descriptors::Descriptors;
-pub(crate) use functions::NATIVES;
+pub use functions::NATIVES;

@@ -13,14 +13,14 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Array, Row, Value};
 
 /// One call of a [`Native`].
-pub(crate) struct Call<'a> {
-    pub(crate) session: &'a mut Session,
+pub struct Call<'a> {
+    pub session: &'a mut Session,
     native: &'static Native,
     args: Vec<Typed>,
 }
 
 /// The result of a set-returning routine.
-pub(crate) fn set_of(elements: impl IntoIterator<Item = Value>) -> Value {
+pub fn set_of(elements: impl IntoIterator<Item = Value>) -> Value {
     Value::Array(Array::of(elements.into_iter().collect()).into())
 }
 
@@ -31,17 +31,17 @@ impl Call<'_> {
         position.map_or((Value::Null, Type::Unknown), |at| self.args[at].clone())
     }
 
-    pub(crate) fn arg(&self, name: &str) -> Value {
+    pub fn arg(&self, name: &str) -> Value {
         self.typed(name).0
     }
 
     /// Whether a boolean argument is true.
-    pub(crate) fn flag(&self, name: &str) -> bool {
+    pub fn flag(&self, name: &str) -> bool {
         self.arg(name) == Value::Bool(true)
     }
 
     /// A `regclass` or `oid` argument. Fails with `22004` if it is NULL, and with `42P01` if it belongs to another database.
-    pub(crate) fn object(&self, name: &str) -> Result<ObjectId> {
+    pub fn object(&self, name: &str) -> Result<ObjectId> {
         match self.arg(name) {
             Value::Int(id) if self.session.cached_catalog().is_foreign(id as ObjectId) => {
                 Err(SqlError::new(state::UNDEFINED_TABLE, format!("relation with OID {id} does not exist")))
@@ -52,7 +52,7 @@ impl Call<'_> {
     }
 
     /// Fails where a statement could not write, as in a read-only transaction.
-    pub(crate) fn require_writable(&self) -> Result<()> {
+    pub fn require_writable(&self) -> Result<()> {
         let (session, command) = (&self.session, format!("{}()", self.native.name));
         session.refuse_if_restricted(&command)?;
         if session.nesting.forbids_writes {
@@ -97,6 +97,6 @@ fn run_text<'a>(
 }
 
 /// The same for a statement that returns rows.
-pub(crate) async fn query_text(session: &mut Session, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
+pub async fn query_text(session: &mut Session, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
     Ok(run_text(session, text, params).await?.into_rows()?.1)
 }

@@ -2,9 +2,9 @@
 //!
 //! All are called with NULL arguments too, and may be called by any role: each checks its own privileges.
 
-pub(crate) mod call;
+pub mod call;
 
-pub(super) use call::{Call, set_of};
+pub use call::{Call, set_of};
 
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::definitions::routines::{Mode, Parameter};
@@ -16,33 +16,33 @@ use trandb_sql_types::value::Value;
 /// These read at the snapshot of the calling statement. All others are volatile.
 const STABLE: &[&str] = &["lo_get"];
 
-type Body = for<'a> fn(Call<'a>) -> BoxFuture<'a, Result<Value>>;
+pub type Body = for<'a> fn(Call<'a>) -> BoxFuture<'a, Result<Value>>;
 
 /// An input parameter. With `Type::Any`, the argument keeps its type, and an untyped literal is `text`.
-pub(crate) struct Input {
+pub struct Input {
     name: &'static str,
     ty: Type,
     default: Option<&'static str>,
     mode: Mode,
 }
 
-pub(crate) const fn required(name: &'static str, ty: Type) -> Input {
+pub const fn required(name: &'static str, ty: Type) -> Input {
     Input { name, ty, default: None, mode: Mode::In }
 }
 
 /// `default` is a SQL expression.
-pub(crate) const fn optional(name: &'static str, ty: Type, default: &'static str) -> Input {
+pub const fn optional(name: &'static str, ty: Type, default: &'static str) -> Input {
     Input { name, ty, default: Some(default), mode: Mode::In }
 }
 
 /// Any number of further arguments, as an array of type `ty`.
-pub(crate) const fn variadic(name: &'static str, ty: Type) -> Input {
+pub const fn variadic(name: &'static str, ty: Type) -> Input {
     Input { name, ty, default: Some("'{}'"), mode: Mode::Variadic }
 }
 
 /// The result of a routine.
 #[derive(Clone, Copy)]
-pub(crate) enum Returns {
+pub enum Returns {
     Value(Type),
     /// See [`set_of`].
     SetOf(Type),
@@ -55,11 +55,11 @@ pub(crate) enum Returns {
 }
 
 /// A routine. Several may have the same name.
-pub(crate) struct Native {
-    pub(crate) name: &'static str,
-    pub(crate) inputs: &'static [Input],
-    pub(crate) returns: Returns,
-    pub(crate) body: Body,
+pub struct Native {
+    pub name: &'static str,
+    pub inputs: &'static [Input],
+    pub returns: Returns,
+    pub body: Body,
 }
 
 impl Native {

@@ -9,11 +9,12 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, OnceLock};
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::advisor::{Analysis, Candidate, Label, Mode, Write, is_eligible};
 use trandb_sql_catalog::definitions::{Catalog, Index, ObjectId, TriggerEvent};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::statistics::{query_id, without_constants};
-use trandb_sql_exec::kv::{Fault, SqlTransaction};
+use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, Plan};
 use trandb_sql_planner::optimize::advice::{candidates, each_index, each_scan_mut};
@@ -29,7 +30,7 @@ const ANALYZED_COST_MIN: f64 = 1000.0;
 /// The rest of a statement's text is cut off.
 const LABEL_BYTES_MAX: usize = 500;
 
-/// The delay of [`Fault::AutomaticIndexRegresses`].
+/// The delay of [`Planted::AutomaticIndexRegresses`].
 const PLANTED_DELAY_MICROS: u64 = 300_000;
 
 /// Part of the plans of a statement that is observed. A lookup by primary key has none.
@@ -111,7 +112,7 @@ fn text_of(prepared: &Prepared) -> Arc<str> {
 }
 
 /// None if an automatic index is complete at the store's snapshot.
-pub(crate) async fn first_marker(store: &mut SqlTransaction, index: &Index) -> Result<Option<Bytes>> {
+pub async fn first_marker(store: &mut SqlTransaction, index: &Index) -> Result<Option<Bytes>> {
     let mut range = markers::range(index);
     loop {
         let page = store.scan(range.clone()).await?;
@@ -180,7 +181,7 @@ pub(crate) async fn begin_watched(
 
     let indexes: Vec<_> =
         read.values().filter(|(_, is_expected)| *is_expected).map(|(index, _)| index.id).collect();
-    if !indexes.is_empty() && session.shared.database.is_planted(Fault::AutomaticIndexRegresses) {
+    if !indexes.is_empty() && is_planted(Planted::AutomaticIndexRegresses) {
         session.shared.database.sleep(PLANTED_DELAY_MICROS).await;
     }
     Ok(Watched { began, indexes })
@@ -237,7 +238,7 @@ fn analyze_execution(session: &Session, execution: Execution<'_>, planned: &Plan
 }
 
 /// Counts the rows that a statement has written, for automatic `ANALYZE` and for the cost of indexes.
-pub(crate) fn note_writes(session: &mut Session, change: &Change, rows: u64, environment: &Environment) {
+pub fn note_writes(session: &mut Session, change: &Change, rows: u64, environment: &Environment) {
     let (table, now) = (&change.table, environment.statement_time);
     if let Some(open) = &mut session.open {
         open.modified_rows.add(table, rows);

@@ -2,7 +2,7 @@
 
 /// How much of a query its statement runs.
 #[derive(Clone, Copy)]
-pub(crate) struct Prefix {
+pub struct Prefix {
     pub(crate) rows: usize,
     /// The remaining rows will never be fetched.
     pub(crate) is_final: bool,
@@ -10,7 +10,7 @@ pub(crate) struct Prefix {
 
 /// The rows that a function or a client needs of a query.
 #[derive(Default, Clone, Copy)]
-pub(crate) enum Demand {
+pub enum Demand {
     #[default]
     All,
     First(u8),

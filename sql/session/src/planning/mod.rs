@@ -3,9 +3,10 @@
 //! A statement with parameters has a generic plan, which is cached. If that is expensive, each execution optimizes the statement again
 //! with the values of its parameters: they may allow a partial index, a prefix of `LIKE`, or a narrow range.
 
-pub(crate) mod automatic_indexes;
-pub(crate) mod demand;
+pub mod automatic_indexes;
+pub mod demand;
 pub(crate) mod explain_options;
+pub mod hypopg;
 mod memory;
 pub(crate) mod prepared;
 pub(crate) mod statement_cache;
@@ -286,7 +287,7 @@ impl Session {
         is_measured.then(|| Box::new(move |keyspace: &str| database.latency(keyspace)) as Latency)
     }
 
-    pub(crate) fn optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
+    pub fn optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
         Optimizer::new(environment, self.optimizer_options()).with_latency(self.latency())
     }
 

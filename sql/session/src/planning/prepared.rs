@@ -132,6 +132,13 @@ impl Prepared {
         Self { text: without_constants(text).into(), source: Some(text.into()), ..self }
     }
 
+    /// A statement of a function. It keeps its text only if the audit log records that.
+    pub(crate) fn nested(statement: Option<Statement>, text: &str) -> Self {
+        let is_audited = matches!(statement, Some(Statement::Access(_) | Statement::Subscription(_)));
+        let prepared = Self::new(statement, Vec::new(), None);
+        if is_audited { prepared.of_text(text) } else { prepared }
+    }
+
     pub(crate) fn with_text_of(self, other: &Self) -> Self {
         Self { text: other.text().clone().into(), source: other.source.clone(), ..self }
     }

@@ -31,7 +31,7 @@ type SavedSettings = (Settings, Settings);
 
 impl Session {
     /// Whether a function is running.
-    pub(crate) fn is_nested(&self) -> bool {
+    pub fn is_nested(&self) -> bool {
         self.nesting.frame.depth > 0
     }
 

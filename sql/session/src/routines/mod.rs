@@ -42,7 +42,7 @@ use trandb_sql_types::parse::Dialect;
 
 /// The state of the innermost running function. It is restored when that returns.
 #[derive(Default, Clone)]
-pub(crate) struct Nesting {
+pub struct Nesting {
     pub(crate) frame: Frame,
     /// The start time and the row ID counter of the client's statement.
     pub(crate) outermost: Option<(i64, Arc<AtomicU64>)>,
@@ -61,9 +61,9 @@ pub(crate) struct Nesting {
     /// A schema change evaluates it on the rows of a table.
     pub(crate) forbids_writes: bool,
     /// Only `CALL` and `DO` enclose it, outside of a transaction block.
-    pub(crate) may_commit: bool,
+    pub may_commit: bool,
     /// It is a native routine, called by a job or by a query that is a transaction of its own. It may work in separate transactions.
-    pub(crate) may_detach: bool,
+    pub may_detach: bool,
     /// What the function needs of its running query.
     pub(crate) demand: Demand,
     /// The tables that its running statement writes. None if they are not known.
@@ -82,13 +82,13 @@ pub(crate) type Location = (Arc<str>, usize, &'static str);
 
 /// The state that all functions of a session share.
 #[derive(Default)]
-pub(crate) struct Routines {
+pub struct Routines {
     pub(crate) cache: CodeCache,
     /// The last environment at each depth, for the next call or nested statement within the client's statement.
-    pub(crate) environments: LazyMap<usize, Arc<Environment>>,
+    pub environments: LazyMap<usize, Arc<Environment>>,
     pub(crate) stack: Vec<Location>,
     /// The client's statement has ended a transaction, so it cannot be retried.
-    pub(crate) has_committed: bool,
+    pub has_committed: bool,
     /// The actual type of the last `record` that a function returned.
     pub(crate) record_type: Option<Type>,
     pub(crate) unnamed_cursors: u64,

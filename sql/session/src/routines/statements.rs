@@ -72,7 +72,7 @@ impl Session {
     }
 
     /// The same, but a `CALL` in the text may commit if the running routine may.
-    pub(crate) async fn run_non_atomic(
+    pub async fn run_non_atomic(
         &mut self,
         text: &str,
         params: Vec<Typed>,
@@ -97,14 +97,14 @@ impl Session {
         let values: Row = params.into_iter().map(|(value, _)| value).collect();
 
         let mut outcome = Outcome::default();
-        for (position, (statement, _)) in
+        for (position, (statement, range)) in
             self.parse_in(variables.dialect, text).await?.into_iter().enumerate()
         {
             if position > 0 {
                 trandb_sql_types::budget::yield_now().await;
                 self.check_cancelled()?;
             }
-            let prepared = Prepared::new(Some(statement), Vec::new(), None);
+            let prepared = Prepared::nested(Some(statement), &text[range]);
             let result = self.run_nested(&prepared, &variables, &values, demand).await;
             self.apply_zone_settings();
             outcome = result.map_err(|error| in_statement(error, text))?;
@@ -193,7 +193,7 @@ impl Activation<'_> {
                         .await?
                         .pop()
                         .map(|(statement, _)| statement);
-                    cached.prepared.get_or_init(|| Prepared::new(statement, Vec::new(), None))
+                    cached.prepared.get_or_init(|| Prepared::nested(statement, &sql.text))
                 }
             };
             let outcome = self.session.run_nested(prepared, &cached.variables, &self.values, demand).await;

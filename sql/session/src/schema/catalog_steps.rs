@@ -44,17 +44,17 @@ pub(super) fn record_lock(id: ObjectId) -> Option<(Bytes, LockMode)> {
 
 /// The parts of a session that a step needs.
 #[derive(Clone, Copy)]
-pub(crate) struct CatalogSteps<'a> {
-    pub(crate) shared: &'a Shared,
+pub struct CatalogSteps<'a> {
+    pub shared: &'a Shared,
     is_cancelled: &'a AtomicBool,
     /// The transactions that wait with the session's, for the detection of deadlocks.
-    pub(crate) siblings: &'a TransactionList,
+    pub siblings: &'a TransactionList,
     /// The session builds the hidden objects of another session's statement.
     is_builder: bool,
 }
 
 impl<'a> CatalogSteps<'a> {
-    pub(crate) fn of(session: &'a Session) -> Self {
+    pub fn of(session: &'a Session) -> Self {
         Self {
             shared: &session.shared,
             is_cancelled: &session.is_cancelled,
@@ -63,7 +63,7 @@ impl<'a> CatalogSteps<'a> {
         }
     }
 
-    pub(crate) fn check_cancelled(self) -> Result<()> {
+    pub fn check_cancelled(self) -> Result<()> {
         check_cancelled(self.is_cancelled)
     }
 
@@ -124,7 +124,7 @@ impl<'a> CatalogSteps<'a> {
     }
 
     /// Begins the transaction of a step. At this level, its lock on the version succeeds after other schema changes.
-    pub(crate) async fn begin_step(self) -> Result<Box<SqlTransaction>> {
+    pub async fn begin_step(self) -> Result<Box<SqlTransaction>> {
         let begin = Begin { isolation: Isolation::ReadCommitted, ..Begin::default() };
         self.shared.database.begin(begin).await
     }
@@ -133,7 +133,7 @@ impl<'a> CatalogSteps<'a> {
     ///
     /// # Errors
     /// `40001` if the lock on the version was lost.
-    pub(crate) async fn catalog_before_bump(self, store: &mut SqlTransaction) -> Result<Arc<Catalog>> {
+    pub async fn catalog_before_bump(self, store: &mut SqlTransaction) -> Result<Arc<Catalog>> {
         let version = bump_version(store).await? - 1;
         let mut catalog = self.shared.copy().catalog.clone();
         if catalog.version != version {
@@ -210,7 +210,7 @@ impl<'a> CatalogSteps<'a> {
     ///
     /// # Errors
     /// `57014` if the statement is cancelled.
-    pub(crate) async fn wait_for_commits(self) -> Result<()> {
+    pub async fn wait_for_commits(self) -> Result<()> {
         let database = &self.shared.database;
         let mut commits = database.wait_for_commits();
         while let Either::Right(_) = select(&mut commits, database.sleep(CANCEL_CHECK_MICROS)).await {

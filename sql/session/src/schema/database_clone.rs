@@ -5,7 +5,7 @@
 
 use crate::Session;
 use crate::errors::concurrent_change;
-use crate::replication::external::DatabaseCopy;
+use crate::external::DatabaseCopy;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};

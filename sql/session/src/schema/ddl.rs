@@ -2,10 +2,6 @@
 
 use super::database_clone::{clone_template, refuse_after_changes};
 use super::discarded_writes::guard_discarded_tables;
-use super::legacy_publications::{
-    mark_late_publications, refuse_changing_published_writes, refuse_discarding_published_writes,
-    refuse_rewriting_newly_published,
-};
 use super::materialized_views::refresh_in_place;
 use super::online::{can_stay_online, finish_online, may_run_online, runs_alone, strip_abandoned};
 use super::table_locks::databases::lock_database;
@@ -45,7 +41,7 @@ struct Attempt {
 }
 
 /// Runs a schema change, with its triggers and the statements that it contains.
-pub(crate) async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Result<StatementResult> {
+pub async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Result<StatementResult> {
     let before = session.open_catalog()?;
     let (fill, truncated) = if runs_alone(session) && !what.is_verbatim() {
         session.transaction().ddl.turns = Some(Turns::new(session));
@@ -119,7 +115,6 @@ async fn lock_and_change(session: &mut Session, what: &Definition<'_>, is_online
         if let Ddl::Truncate(truncate) = ddl {
             truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));
             Box::pin(session.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
-            refuse_discarding_published_writes(session.require_open()?, &truncated)?;
         }
         if matches!(ddl, Ddl::CreateDatabase { options, .. } if template_of(options, &environment.catalog).is_some())
         {
@@ -181,7 +176,6 @@ async fn change_catalog(
     let attempt = if is_online { online } else { settled_attempt(session, what, false).await? };
     let Attempt { fill, catalog, changed, notices, before, .. } = attempt.ok_or_else(concurrent_change)?;
 
-    refuse_changing_published_writes(session.require_open()?, &catalog)?;
     if !is_online {
         let truncates = matches!(what, Definition::Statement(Ddl::Truncate(_)));
         guard_discarded_tables(session.transaction(), (&before, &catalog), &changed, truncates).await?;
@@ -353,8 +347,6 @@ async fn run_attempt(
 
     if !is_verbatim {
         update_dependents(session, &before.catalog, &mut catalog, &mut changed)?;
-        refuse_rewriting_newly_published(session.require_open()?, &before.catalog, &catalog, &changed)?;
-        changed.extend(mark_late_publications(session.require_open()?, &before, &mut catalog));
     }
     overloads.finish(&catalog, &mut changed, |catalog| session.unrestricted(catalog))?;
     if !is_verbatim {
@@ -382,7 +374,7 @@ fn find_overloads(
     Overloads::of(ddl, catalog, |catalog| session.unrestricted(catalog))
 }
 
-pub(crate) fn open_schema<'a>(
+pub fn open_schema<'a>(
     session: &'a mut Session,
     shared: &'a Shared,
     environment: &'a Environment,
@@ -470,7 +462,7 @@ async fn insert_query(
 
 /// Changes the catalog like a DDL statement, after locking `targets`. `edit` runs again after a concurrent change. It must read the
 /// objects from its `Schema`, and check privileges itself.
-pub(crate) async fn edit_catalog(
+pub async fn edit_catalog(
     session: &mut Session,
     targets: &[ObjectId],
     edit: impl for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync,
@@ -479,7 +471,7 @@ pub(crate) async fn edit_catalog(
 }
 
 /// A schema change.
-pub(crate) enum Definition<'a> {
+pub enum Definition<'a> {
     Statement(&'a Ddl),
     /// A statement within `CREATE SCHEMA`, and that schema.
     Element(&'a Ddl, &'a str),

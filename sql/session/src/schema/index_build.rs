@@ -14,10 +14,10 @@ use crate::{Session, Settings, Shared};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, ObjectId, Table};
 use trandb_sql_catalog::store::Isolation;
 use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, computed_columns, fill_next};
-use trandb_sql_exec::kv::Fault;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, state};
 
@@ -79,13 +79,13 @@ pub(crate) fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, 
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
 }
 
-pub(crate) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
+pub fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
     table.indexes.iter_mut().filter(|index| index.id == id).for_each(change);
 }
 
 /// Ends a state of a build: waits for the transactions that write these tables by an earlier one.
 pub(crate) async fn wait_for_older_writers(session: &Session, tables: &[ObjectId]) -> Result<()> {
-    if tables.is_empty() || session.shared.database.is_planted(Fault::IndexBuildSkipsWait) {
+    if tables.is_empty() || is_planted(Planted::IndexBuildSkipsWait) {
         return Ok(());
     }
     wait_for_writers(session, tables, Wait::of(session)).await

@@ -17,13 +17,14 @@ use crate::Session;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Table};
 use trandb_sql_catalog::store::{Begin, Isolation, Lock, LockMode, ReadMode};
 use trandb_sql_ddl::{
     Backfill, duplicate, duplicate_entry, has_expressions, indexed_columns, keyspace_of_table, limit_rows,
     new_index_keyspace, push_entries, rows_from, scan_indexed,
 };
-use trandb_sql_exec::kv::{Database, Fault, SortedLoad, SqlTransaction, large};
+use trandb_sql_exec::kv::{Database, SortedLoad, SqlTransaction, large};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -145,7 +146,7 @@ async fn advance_load_states(session: &Session, attempt: &mut Attempt<'_>, build
         wait_for_older_writers(session, &[build.0]).await?;
 
         let removes = state == LoadState::Cleaning;
-        if !removes || !session.shared.database.is_planted(Fault::IndexKeepsOutdatedEntries) {
+        if !removes || !is_planted(Planted::IndexKeepsOutdatedEntries) {
             follow_changed_rows(session, attempt, build, removes).await?;
         }
     }

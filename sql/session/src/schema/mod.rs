@@ -7,20 +7,20 @@
 //! | `discarded_writes.rs` | refuses to discard writes that the transaction has not seen |
 //! | `online/`, `catalog_steps.rs` | changes that let writers continue, in separately committed steps |
 //! | `index_build.rs`, `index_load.rs` | fills an index page by page, or from a snapshot |
+//! | `corrections.rs` | migrates a database to the corrected regular expressions and casts |
 //! | `database_clone.rs` | copies a template into a new database |
 //! | `materialized_views.rs`, `placement.rs` | concurrent refreshes; placement policies |
-//! | `legacy_publications.rs` | restrictions for publications that predate the change log |
 
-pub(crate) mod catalog_steps;
+pub mod catalog_steps;
 pub(crate) mod constraint_validity;
+pub mod corrections;
 mod database_clone;
-pub(crate) mod ddl;
+pub mod ddl;
 mod discarded_writes;
 mod host;
-pub(crate) mod index_build;
+pub mod index_build;
 mod index_load;
-mod legacy_publications;
 mod materialized_views;
-pub(crate) mod online;
+pub mod online;
 pub(crate) mod placement;
-pub(crate) mod table_locks;
+pub mod table_locks;

@@ -1,5 +1,6 @@
 //! The settings of a session. `definitions.rs` has those that TranDB interprets, and `listed.rs` the others of PostgreSQL.
 
+pub mod advisor;
 mod definitions;
 mod listed;
 mod rules;

@@ -1,9 +1,9 @@
 //! `EXPLAIN`: shows the plan of a statement, and its actual costs.
 
-use crate::jobs::advisor::hypopg::hypothetical_catalog;
 use crate::planning::Planned;
 use crate::planning::automatic_indexes::{Execution, begin_watched, may_read_automatic, note_writes};
 use crate::planning::explain_options::{Options, fields};
+use crate::planning::hypopg::hypothetical_catalog;
 use crate::planning::tokens::{begin_token_read, describe_tokens};
 use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;

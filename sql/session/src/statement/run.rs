@@ -280,7 +280,7 @@ impl Session {
     }
 
     /// Updates the transaction's catalog for the next statement.
-    pub(crate) async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
+    pub async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
         if self.nesting.keeps_catalog() {
             return self.catalog(false).await;
         }
@@ -289,7 +289,7 @@ impl Session {
     }
 
     /// Takes a new snapshot, unless the statement shares that of its function's caller.
-    pub(crate) async fn begin_statement(&mut self) -> Result<()> {
+    pub async fn begin_statement(&mut self) -> Result<()> {
         self.nesting.targets = None;
         if !self.is_nested() {
             self.sequence_values.discard_reserves();
@@ -302,7 +302,7 @@ impl Session {
     }
 
     /// Records what the functions that a statement calls must not disturb.
-    pub(crate) fn describe_statement(&mut self, targets: Arc<[ObjectId]>, reads: bool, calls_stable: bool) {
+    pub fn describe_statement(&mut self, targets: Arc<[ObjectId]>, reads: bool, calls_stable: bool) {
         self.nesting.targets = Some(targets);
         if !self.nesting.is_read_only {
             let view = &mut self.transaction().store.views.current;
@@ -310,7 +310,7 @@ impl Session {
         }
     }
 
-    pub(crate) fn end_statement(&mut self) {
+    pub fn end_statement(&mut self) {
         self.nesting.targets = None;
         if !self.nesting.is_read_only {
             self.transaction().store.end_token_read();
@@ -409,7 +409,7 @@ impl Session {
     }
 
     /// Applies the statement's pending `set_config` and `pg_notify` calls.
-    pub(crate) async fn apply_side_effects(&mut self, environment: &Environment) -> Result<()> {
+    pub async fn apply_side_effects(&mut self, environment: &Environment) -> Result<()> {
         let pending_settings =
             std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
         for (name, value, is_local) in pending_settings {
@@ -447,7 +447,7 @@ impl Session {
         Ok(())
     }
 
-    pub(crate) fn exec<'a>(&'a mut self, environment: &'a Environment, params: &'a [Value]) -> Exec<'a> {
+    pub fn exec<'a>(&'a mut self, environment: &'a Environment, params: &'a [Value]) -> Exec<'a> {
         let (database, sequences) = (self.shared.database.clone(), self.shared.sequences.clone());
         let (locks, is_cancelled) = (self.locks.clone(), self.is_cancelled.clone());
         let memory_max = self.shared.statement_bytes_max.saturating_sub(self.nesting.memory);

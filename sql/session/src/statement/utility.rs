@@ -2,10 +2,10 @@
 
 use super::copy::statement::run_copy;
 use super::explain::run_explain;
+use crate::Hooks;
 use crate::access::roles::run_access;
-use crate::jobs::analyze::analyze;
-use crate::jobs::vacuum::vacuum;
-use crate::replication::subscriptions::statements::run_subscription_statement;
+use crate::maintenance::analyze::analyze;
+use crate::maintenance::vacuum::vacuum;
 use crate::schema::ddl::{Definition, run_ddl};
 use crate::schema::online::runs_alone;
 use crate::schema::table_locks::lock_tables;
@@ -133,7 +133,8 @@ impl Session {
             Statement::Subscription(subscription) => {
                 self.refuse_read_only(statement)?;
                 self.shared.database.check_audit()?;
-                let result = Box::pin(run_subscription_statement(self, subscription, &environment)).await;
+                let result =
+                    (Hooks::registered()?.run_subscription_statement)(self, subscription, &environment).await;
                 result.inspect(|_| self.audit(prepared, None))
             }
             Statement::Explain { .. } => {

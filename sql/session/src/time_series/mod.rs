@@ -1,4 +1,4 @@
 //! Hypertables and continuous aggregates. Their scheduled policies are in `jobs/`.
 
-pub(crate) mod continuous;
-pub(crate) mod hypertables;
+pub mod continuous;
+pub mod hypertables;

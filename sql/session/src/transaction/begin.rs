@@ -2,7 +2,8 @@
 
 use super::notifications::ChannelActions;
 use crate::errors::inside_transaction_block;
-use crate::jobs::modified_rows::UncommittedRows;
+use crate::maintenance::modified_rows::UncommittedRows;
+use crate::transaction::change_log::start_change_log;
 use crate::{Open, Session};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::definitions::Catalog;
@@ -12,7 +13,7 @@ use trandb_sql_exec::kv::{KvTransaction, SessionLink, SqlTransaction};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
-    pub(crate) async fn begin(
+    pub async fn begin(
         &mut self,
         isolation: Option<Isolation>,
         read_only: Option<bool>,
@@ -74,6 +75,11 @@ impl Session {
             Some(catalog) => catalog,
             None => self.catalog(false).await?,
         };
+        let may_write = begin.at.is_none() && begin.read_scope.is_none();
+        if may_write && catalog.has_legacy_decoding() && !self.shared.database.is_in_recovery() {
+            Box::pin(start_change_log(self)).await?;
+            catalog = self.catalog(true).await?;
+        }
         let mut at = begin.at;
         if at.is_none()
             && self.settings.known().staleness.is_some()
@@ -157,7 +163,7 @@ impl Session {
     }
 
     /// Fails in a transaction block. Otherwise the statement commits when it ends, even if others follow in its batch.
-    pub(crate) fn require_own_transaction(&mut self, command: &str) -> Result<()> {
+    pub fn require_own_transaction(&mut self, command: &str) -> Result<()> {
         if !self.nesting.may_commit {
             return Err(inside_transaction_block(command));
         }

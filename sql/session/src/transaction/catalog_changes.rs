@@ -86,7 +86,7 @@ impl Session {
     }
 
     /// Locks the catalog's version until the transaction ends, and applies the changes to that version.
-    pub(super) async fn lock_catalog(&mut self) -> Result<()> {
+    pub(crate) async fn lock_catalog(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         let version = lock_version(&mut open.store).await?;
         if version == open.written_by.version {

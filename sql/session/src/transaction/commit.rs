@@ -1,8 +1,8 @@
 //! Ends transactions: commit, failure and rollback.
 
 use super::constraints::explain_conflict;
+use super::dropped_databases::drop_slots_of;
 use crate::open_transaction::DdlState;
-use crate::replication::decoding::slots::drop_slots_of;
 use crate::schema::online::Staged;
 use crate::schema::online::discard::discard_staged;
 use crate::schema::placement::wait_for_placement;
@@ -58,7 +58,7 @@ impl Session {
     }
 
     /// Makes everything durable. Nothing fails after the commit itself, so an error other than an unknown outcome means that it had no effect.
-    pub(crate) async fn commit(&mut self) -> Result<()> {
+    pub async fn commit(&mut self) -> Result<()> {
         let mut running = None;
         let was_pipelined = self.set_pipelined(self.open.as_ref().is_some_and(|open| !open.changes_schema()));
         let mut prepared = self.prepare_commit(&mut running).await;

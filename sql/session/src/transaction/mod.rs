@@ -14,9 +14,11 @@
 mod begin;
 mod catalog_changes;
 mod catalog_checks;
+pub mod change_log;
 mod commit;
 mod constraints;
 mod definitions;
+pub(crate) mod dropped_databases;
 mod ingest;
 pub(crate) mod notifications;
 pub(crate) mod predecessors;

@@ -4,7 +4,7 @@
 //! that one. All that could reveal the row before then waits for the predecessor's outcome, except the row count of a successful write.
 
 use crate::{Session, StatementResult};
-use trandb_sql_exec::kv::Fault;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{Statement, Transaction};
 
@@ -51,7 +51,7 @@ impl Session {
     /// Returns a result once it may be shown. One that `reveals_nothing` waits only if there are notices.
     pub(crate) async fn confirm<T>(&mut self, result: Result<T>, reveals_nothing: bool) -> Result<T> {
         let may_return = reveals_nothing && self.notices.is_empty();
-        if !may_return && !self.shared.database.is_planted(Fault::ResultsIgnorePredecessors) {
+        if !may_return && !is_planted(Planted::ResultsIgnorePredecessors) {
             self.await_predecessors().await?;
         }
         result

@@ -15,7 +15,7 @@ const SAVEPOINT_BYTES: usize = 512;
 const CHARGED_TOGETHER: usize = 64;
 
 /// A savepoint of the open transaction.
-pub(crate) struct Savepoint {
+pub struct Savepoint {
     /// Empty for a block with exception handlers.
     name: String,
     written_by: Arc<Catalog>,
@@ -69,7 +69,7 @@ impl Session {
     }
 
     /// Returns its position. Buffered writes are flushed first, so their errors occur outside of it.
-    pub(crate) async fn push_savepoint(&mut self, name: String) -> Result<usize> {
+    pub async fn push_savepoint(&mut self, name: String) -> Result<usize> {
         let (settings, cursors_opened) = (self.settings.clone(), self.cursors.opened);
         let is_shared = |last: &Savepoint| Arc::ptr_eq(last.settings.all(), settings.all());
         let earlier = &self.transaction().savepoints;
@@ -98,7 +98,7 @@ impl Session {
         Ok(open.savepoints.len() - 1)
     }
 
-    pub(crate) async fn release_savepoint(&mut self, at: usize) -> Result<()> {
+    pub async fn release_savepoint(&mut self, at: usize) -> Result<()> {
         let open = self.transaction();
         open.store.set_savepoints(at).await?;
         open.begin.read_only = open.savepoints[at].read_only;
@@ -107,7 +107,7 @@ impl Session {
     }
 
     /// Rolls back to a savepoint and releases it. False if the transaction is lost.
-    pub(crate) async fn abandon_savepoint(&mut self, at: usize) -> bool {
+    pub async fn abandon_savepoint(&mut self, at: usize) -> bool {
         self.roll_back_to(at).await.is_ok() && self.release_savepoint(at).await.is_ok()
     }
 

@@ -6,7 +6,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
     /// Restarts the open transaction, which has not run a query yet, as a read-only one at an exported snapshot.
-    pub(crate) async fn import_snapshot(&mut self, identifier: &str) -> Result<StatementResult> {
+    pub async fn import_snapshot(&mut self, identifier: &str) -> Result<StatementResult> {
         let open = self.open.as_ref().filter(|open| !open.is_implicit);
         if open.is_some_and(|open| open.has_run || !open.savepoints.is_empty()) {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";

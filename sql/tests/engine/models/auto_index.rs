@@ -1,4 +1,4 @@
-//! The index advisor in one session. `tests/models/auto_index.py` tests it on a cluster.
+//! The index advisor in one session. `tests/postgres/models/auto_index.py` tests it on a cluster.
 
 use super::{Client, Random, with_client};
 use crate::harness::now;
@@ -15,7 +15,7 @@ fn repeat(client: &mut Client, statement: &str, times: usize) {
 }
 
 fn step(client: &mut Client) {
-    now(client.session.advisor_step()).expect("steps");
+    now(trandb_sql::jobs::advisor_step(&mut client.session)).expect("steps");
 }
 
 fn plan(client: &mut Client, statement: &str) -> String {

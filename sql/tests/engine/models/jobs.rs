@@ -2,7 +2,8 @@
 
 use super::{Client, with_client};
 use crate::harness::now;
-use trandb_sql::session::{DueJob, JobRun, Schedule, Session};
+use trandb_sql::jobs::{DueJob, JobRun, Schedule};
+use trandb_sql::session::Session;
 
 const SETUP: &str = "
     CREATE EXTENSION timescaledb;
@@ -19,7 +20,7 @@ fn due(client: &Client, kind: &str) -> Option<DueJob> {
 }
 
 fn run(client: &Client, job: &DueJob) -> JobRun {
-    now(Session::new(client.shared.clone(), "trandb", 2).run_due_job(job)).expect("runs")
+    now(trandb_sql::jobs::run_due_job(Session::new(client.shared.clone(), "trandb", 2), job)).expect("runs")
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `time_bucket`, `first`, `last` and gap filling. `tests/models/aggregates.py` compares them with PostgreSQL on random data.
+//! `time_bucket`, `first`, `last` and gap filling. `tests/postgres/models/aggregates.py` compares them with PostgreSQL on random data.
 
 use super::with_client;
 

@@ -4,8 +4,8 @@ import functools
 import os
 import resource
 
-from servers import Database, scratch_pair
-from workloads import output
+from tests.bench.sql.servers import Database, scratch_pair
+from tests.bench.workloads import output
 
 from ..context import Run, busy_ticks, wait_until_idle
 from ..provenance import extract

@@ -5,23 +5,21 @@ import os
 import subprocess
 import sys
 
-from ..context import ROOT, Run
+from tests.lab import ROOT
+
+from ..context import Run
 from ..results import Row
 
 SYSTEMS = {"etcd": "etcd", "redis": "Redis"}
 # Selects the rows of tests/bench/race.
-ROWS = "|".join([
-    "^three nodes, (puts, 64|gets|one put|one transaction)",
-    "^ractor and sled, (puts|forwarded gets, 4)",
-    "^one node, (puts|gets|one put)",
-])
+ROWS = "^three nodes, (puts, 64|gets|one put|one transaction)|^one node, (puts|gets|one put)"
 
 
 def parse(line: str) -> Row:
     row = json.loads(line)
     column, unit, divisor = (0, "/s", 1) if row["compared"] == "rate" else (1, "ms", 1000)
     ours, theirs = ([figures[first + column] / divisor for figures in row["rounds"]] for first in (0, 2))
-    baseline = SYSTEMS.get(row["other"], "defaults" if row["name"].startswith("ractor") else "itself")
+    baseline = SYSTEMS.get(row["other"], "itself")
     return Row(row["name"], unit, ours, baseline, theirs)
 
 

@@ -11,7 +11,8 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from workloads import POSTGRES, Node, output
+from tests.bench.workloads import output
+from tests.lab import Node
 
 from ..context import Run
 from ..results import Row
@@ -74,7 +75,7 @@ def measure(run: Run) -> list[Row]:
                 rows += shares(name, profile(run, nodes, seconds, functools.partial(run.bench, nodes, arguments)))
 
     with run.cluster(1) as nodes:
-        pgbench = functools.partial(output, "pgbench", f"postgresql://trandb@127.0.0.1:{nodes[0].port + POSTGRES}/trandb")
+        pgbench = functools.partial(output, "pgbench", nodes[0].url())
         pgbench("--initialize", "--quiet")
         for name, script in PGBENCH_SCRIPTS.items():
             flags = ["--no-vacuum", "--protocol=prepared", "--client=12", f"--builtin={script}", f"--time={seconds}"]

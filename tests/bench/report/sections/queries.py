@@ -6,7 +6,9 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from ..context import ROOT, Run
+from tests.lab import ROOT
+
+from ..context import Run
 from ..results import Row
 
 TICKETS = 300_000
@@ -18,7 +20,8 @@ def measure(run: Run) -> list[Row]:
     with run.sql_servers(1) as servers:
         sizes = [f"--tickets={run.size(TICKETS)}", f"--scale={run.size(TPCH_SCALE_PERCENT) / 100}"]
         urls = [f"--trandb={servers.trandb}", f"--postgres={servers.postgres}"]
-        subprocess.run([sys.executable, ROOT / "tests/bench/sql/race.py", *urls, *sizes, "--only=everyday", "--only=tpch", "--json", report], check=True)
+        race = [sys.executable, "-m", "tests.bench.sql.race"]
+        subprocess.run([*race, *urls, *sizes, "--only=everyday", "--only=tpch", "--json", report], cwd=ROOT, check=True)
     timings = json.loads(report.read_text())
 
     def summary(name: str, workload: str, combine: Callable[[list[float]], float]) -> Row:

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-import storage
-from workloads import output
+from tests.bench import storage
+from tests.bench.workloads import output
 
 from ..context import Run, wait_until_idle
 from ..provenance import extract

@@ -8,10 +8,11 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-import tpcc
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
-from servers import Database, scratch_pair
-from workloads import output
+
+from tests.bench.sql import tpcc
+from tests.bench.sql.servers import Database, scratch_pair
+from tests.bench.workloads import output
 
 from ..context import Run, wait_until_idle
 from ..provenance import extract

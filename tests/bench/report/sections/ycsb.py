@@ -7,10 +7,12 @@ import subprocess
 import sys
 
 from psycopg.conninfo import conninfo_to_dict
-from servers import Database, scratch_pair
-from workloads import output
 
-from ..context import ROOT, Run, wait_until_idle
+from tests.bench.sql.servers import Database, scratch_pair
+from tests.bench.workloads import output
+from tests.lab import ROOT
+
+from ..context import Run, wait_until_idle
 from ..results import Row
 
 RECORDS = 50_000

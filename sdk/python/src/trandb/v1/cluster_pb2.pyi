@@ -1,7 +1,8 @@
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -21,7 +22,7 @@ class Node(_message.Message):
     zone: str
     up: bool
     region: str
-    def __init__(self, id: _Optional[int] = ..., grpc_address: _Optional[str] = ..., zone: _Optional[str] = ..., up: bool = ..., region: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., grpc_address: _Optional[str] = ..., zone: _Optional[str] = ..., up: _Optional[bool] = ..., region: _Optional[str] = ...) -> None: ...
 
 class GetTopologyResponse(_message.Message):
     __slots__ = ("cluster_id", "node_id", "ready", "nodes")
@@ -33,4 +34,4 @@ class GetTopologyResponse(_message.Message):
     node_id: int
     ready: bool
     nodes: _containers.RepeatedCompositeFieldContainer[Node]
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., ready: bool = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., ready: _Optional[bool] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ...) -> None: ...

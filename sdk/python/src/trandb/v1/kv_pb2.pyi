@@ -3,7 +3,8 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -49,7 +50,7 @@ class Condition(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     exists: bool
     version: int
-    def __init__(self, exists: bool = ..., version: _Optional[int] = ...) -> None: ...
+    def __init__(self, exists: _Optional[bool] = ..., version: _Optional[int] = ...) -> None: ...
 
 class Range(_message.Message):
     __slots__ = ("prefix", "start", "end")
@@ -73,7 +74,7 @@ class GetRequest(_message.Message):
     at: int
     for_update: bool
     staleness_ms: int
-    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., at: _Optional[int] = ..., for_update: bool = ..., staleness_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., key: _Optional[bytes] = ..., at: _Optional[int] = ..., for_update: _Optional[bool] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
 
 class GetResponse(_message.Message):
     __slots__ = ("entry",)
@@ -177,7 +178,7 @@ class ScanRequest(_message.Message):
     at: int
     cursor: bytes
     staleness_ms: int
-    def __init__(self, keyspace: _Optional[str] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., reverse: bool = ..., limit: _Optional[int] = ..., keys_only: bool = ..., at: _Optional[int] = ..., cursor: _Optional[bytes] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., reverse: _Optional[bool] = ..., limit: _Optional[int] = ..., keys_only: _Optional[bool] = ..., at: _Optional[int] = ..., cursor: _Optional[bytes] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
 
 class ScanResponse(_message.Message):
     __slots__ = ("entries", "cursor", "at")
@@ -251,7 +252,7 @@ class TransactRequest(_message.Message):
         read_only: bool
         at: int
         staleness_ms: int
-        def __init__(self, isolation: _Optional[_Union[Isolation, str]] = ..., read_only: bool = ..., at: _Optional[int] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
+        def __init__(self, isolation: _Optional[_Union[Isolation, str]] = ..., read_only: _Optional[bool] = ..., at: _Optional[int] = ..., staleness_ms: _Optional[int] = ...) -> None: ...
     class Commit(_message.Message):
         __slots__ = ()
         def __init__(self) -> None: ...
@@ -327,7 +328,7 @@ class WatchRequest(_message.Message):
     database: str
     after: int
     schema_events: bool
-    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., table: _Optional[str] = ..., database: _Optional[str] = ..., after: _Optional[int] = ..., schema_events: bool = ...) -> None: ...
+    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., table: _Optional[str] = ..., database: _Optional[str] = ..., after: _Optional[int] = ..., schema_events: _Optional[bool] = ...) -> None: ...
 
 class Change(_message.Message):
     __slots__ = ("key", "value", "expires_at")
@@ -351,4 +352,4 @@ class WatchResponse(_message.Message):
     partial: bool
     schema: str
     schema_events: bool
-    def __init__(self, cursor: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., partial: bool = ..., schema: _Optional[str] = ..., schema_events: bool = ...) -> None: ...
+    def __init__(self, cursor: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., partial: _Optional[bool] = ..., schema: _Optional[str] = ..., schema_events: _Optional[bool] = ...) -> None: ...

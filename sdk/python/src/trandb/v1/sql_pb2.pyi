@@ -3,7 +3,8 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -44,7 +45,7 @@ class Value(_message.Message):
     array_value: Row
     utc_offset: int
     type_oid: int
-    def __init__(self, bool_value: bool = ..., int_value: _Optional[int] = ..., float_value: _Optional[float] = ..., text_value: _Optional[str] = ..., bytes_value: _Optional[bytes] = ..., decimal_value: _Optional[str] = ..., timestamp_value: _Optional[int] = ..., local_timestamp_value: _Optional[int] = ..., date_value: _Optional[int] = ..., array_value: _Optional[_Union[Row, _Mapping]] = ..., utc_offset: _Optional[int] = ..., type_oid: _Optional[int] = ...) -> None: ...
+    def __init__(self, bool_value: _Optional[bool] = ..., int_value: _Optional[int] = ..., float_value: _Optional[float] = ..., text_value: _Optional[str] = ..., bytes_value: _Optional[bytes] = ..., decimal_value: _Optional[str] = ..., timestamp_value: _Optional[int] = ..., local_timestamp_value: _Optional[int] = ..., date_value: _Optional[int] = ..., array_value: _Optional[_Union[Row, _Mapping]] = ..., utc_offset: _Optional[int] = ..., type_oid: _Optional[int] = ...) -> None: ...
 
 class Row(_message.Message):
     __slots__ = ("values",)
@@ -102,7 +103,7 @@ class SessionRequest(_message.Message):
         rows: _containers.RepeatedCompositeFieldContainer[Row]
         more: bool
         copy_text: bytes
-        def __init__(self, table: _Optional[str] = ..., schema: _Optional[str] = ..., columns: _Optional[_Iterable[str]] = ..., rows: _Optional[_Iterable[_Union[Row, _Mapping]]] = ..., more: bool = ..., copy_text: _Optional[bytes] = ...) -> None: ...
+        def __init__(self, table: _Optional[str] = ..., schema: _Optional[str] = ..., columns: _Optional[_Iterable[str]] = ..., rows: _Optional[_Iterable[_Union[Row, _Mapping]]] = ..., more: _Optional[bool] = ..., copy_text: _Optional[bytes] = ...) -> None: ...
     OPEN_FIELD_NUMBER: _ClassVar[int]
     EXECUTE_FIELD_NUMBER: _ClassVar[int]
     PREPARE_FIELD_NUMBER: _ClassVar[int]
@@ -147,4 +148,4 @@ class SessionResponse(_message.Message):
     error: _error_pb2.Error
     status: TransactionStatus
     has_session_state: bool
-    def __init__(self, rows: _Optional[_Union[SessionResponse.Rows, _Mapping]] = ..., done: _Optional[_Union[SessionResponse.Done, _Mapping]] = ..., error: _Optional[_Union[_error_pb2.Error, _Mapping]] = ..., status: _Optional[_Union[TransactionStatus, str]] = ..., has_session_state: bool = ...) -> None: ...
+    def __init__(self, rows: _Optional[_Union[SessionResponse.Rows, _Mapping]] = ..., done: _Optional[_Union[SessionResponse.Done, _Mapping]] = ..., error: _Optional[_Union[_error_pb2.Error, _Mapping]] = ..., status: _Optional[_Union[TransactionStatus, str]] = ..., has_session_state: _Optional[bool] = ...) -> None: ...

@@ -1,10 +1,11 @@
 //! The writer's side of the protocol.
 
-use crate::database::{Database, Fault};
+use crate::database::Database;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_api::Timestamp;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_types::error::Result;
 
@@ -49,7 +50,7 @@ pub(crate) async fn open_windows(database: &dyn Database, tables: &[ObjectId]) -
             database.raise(window_key(table), wanted).await?;
             ends.insert(table, end_of(wanted));
         }
-        if !database.is_planted(Fault::ReferenceWritesUnannounced) {
+        if !is_planted(Planted::ReferenceWritesUnannounced) {
             database.wait_for_nodes().await;
         }
         copies.announced.ends().extend(&ends);

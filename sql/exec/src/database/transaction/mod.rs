@@ -25,7 +25,6 @@ use trandb_api::{Timestamp, TxnId};
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
-use trandb_sql_catalog::legacy_record::{RECORD_LIFETIME, RECORDS};
 use trandb_sql_catalog::store::{
     Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, LockTimeout, Mutation, Range, ReadAt,
     ReadMode, Snapshot, TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
@@ -329,7 +328,7 @@ impl KvTransaction {
     }
 
     /// Notes a write, and gives the records that expire their lifetime.
-    fn prepare(&mut self, Mutation { keyspace, key, value, lifetime, record, .. }: &mut Mutation) {
+    fn prepare(&mut self, Mutation { keyspace, key, lifetime, record, .. }: &mut Mutation) {
         if let Some(record) = record {
             self.logged = self.logged.max(record.number + 1);
             return;
@@ -345,10 +344,8 @@ impl KvTransaction {
         {
             self.keyspaces.insert(keyspace.clone(), id);
         }
-        *lifetime = match &**keyspace == CATALOG {
-            true => key.starts_with(FORWARDING.as_bytes()).then(|| FORWARDING_LIFETIME.into()),
-            false => (value.is_some() && key.starts_with(RECORDS)).then(|| RECORD_LIFETIME.into()),
-        };
+        let is_forwarding = &**keyspace == CATALOG && key.starts_with(FORWARDING.as_bytes());
+        *lifetime = is_forwarding.then(|| FORWARDING_LIFETIME.into());
     }
 
     /// See [`Control`].

@@ -1,11 +1,11 @@
-//! The before-images of one [view](super::views). They continue on disk, as [sorted runs](super::sorted_runs).
+//! The before-images of one [view](super::views). They continue on disk, as [sorted runs](crate::spill::sorted_runs).
 //!
 //! A key can get another image after a spill, so the oldest run that has it counts.
 
 use super::SessionResources;
-use super::sorted_runs::{Entries, File, Run, Window, bytes_of};
 use crate::kv::spill_bytes;
 use crate::lazy::LazyMap;
+use crate::spill::sorted_runs::{Entries, File, Run, Window, bytes_of};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_memory::{Account, Charge, Kind};

@@ -4,10 +4,10 @@
 //! further request while the node's catalog is that of the statement, and has no announcement.
 
 use super::SqlTransaction;
-use crate::database::Fault;
 use crate::kv::catalog::{load, read_version};
 use crate::locks::{Changes, changed_definition};
 use std::sync::Arc;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{AccessData, Catalog, ObjectId};
 use trandb_sql_catalog::privileges::{Authority, User};
 use trandb_sql_catalog::store::{Begin, CATALOG, ReadAt, ReadMode, ReadScope};
@@ -92,7 +92,7 @@ impl SqlTransaction {
         let version = if is_snapshot { own.catalog.version } else { own.fits_version };
         if is_snapshot && own.fits_snapshot
             || resources.is_current(version)
-            || resources.database().is_planted(Fault::DefinitionsUnchecked)
+            || is_planted(Planted::DefinitionsUnchecked)
         {
             return Ok(());
         }

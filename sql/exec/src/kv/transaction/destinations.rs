@@ -2,9 +2,9 @@
 
 use super::SessionResources;
 use super::ingest::BulkIngest;
-use super::sorted_runs::bytes_of;
 use super::temporary_rows::{COMMITTED, TemporaryRows};
 use crate::database::KvTransaction;
+use crate::spill::sorted_runs::bytes_of;
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::sync::Arc;

@@ -17,7 +17,6 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
-use trandb_sql_catalog::legacy_record::RECORDS;
 use trandb_sql_catalog::store::{Mutation, Page, Range, ReadScope, Values};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -206,16 +205,11 @@ impl BulkIngest {
         let is_private = |same: &[Mutation]| self.private.contains_key(&same[0].keyspace);
         let (mut ordinary, mut direct, mut deferred) =
             ((Vec::new(), Vec::new()), (Vec::new(), Vec::new()), Vec::new());
-        // A legacy record needs the commit's timestamp.
-        let is_record = |put: &Mutation| put.key.starts_with(RECORDS);
-        if immediate.is_empty()
-            && !mutations.iter().any(is_record)
-            && mutations.chunk_by(in_same_keyspace).all(is_private)
-        {
+        if immediate.is_empty() && mutations.chunk_by(in_same_keyspace).all(is_private) {
             deferred = mutations;
         } else {
             for (position, put) in mutations.into_iter().enumerate() {
-                if !self.private.contains_key(&put.keyspace) || is_record(&put) {
+                if !self.private.contains_key(&put.keyspace) {
                     ordinary.extend([(position, put)]);
                 } else if immediate.contains(&region_of(&put)) {
                     direct.extend([(position, put)]);

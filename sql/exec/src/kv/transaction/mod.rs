@@ -17,7 +17,6 @@ mod loads;
 mod locks;
 mod point_reads;
 mod reads;
-mod sorted_runs;
 mod temporary_rows;
 mod views;
 mod writes;
@@ -33,7 +32,7 @@ use bytes::Bytes;
 use destinations::Destinations;
 use foldhash::fast::FixedState;
 use futures_util::future::BoxFuture;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use trandb_api::boxed;
@@ -254,10 +253,6 @@ impl SqlTransaction {
     /// The tables whose rows or indexes it has written. One may occur repeatedly.
     pub fn written_tables(&self) -> impl Iterator<Item = ObjectId> {
         self.written.iter().filter_map(|keyspace| table_of_keyspace(keyspace))
-    }
-
-    pub fn written_keyspaces(&self) -> BTreeSet<Arc<str>> {
-        (*self.written).clone()
     }
 
     /// Fails if another session holds one of the transaction's advisory locks.

@@ -1,11 +1,11 @@
-//! The rows and index entries of a session's temporary tables. They continue on disk, as [sorted runs](super::sorted_runs).
+//! The rows and index entries of a session's temporary tables. They continue on disk, as [sorted runs](crate::spill::sorted_runs).
 //!
 //! A keyspace is a stack of layers, and the newest entry of a key counts. Each layer has a level: [`COMMITTED`], the open transaction, or
 //! one of its savepoints. So a rollback only drops layers and a commit only relabels them, and neither can fail.
 
 use super::SessionResources;
-use super::sorted_runs::{Entries, File, Run, Window, bytes_of};
 use crate::kv::{out_of_memory, spill_bytes};
+use crate::spill::sorted_runs::{Entries, File, Run, Window, bytes_of};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -2,11 +2,11 @@
 
 use super::unique::{NewKeys, check_new_keys, compressed_conflict, note_new_keys};
 use super::unpack::lock_movable;
-use crate::kv::Fault;
 use crate::operators::dml::{RowTable, Seen, TableAccess, Work, Written, concurrent_update};
 use crate::operators::{Exec, find_unique};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, ReadMode, Values};
 use trandb_sql_catalog::stored::StoredRow;
@@ -24,7 +24,7 @@ impl TableAccess for ChunkedTable {
         (mode, wait): (LockMode, LockWait),
         exec: &'a mut Exec<'_>,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
-        if table.compression().is_none() || exec.database.is_planted(Fault::WritesIgnoreCompressedRows) {
+        if table.compression().is_none() || is_planted(Planted::WritesIgnoreCompressedRows) {
             return RowTable.lock_rows(table, rows, (mode, wait), exec);
         }
         Box::pin(lock_movable(table, rows, Lock::Present(mode), wait, exec))

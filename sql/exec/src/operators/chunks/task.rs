@@ -5,7 +5,7 @@
 use super::pack::{Group, OpenGroups, write_batches};
 use super::plain::RowCursor;
 use super::unpack::unpack;
-use crate::operators::dml::{change_log, concurrent_update, legacy_records, write};
+use crate::operators::dml::{change_log, concurrent_update, write};
 use crate::operators::{Exec, continuous};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -228,9 +228,6 @@ impl Task {
             }
             write::delete(table, &row, exec).await?;
             rows.push((row, size));
-        }
-        if !rows.is_empty() && exec.environment.catalog.needs_legacy_records(table.id) {
-            legacy_records::mark_incomplete(table, exec).await?;
         }
         // An enclosing statement may have locked one of them.
         exec.environment.deferred.count_rewrite();

@@ -2,10 +2,10 @@
 
 use super::ranges::{Ranges, Times};
 use super::state::append;
-use crate::kv::Fault;
 use crate::operators::Exec;
 use crate::operators::dml::{Work, WriteObserver};
 use std::collections::BTreeMap;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_expr::functions::time::bucket::time_of;
 use trandb_sql_types::error::Result;
@@ -36,7 +36,7 @@ impl WriteObserver for Invalidation {
     }
 
     fn row_deleted(&self, table: &Table, row: &[Value], exec: &mut Exec<'_>) {
-        if table.time_dimension().is_some() && !exec.database.is_planted(Fault::DeletesSkipInvalidation) {
+        if table.time_dimension().is_some() && !is_planted(Planted::DeletesSkipInvalidation) {
             note_row(table, row, exec);
         }
     }

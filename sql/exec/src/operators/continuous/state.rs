@@ -222,6 +222,17 @@ impl LockedState {
         self.state.frozen.iter().fold(invalid, |rest, frozen| rest.without(&frozen)).iter().next()
     }
 
+    /// The refreshed buckets whose rows in the source are unchanged since then.
+    pub fn valid(&self) -> Vec<Times> {
+        let State { refreshed, invalid, frozen, .. } = &self.state;
+        invalid
+            .iter()
+            .chain(frozen.iter())
+            .fold(refreshed.clone(), |rest, hole| rest.without(&hole))
+            .iter()
+            .collect()
+    }
+
     /// Whether a window has changes that a refresh leaves out.
     pub fn has_frozen_changes(&self, window: &Times) -> bool {
         self.state

@@ -5,7 +5,7 @@
 
 use super::insert::whole_row;
 use super::part::Part;
-use super::{change_log, legacy_records, write};
+use super::{change_log, write};
 use crate::kv::large::puts_of;
 use crate::operators::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use bytes::{Bytes, BytesMut};
@@ -59,6 +59,7 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
     let is_plain = |index: &Index| {
         !index.is_building
             && !index.is_automatic
+            && !index.is_invalid
             && index.deferral == Deferral::Never
             && !index.is_exclusion()
     };
@@ -69,9 +70,7 @@ pub(super) fn applies(part: &Part<'_>, exec: &Exec<'_>) -> bool {
         }
         false => table_access(table).allows_append() && !table.has_primary_key() && table.indexes.is_empty(),
     };
-    let is_bare = table.triggers.is_empty()
-        && table.foreign_keys.is_empty()
-        && !legacy_records::records_all(table, exec);
+    let is_bare = table.triggers.is_empty() && table.foreign_keys.is_empty();
     let computes_little = defaults.iter().all(|(_, default)| !default.needs_database())
         && change.rules.generated.is_empty()
         && change.returning.is_none();

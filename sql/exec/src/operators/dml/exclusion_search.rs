@@ -6,10 +6,10 @@
 use super::lock::lock_in_order;
 use super::recheck::concurrent_update;
 use super::references::ROWS_PER_BATCH;
-use crate::kv::Fault;
 use crate::operators::Exec;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::index::exclusion::{Exclusion, KeyRange, Location};
 use trandb_sql_catalog::store::{Lock, LockMode, Page, Range, ReadMode};
 use trandb_sql_types::error::Result;
@@ -85,7 +85,7 @@ impl<'a> Search<'a> {
         }
         lock(constraint, keys, exec).await?;
 
-        let is_guarded = !exec.database.is_planted(Fault::ExclusionChecksUnguarded);
+        let is_guarded = !is_planted(Planted::ExclusionChecksUnguarded);
         let read_mode = if is_guarded && !is_by_group { ReadMode::Checked } else { ReadMode::Current };
         let mut search = Self { constraint, read_mode, windows: BTreeMap::new(), pages: BTreeMap::new() };
         if is_by_group {

@@ -4,10 +4,10 @@
 //! a trigger or a constraint needs them.
 
 use super::member::{Layout, Member};
-use crate::kv::Fault;
 use crate::kv::large::{fetch, load};
 use crate::operators::Exec;
 use bytes::Bytes;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::encoding::{Pointer, decode_value, has_pointers};
 use trandb_sql_catalog::large::Salt;
@@ -131,7 +131,7 @@ pub(super) fn deletions(row: &StoredRow) -> Vec<(Bytes, Option<Bytes>)> {
 }
 
 /// Further writes of an update, if the simulation has planted that fault.
-pub(super) fn planted_deletions(row: &StoredRow, exec: &Exec<'_>) -> Vec<(Bytes, Option<Bytes>)> {
-    let is_planted = !row.large.is_empty() && exec.database.is_planted(Fault::UpdatesFreeKeptValues);
-    if is_planted { deletions(row) } else { Vec::new() }
+pub(super) fn planted_deletions(row: &StoredRow) -> Vec<(Bytes, Option<Bytes>)> {
+    let is_faulty = !row.large.is_empty() && is_planted(Planted::UpdatesFreeKeptValues);
+    if is_faulty { deletions(row) } else { Vec::new() }
 }

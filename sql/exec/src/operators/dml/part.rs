@@ -4,7 +4,7 @@ use super::find::ToChange;
 use super::write::own_version;
 use super::writer::{Locked, Writer};
 use crate::operators::queue::{Queue, Queued, pop_record};
-use crate::operators::spill::Gathering;
+use crate::operators::spill::RowCollector;
 use crate::operators::{BATCH, Exec};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::store::LockMode;
@@ -18,7 +18,7 @@ pub struct Changed {
     /// The number of rows.
     pub count: u64,
     /// The rows of `RETURNING`.
-    pub(in crate::operators) rows: Gathering,
+    pub(in crate::operators) rows: RowCollector,
 }
 
 impl Changed {

@@ -5,7 +5,7 @@ use super::triggers::TriggerQueue;
 use super::unique::NewValues;
 use super::{actions, exclusion, references, triggers, unique};
 use crate::kv::Scratch;
-use crate::operators::key_set::{KeySet, is_on_pages, row_key_in};
+use crate::operators::key_set::{KeySet, row_key_in};
 use crate::operators::queue::Queue;
 use crate::operators::{ACCESS_METHODS, Exec, NO_OUTER, WRITE_OBSERVERS};
 use std::any::Any;
@@ -148,8 +148,7 @@ impl Exec<'_> {
         if touched.has_in_memory(&key) {
             return Ok(true);
         }
-        let pages = touched.pages_of(&key);
-        Ok(!pages.is_empty() && Box::pin(is_on_pages(&key, pages, self)).await?)
+        Ok(touched.may_be_on_disk(&key) && Box::pin(touched.is_on_disk(&key)).await?)
     }
 
     pub(super) fn count_rewrite(&mut self) {

@@ -1,22 +1,19 @@
 //! The rows of a transition table. They continue in a file of their own, because the statements of a trigger read them.
 
-use crate::kv::Scratch;
 use crate::operators::queue::Queued;
 use crate::operators::{BATCH, Exec};
+use crate::spill::RowFile;
 use futures_util::future::BoxFuture;
-use futures_util::lock::Mutex;
 use std::fmt;
 use trandb_sql_expr::functions::variables::TransitionRows;
-use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::{Row, pack, unpack};
+use trandb_sql_types::value::Row;
 
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct TransitionTable {
-    file: Option<Mutex<Box<dyn Scratch>>>,
-    /// The numbers of the batches in the file. They precede `rows`.
-    spilled: Vec<usize>,
+    /// The rows that precede `rows`.
+    file: Option<RowFile>,
     rows: Vec<Row>,
     /// The size of `rows`, and how much of it counts against the statement's memory so far.
     bytes: usize,
@@ -47,15 +44,12 @@ impl TransitionTable {
     pub(super) async fn settle(&mut self, is_full: bool, exec: &mut Exec<'_>) -> Result<()> {
         let spills = is_full && !self.rows.is_empty();
         if spills && self.file.is_none() {
-            self.file = exec.database.scratch().map(Mutex::new);
+            self.file = exec.database.scratch().map(RowFile::new);
         }
         if let Some(file) = self.file.as_mut().filter(|_| spills) {
-            let (mut rows, mut batch) = (std::mem::take(&mut self.rows).into_iter(), Vec::new());
-            while let Some(row) = rows.next() {
-                pack(&row, &mut batch);
-                if batch.len() >= exec.part_bytes() || rows.len() == 0 {
-                    self.spilled.push(file.get_mut().keep(std::mem::take(&mut batch)).await?);
-                }
+            let (rows, mut done) = (std::mem::take(&mut self.rows), 0);
+            while done < rows.len() {
+                done += file.append_block(&rows[done..], exec.part_bytes()).await?;
             }
             self.bytes = 0;
             exec.release(std::mem::take(&mut self.charged));
@@ -67,16 +61,11 @@ impl TransitionTable {
 impl TransitionRows for TransitionTable {
     fn batch(&self, number: usize) -> BoxFuture<'_, Result<Option<Vec<Row>>>> {
         Box::pin(async move {
-            let Some((file, &stored)) = self.file.as_ref().zip(self.spilled.get(number)) else {
-                return Ok(self.rows.chunks(BATCH).nth(number - self.spilled.len()).map(<[Row]>::to_vec));
-            };
-            let bytes = file.lock().await.read(stored).await?;
-            reserve(bytes.len())?;
-            let (mut rest, mut rows) = (&bytes[..], Vec::new());
-            while !rest.is_empty() {
-                rows.push(unpack(&mut rest)?);
+            let spilled = self.file.as_ref().map_or(0, RowFile::block_count);
+            match &self.file {
+                Some(file) if number < spilled => Ok(Some(file.read_block(number).await?.1)),
+                _ => Ok(self.rows.chunks(BATCH).nth(number - spilled).map(<[Row]>::to_vec)),
             }
-            Ok(Some(rows))
         })
     }
 }

@@ -2,12 +2,12 @@
 
 use super::member::{Layout, Member, Members};
 use super::transition::TransitionTable;
-use crate::kv::Fault;
 use crate::operators::queue::{Definitions, Queue, Queued, pop_number, pop_record, values_bytes};
 use crate::operators::{Exec, TriggerCall};
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::deferred::TriggerCause;
 use trandb_sql_catalog::definitions::{
     BuiltInTrigger, ObjectId, Table, Trigger, TriggerEvent, TriggerTiming,
@@ -270,7 +270,7 @@ impl Firing {
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         for position in positions(member.table(), true, true) {
-            if new.is_none() && exec.database.is_planted(Fault::TriggersIgnoreDeletes) {
+            if new.is_none() && is_planted(Planted::TriggersIgnoreDeletes) {
                 break;
             }
             if let Some(cause) =

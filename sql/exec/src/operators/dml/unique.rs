@@ -1,4 +1,4 @@
-//! Deferrable unique constraints. Their indexes allow duplicates, which are looked for at the end of the statement.
+//! Deferrable and invalid unique constraints. Their indexes allow duplicates, which are looked for at the end of the statement.
 //!
 //! The check locks the common prefix of the entries, so that a second writer of the same values waits. A lock can be lost, so the
 //! entries are also read as [`ReadMode::Checked`].
@@ -21,7 +21,7 @@ use trandb_sql_types::value::{Row, Value};
 /// The prefix that a row's entry shares with its duplicates. None unless the index is deferrable and the row can have any.
 pub fn deferrable_key(table: &Table, index: &Index, row: &[Value]) -> Option<Bytes> {
     let has_null = || columns(table, &index.column_ids(), row).iter().any(Value::is_null);
-    (index.is_deferrable_key() && (index.options.nulls_not_distinct || !has_null()))
+    (index.is_checked_key() && (index.options.nulls_not_distinct || !has_null()))
         .then(|| entry_key(table, index, row, &Bytes::new()).0)
 }
 

@@ -1,10 +1,10 @@
 //! Writing single rows, with their index entries.
 
 use super::{large, movement};
-use crate::kv::Fault;
 use crate::operators::Exec;
 use bytes::Bytes;
 use std::sync::Arc;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Index, LoadState, Table};
 use trandb_sql_catalog::index::{Entry, entries, remove_common};
 use trandb_sql_catalog::large::{Encoded, encode_update, split};
@@ -273,7 +273,7 @@ pub(in crate::operators) async fn update(
     let version = before.version.updated_by(own_version(exec), &before.key);
     let Encoded { row: value, mut writes } =
         encode_update(table, before, (&key[..], row, version), &|| Some(large::salt(table, &key, exec)))?;
-    writes.append(&mut large::planted_deletions(before, exec));
+    writes.append(&mut large::planted_deletions(before));
     large::write_values(table, writes, exec).await?;
     let is_moved = key != before.key;
     if is_moved {
@@ -286,7 +286,9 @@ pub(in crate::operators) async fn update(
         if !is_moved && is_kept(index) {
             continue;
         }
-        if Fault::skipping_updates_of(index).any(|fault| exec.database.is_planted(fault)) {
+        if is_planted(Planted::SpatialIndexIgnoresUpdates) && index.options.is_spatial()
+            || is_planted(Planted::InvertedIndexIgnoresUpdates) && index.options.method.is_inverted()
+        {
             continue;
         }
         let mut old = entries(table, index, &before.values, &before.key);

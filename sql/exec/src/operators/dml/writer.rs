@@ -2,7 +2,7 @@
 
 use super::member::{Member, Members};
 use super::triggers::{self, Firing};
-use super::{change_log, exclusion, large, legacy_records, movement, references, unique, write};
+use super::{change_log, exclusion, large, movement, references, unique, write};
 use crate::operators::key_set::row_key_in;
 use crate::operators::{Exec, WRITE_OBSERVERS, table_access};
 use crate::row_ids::place_beside_writes;
@@ -129,9 +129,6 @@ impl<'a> Writer<'a> {
         if change_log::is_logged(member.table(), exec) {
             Box::pin(change_log::insert(member.table(), row, exec)).await?;
         }
-        if legacy_records::records_all(member.table(), exec) {
-            Box::pin(legacy_records::insert(member.table(), row, exec)).await?;
-        }
         exec.count_events(member.table(), Event::Insert, 1);
         note_new_row(member.table(), None, row, exec).await?;
         self.firing.after_row(member, None, Some(row), exec).await
@@ -191,9 +188,6 @@ impl<'a> Writer<'a> {
             member.require_replica_identity(Operation::Update, &exec.environment.catalog)?;
             if change_log::is_logged(table, exec) {
                 Box::pin(change_log::update(table, &mut old.row, &mut row[..], exec)).await?;
-            }
-            if legacy_records::records_all(table, exec) {
-                Box::pin(legacy_records::update(table, &mut old.row, &mut row[..], exec)).await?;
             }
             write::update(table, &old.row, &row, exec).await?;
             exec.count_events(table, Event::Update, 1);
@@ -263,11 +257,6 @@ impl<'a> Writer<'a> {
             old.member.require_replica_identity(Operation::Delete, &exec.environment.catalog)?;
             if change_log::is_logged(old.member.table(), exec) {
                 Box::pin(change_log::delete(old.member.table(), &mut old.row, exec)).await?;
-            }
-            if legacy_records::records_all(old.member.table(), exec)
-                || legacy_records::is_transient(old.member.table(), &old.row, exec)
-            {
-                Box::pin(legacy_records::delete(old.member.table(), &mut old.row, exec)).await?;
             }
             write::delete(old.member.table(), &old.row, exec).await?;
             exec.count_events(old.member.table(), Event::Delete, 1);

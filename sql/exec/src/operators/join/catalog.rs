@@ -3,7 +3,7 @@
 //! The side that reads less of the catalog runs first, whichever the planner has chosen for the hash table.
 
 use super::{JoinState, Left};
-use crate::operators::spill::Kept;
+use crate::operators::spill::SpilledRows;
 use crate::operators::system_scan::{Breadth, SystemScan};
 use crate::operators::{Exec, Operator};
 use trandb_sql_expr::plan::{Expr, JoinKind};
@@ -98,7 +98,7 @@ impl<'p> JoinState<'p> {
                 scan.restrict(column, &values);
             }
         }
-        (self.left, self.lefts) = (Left::Disk(Kept::default()), rows.into_iter());
+        (self.left, self.lefts) = (Left::Disk(SpilledRows::default()), rows.into_iter());
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use crate::operators::pushdown::{LookupSteps, Pipeline, all_portable, driving_sc
 use crate::operators::running_fragment::RunningFragment;
 use crate::operators::scan::ScanState;
 use crate::operators::spatial::look_up_windows;
-use crate::operators::spill::Kept;
+use crate::operators::spill::SpilledRows;
 use crate::operators::{Exec, Operator, place_of, place_of_node};
 use trandb_sql_expr::plan::{Expr, Join, Plan, Scan};
 use trandb_sql_expr::pushdown::{HashJoin, Step};
@@ -146,7 +146,7 @@ impl<'p> JoinState<'p> {
             match left.next(exec).await? {
                 Some(more) => rows.extend(more),
                 None => {
-                    self.left = Left::Disk(Kept::default());
+                    self.left = Left::Disk(SpilledRows::default());
                     break;
                 }
             }

@@ -7,7 +7,7 @@ mod spill;
 use super::fetch::Matches;
 use super::running_fragment::RunningFragment;
 use super::spatial::JoinTree;
-use super::spill::Kept;
+use super::spill::SpilledRows;
 use super::{Exec, Operator, Outer, computed_weight, within};
 use std::sync::Arc;
 use trandb_sql_catalog::encoding::is_exact;
@@ -26,7 +26,7 @@ const TESTED_MAX: usize = 8;
 
 enum Left<'p> {
     Plan(Operator<'p>),
-    Disk(Kept),
+    Disk(SpilledRows),
 }
 
 impl Left<'_> {
@@ -41,8 +41,8 @@ impl Left<'_> {
 /// A spill partition: the left and right rows on disk that can match each other.
 #[derive(Default)]
 struct Part {
-    left: Kept,
-    right: Kept,
+    left: SpilledRows,
+    right: SpilledRows,
     /// Some of its right rows have been joined already.
     has_begun: bool,
 }

@@ -4,7 +4,7 @@
 //! one. If a partition's right rows still do not fit, they are joined in chunks, and its left rows are read again for each.
 
 use super::{JoinState, Left, Part};
-use crate::operators::spill::Kept;
+use crate::operators::spill::SpilledRows;
 use crate::operators::{Exec, Operator};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::hash;
@@ -30,7 +30,7 @@ impl<'p> JoinState<'p> {
             }
             next = rest.next(exec).await?;
         }
-        let mut left = std::mem::replace(&mut self.left, Left::Disk(Kept::default()));
+        let mut left = std::mem::replace(&mut self.left, Left::Disk(SpilledRows::default()));
         let mut next = Some(self.lefts.by_ref().collect::<Vec<_>>());
         while let Some(rows) = next {
             for row in rows {

@@ -7,11 +7,11 @@ mod walks;
 
 use super::gather::{Each, compare_all, uncollate};
 use super::{BATCH, Exec, Operator, Outer};
-use crate::kv::Fault;
 use graph::{Aspect, VertexId};
 use reader::Reader;
 use search::{Search, shortest_walk};
 use std::collections::BTreeSet;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_expr::eval::Accumulator;
 use trandb_sql_expr::plan::{Aggregate, Endpoint, Traversal, Walks};
 use trandb_sql_types::budget::spend;
@@ -87,8 +87,8 @@ impl<'p> Traverse<'p> {
         }
     }
 
-    fn max_hops(&self, exec: &Exec<'_>) -> u32 {
-        self.plan.max_hops.saturating_sub(exec.database.is_planted(Fault::TraversalSkipsLastLevel).into())
+    fn max_hops(&self) -> u32 {
+        self.plan.max_hops.saturating_sub(is_planted(Planted::TraversalSkipsLastLevel).into())
     }
 
     async fn vertex(
@@ -114,7 +114,7 @@ impl<'p> Traverse<'p> {
         if self.reader.is_bloated(exec) {
             self.reader.clear(exec);
         }
-        let (plan, max) = (self.plan, self.max_hops(exec));
+        let (plan, max) = (self.plan, self.max_hops());
         let Some(start) = self.vertex(&plan.start, &row, exec).await? else { return Ok(()) };
         if !plan.is_open() {
             let Some(end) = self.vertex(&plan.end, &row, exec).await? else { return Ok(()) };
@@ -145,7 +145,7 @@ impl<'p> Traverse<'p> {
                 self.emit(visit.edge.to, visit.depth, edges, exec)?;
                 self.cursor = Some(Cursor::Levels(search, next + 1));
             }
-            Some(Cursor::Levels(mut search, next)) if search.can_advance(self.max_hops(exec)) => {
+            Some(Cursor::Levels(mut search, next)) if search.can_advance(self.max_hops()) => {
                 search.advance(None, &mut self.reader, exec).await?;
                 self.cursor = Some(Cursor::Levels(search, next));
             }

@@ -1,7 +1,7 @@
 //! The built-in functions and operators, as `pg_proc`, `pg_operator` and the `reg…` types show them.
 //!
 //! One implementation often serves several of PostgreSQL's signatures, and the binder implements others itself. So `functions.tsv` lists
-//! all functions of PostgreSQL, and `operators.tsv` the operators that TranDB accepts, with their OIDs. `tests/catalogs/signatures.py`
+//! all functions of PostgreSQL, and `operators.tsv` the operators that TranDB accepts, with their OIDs. `tests/postgres/catalogs/signatures.py`
 //! generates and checks them. Everything else in the registry is added with an OID that is derived from its signature.
 //!
 //! **Caveat:** derived OIDs can collide, so a release that adds functions may renumber a few.

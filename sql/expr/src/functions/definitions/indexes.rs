@@ -57,7 +57,7 @@ fn collated_key_text(
 
 /// Whether an index enforces uniqueness, at once or at the end of the transaction.
 pub fn is_unique(index: &Index) -> bool {
-    index.is_unique || index.is_deferrable_key()
+    index.is_unique || index.is_checked_key()
 }
 
 fn parameters_clause<'a>(parameters: impl Iterator<Item = &'a (String, String)>) -> String {

@@ -7,7 +7,7 @@
 //! A search takes the match that begins first, and of those the longest, or the shortest if the expression is non-greedy. It then divides
 //! the match among the subexpressions by the same rule. No library has these rules, so one serves only to skip text (`prefilter`).
 //!
-//! The [`legacy`] engine serves the databases and the stored definitions of earlier releases that depend on it.
+//! The [`legacy`] engine serves the databases that await their migration, and stored patterns that only it accepts.
 //!
 //! **Caveat:** as in PostgreSQL, a search can take quadratic time, and exponential time with back references. It can be cancelled.
 
@@ -22,6 +22,9 @@ mod prefilter;
 mod program;
 mod search;
 mod syntax;
+mod translation;
+
+pub use translation::{Translation, translate_definition};
 
 use legacy::Legacy;
 use search::{Engine, Subject};

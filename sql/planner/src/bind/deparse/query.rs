@@ -66,7 +66,7 @@ impl Query {
     /// The operator of a set operation that needs no parentheses for clauses of its own.
     fn set_operator(&self) -> Option<(SetOperator, bool)> {
         if let Body::Set { operator, .. } = self.body {
-            Some(operator).filter(|_| !self.has_clauses)
+            (!self.has_clauses).then_some(operator)
         } else {
             None
         }

@@ -55,14 +55,14 @@ pub(crate) async fn discard_staged(session: &mut Session, all: Vec<Staged>, lock
 }
 
 /// The tables with objects that a statement is building, or has abandoned. Cluster version 11 did not hide its unfinished indexes.
-pub(crate) fn unfinished_tables(catalog: &Catalog) -> impl Iterator<Item = ObjectId> {
+pub fn unfinished_tables(catalog: &Catalog) -> impl Iterator<Item = ObjectId> {
     let has_visible = |table: &&Arc<Table>| table.all_indexes().any(|index| index.is_building);
     let visible = catalog.marked_tables(Mark::UnfinishedIndex).filter(has_visible);
     catalog.marked_tables(Mark::Hidden).chain(visible).map(|table| table.id)
 }
 
 /// The job's part. The statement that builds hidden objects has locked their table's record.
-pub(crate) async fn discard_abandoned(session: &mut Session) -> Result<()> {
+pub async fn discard_abandoned(session: &mut Session) -> Result<()> {
     let discard = |table: &mut Table| {
         table.discard_hidden();
         table.remove_indexes(|index| index.is_building && !index.is_automatic);

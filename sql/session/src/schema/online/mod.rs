@@ -8,7 +8,7 @@
 //! The statement's transaction stays open and holds the tables' records. Its commit replaces them, so that is the only visible step.
 //! Hidden objects that outlive it are discarded by the session, by the next change of their table, or by the job `index_build`.
 
-pub(crate) mod discard;
+pub mod discard;
 mod staging;
 
 pub(crate) use discard::strip_abandoned;

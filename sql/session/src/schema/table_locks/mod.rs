@@ -4,10 +4,10 @@ pub(crate) mod databases;
 mod records;
 pub(crate) mod schema_changes;
 pub(crate) mod strong;
-pub(crate) mod turns;
+pub mod turns;
 mod users;
-pub(crate) mod wait;
-pub(crate) mod weak;
+pub mod wait;
+pub mod weak;
 
 pub(crate) use users::Registration;
 pub use users::TableUsers;

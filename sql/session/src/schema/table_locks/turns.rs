@@ -28,7 +28,7 @@ impl Turns {
 }
 
 /// Fails until the cluster version guarantees that the statements of all nodes take their locks.
-pub(crate) fn require_schema_locks(session: &Session) -> Result<()> {
+pub fn require_schema_locks(session: &Session) -> Result<()> {
     if session.shared.database.has_feature(Feature::SchemaLocks) {
         return Ok(());
     }

@@ -22,7 +22,7 @@ pub(super) const PAUSE_MICROS: u64 = 25_000;
 
 /// How long a request waits for conflicting locks.
 #[derive(Clone, Copy)]
-pub(crate) struct Wait {
+pub struct Wait {
     pub(super) timeout: LockTimeout,
     /// The steps of [`LockTimeout::STEP`] after which it gives up.
     pub(super) steps: Option<u32>,
@@ -34,7 +34,7 @@ pub(crate) struct Wait {
 
 impl Wait {
     /// Up to `lock_timeout`.
-    pub(crate) fn of(session: &Session) -> Self {
+    pub fn of(session: &Session) -> Self {
         Self {
             timeout: session.settings.known().lock_timeout,
             steps: None,
@@ -43,7 +43,7 @@ impl Wait {
         }
     }
 
-    pub(crate) fn at_most(self, steps: u32) -> Self {
+    pub fn at_most(self, steps: u32) -> Self {
         Self { steps: Some(steps), ..self }
     }
 
@@ -209,7 +209,7 @@ async fn wait_for_entries(
 ///
 /// # Errors
 /// `55P03` if the wait ends earlier, and `40P01`.
-pub(crate) async fn wait_for_writers(session: &Session, tables: &[ObjectId], mut wait: Wait) -> Result<()> {
+pub async fn wait_for_writers(session: &Session, tables: &[ObjectId], mut wait: Wait) -> Result<()> {
     let catalog = session.shared.of_database(session.shared.catalog(true).await?, session.database.as_ref());
     session.shared.database.wait_for_nodes().await;
     let writers = conflicts(tables, Excluded::Writers, &catalog);

@@ -11,9 +11,10 @@ use crate::schema::catalog_steps::CatalogSteps;
 use crate::{Open, Session};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY, TableLocks};
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode as KeyMode, LockTarget};
-use trandb_sql_exec::kv::{Definitions, Fault, Feature};
+use trandb_sql_exec::kv::{Definitions, Feature};
 use trandb_sql_exec::locks::{
     HeldTables, changed_definition, excluded_uses, holder_key, lost_table_lock, transaction_entry, with_roots,
 };
@@ -103,7 +104,7 @@ pub(crate) async fn use_planned(
 }
 
 /// Does the same as [`use_planned`] for a query or a change that has no cached plan. `named` are the objects that its binder has found.
-pub(crate) async fn use_bound(
+pub async fn use_bound(
     session: &mut Session,
     (query, change): (Option<&Plan>, Option<&Change>),
     named: &[ObjectId],
@@ -131,7 +132,7 @@ pub(crate) fn rely_on(session: &mut Session, objects: Arc<[ObjectId]>) {
 }
 
 /// Takes the lock of a statement that writes a table. The statement must get its catalog afterwards.
-pub(crate) async fn lock_for_writing(session: &mut Session, table: ObjectId) -> Result<()> {
+pub async fn lock_for_writing(session: &mut Session, table: ObjectId) -> Result<()> {
     use_tables(session, &[(table, LockMode::RowExclusive)], Wait::of(session)).await.map(drop)
 }
 
@@ -207,11 +208,10 @@ pub(crate) async fn take_weak_locks(
     }
     // A standby has no locks, and so none to wait for.
     let database = &session.shared.database;
-    if database.is_in_recovery() || database.is_planted(Fault::TableLocksIgnored) {
+    if database.is_in_recovery() || is_planted(Planted::TableLocksIgnored) {
         return Ok(None);
     }
-    if database.is_planted(Fault::QueriesTakeNoLocks)
-        && uses.iter().all(|(_, mode)| *mode == LockMode::AccessShare)
+    if is_planted(Planted::QueriesTakeNoLocks) && uses.iter().all(|(_, mode)| *mode == LockMode::AccessShare)
     {
         return Ok(None);
     }

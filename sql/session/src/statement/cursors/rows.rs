@@ -3,10 +3,10 @@
 use crate::Shared;
 use std::collections::VecDeque;
 use trandb_memory::{Account, Charge, Kind};
-use trandb_sql_exec::kv::Scratch;
 use trandb_sql_exec::operators::{out_of_memory, spill_bytes};
+use trandb_sql_exec::spill::RowFile;
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::value::{Row, Value, pack, unpack, weight};
+use trandb_sql_types::value::{Row, Value, weight};
 
 /// The size of a block on disk.
 const BLOCK_BYTES: usize = 64 << 10;
@@ -15,9 +15,8 @@ const BLOCK_BYTES: usize = 64 << 10;
 const MEMORY_BYTES_MAX: usize = 16 << 20;
 
 pub(super) struct CursorRows {
-    /// The position of the first row of each block, and the block's number in the file.
-    blocks: Vec<(usize, usize)>,
-    file: Option<Box<dyn Scratch>>,
+    /// The rows just before `recent`.
+    file: Option<RowFile>,
     /// The block that was read last, with the position of its first row.
     loaded: (usize, Vec<Row>),
     loaded_bytes: usize,
@@ -41,7 +40,6 @@ fn row_bytes(row: &Row) -> usize {
 impl CursorRows {
     pub(super) fn new(account: &Account, other_bytes: usize) -> Self {
         Self {
-            blocks: Vec::new(),
             file: None,
             loaded: (0, Vec::new()),
             loaded_bytes: 0,
@@ -61,7 +59,10 @@ impl CursorRows {
     }
 
     fn bytes(&self) -> usize {
-        self.other_bytes + self.recent_bytes + self.loaded_bytes + size_of_val(&self.blocks[..])
+        self.other_bytes
+            + self.recent_bytes
+            + self.loaded_bytes
+            + self.file.as_ref().map_or(0, RowFile::index_bytes)
     }
 
     pub(super) fn append(&mut self, rows: Vec<Row>) {
@@ -76,7 +77,7 @@ impl CursorRows {
         if position < self.recent_start {
             return;
         }
-        (self.blocks, self.file, self.loaded, self.loaded_bytes) = Default::default();
+        (self.file, self.loaded, self.loaded_bytes) = Default::default();
         self.drop_recent((position - self.recent_start).min(self.recent.len()));
     }
 
@@ -94,7 +95,7 @@ impl CursorRows {
             self.charge.set(self.bytes());
         }
         if self.recent_bytes > MEMORY_BYTES_MAX.min(limit / 2) {
-            self.file = self.file.take().or_else(|| shared.database.scratch());
+            self.file = self.file.take().or_else(|| shared.database.scratch().map(RowFile::new));
             while self.write_block().await? {}
         }
         if self.recent_bytes > shared.statement_bytes_max {
@@ -114,12 +115,7 @@ impl CursorRows {
     /// False if there is no row or no disk.
     async fn write_block(&mut self) -> Result<bool> {
         let Some(file) = self.file.as_mut().filter(|_| !self.recent.is_empty()) else { return Ok(false) };
-        let (mut block, mut count) = (Vec::new(), 0);
-        while let Some(row) = self.recent.get(count).filter(|_| block.len() < BLOCK_BYTES) {
-            pack(row, &mut block);
-            count += 1;
-        }
-        self.blocks.push((self.recent_start, file.keep(block).await?));
+        let count = file.append_block(self.recent.make_contiguous(), BLOCK_BYTES).await?;
         self.drop_recent(count);
         Ok(true)
     }
@@ -131,14 +127,11 @@ impl CursorRows {
             return self.recent.get(offset).map(Vec::as_slice).ok_or_else(missing);
         }
         if !(self.loaded.0..self.loaded.0 + self.loaded.1.len()).contains(&position) {
-            let earlier = &self.blocks[..self.blocks.partition_point(|(start, _)| *start <= position)];
-            let (&(start, number), file) = earlier.last().zip(self.file.as_mut()).ok_or_else(missing)?;
-            let (block, mut rows) = (file.read(number).await?, Vec::new());
-            let mut rest = &block[..];
-            while !rest.is_empty() {
-                rows.push(unpack(&mut rest)?);
-            }
-            (self.loaded_bytes, self.loaded) = (weight(&rows), (start, rows));
+            let file = self.file.as_ref().ok_or_else(missing)?;
+            let file_start = self.recent_start - file.row_count();
+            let (start, rows) =
+                file.read_block(file.block_of(position.checked_sub(file_start).ok_or_else(missing)?)).await?;
+            (self.loaded_bytes, self.loaded) = (weight(&rows), (file_start + start, rows));
             self.charge.set(self.bytes());
         }
         self.loaded.1.get(position - self.loaded.0).map(Vec::as_slice).ok_or_else(missing)

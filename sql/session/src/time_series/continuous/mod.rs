@@ -2,6 +2,8 @@
 
 mod refresh;
 
+pub(crate) use refresh::{recompute_buckets, valid_buckets};
+
 use crate::natives::{Call, Native, Returns, optional, required};
 use crate::schema::ddl::{Definition, run_ddl};
 use crate::{Session, StatementResult};
@@ -20,7 +22,7 @@ use trandb_sql_types::value::Value;
 /// How often the background job merges the invalidation logs, in microseconds.
 const MERGE_MICROS: i64 = 10_000_000;
 
-pub(crate) const NATIVES: &[Native] = &[Native {
+pub const NATIVES: &[Native] = &[Native {
     name: "refresh_continuous_aggregate",
     inputs: &[
         required("continuous_aggregate", Type::Regclass),
@@ -104,12 +106,12 @@ pub(crate) async fn create_and_refresh(session: &mut Session, ddl: &Ddl) -> Resu
 }
 
 /// The time between two runs of [`continuous_step`], if it has any work.
-pub(crate) fn continuous_interval(catalog: &Catalog) -> Option<i64> {
+pub fn continuous_interval(catalog: &Catalog) -> Option<i64> {
     catalog.marked(Mark::Continuous).next().map(|_| MERGE_MICROS)
 }
 
 /// Merges the logs of all aggregates, so that they stay short without refreshes.
-pub(crate) async fn continuous_step(session: &mut Session) -> Result<()> {
+pub async fn continuous_step(session: &mut Session) -> Result<()> {
     let catalog = session.catalog(false).await?;
     let mut outcome = Ok(());
     for table in Vec::from_iter(catalog.marked_tables(Mark::Continuous)) {

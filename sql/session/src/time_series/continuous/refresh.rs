@@ -26,6 +26,44 @@ pub(super) fn aggregate(id: ObjectId, catalog: &Catalog) -> Result<(&Arc<Table>,
     })
 }
 
+/// Locks the state of an aggregate in the open transaction, and brings it up to date with the source and the log.
+async fn current_state(session: &mut Session, id: ObjectId, catalog: &Catalog) -> Result<LockedState> {
+    let (continuous, store) = (aggregate(id, catalog)?.1, &mut session.transaction().store);
+    let (mut state, mut log) = (LockedState::lock(continuous, store).await?, Some(Bytes::new()));
+    if let Some(source) = catalog.table(continuous.source) {
+        state.follow_source(source);
+    }
+    while let Some(start) = log {
+        log = state.merge_log(start, store).await?;
+    }
+    Ok(state)
+}
+
+/// The buckets of an aggregate that its source can reproduce. The open transaction must exclude the source's writers.
+pub(crate) async fn valid_buckets(session: &mut Session, id: ObjectId) -> Result<Vec<Times>> {
+    let state = current_state(session, id, &*session.open_catalog()?).await?;
+    let valid = state.valid();
+    state.save(&mut session.transaction().store).await.map(|()| valid)
+}
+
+/// Recomputes buckets of an aggregate within the open transaction.
+pub(crate) async fn recompute_buckets(
+    session: &mut Session,
+    id: ObjectId,
+    buckets: Vec<Times>,
+) -> Result<()> {
+    let catalog = session.open_catalog()?;
+    let (table, mut state) = (aggregate(id, &catalog)?.0, current_state(session, id, &catalog).await?);
+    for times in buckets {
+        let mut refresh = Refresh::new(id, Some(times), true);
+        while let Some(window) = refresh.window.take() {
+            session.begin_statement().await?;
+            refresh.recompute(table, window, &mut state, session).await?;
+        }
+    }
+    state.save(&mut session.transaction().store).await
+}
+
 /// The remaining work of a refresh. It passes once over the log and once over the window, so concurrent writers cannot prolong it.
 #[derive(Clone)]
 pub(super) struct Refresh {
@@ -116,10 +154,7 @@ impl Refresh {
         if self.log.is_none()
             && let Some(window) = self.window.take()
         {
-            let outer = session.act_as_owner_of(self.id, &catalog);
-            let done = self.recompute(table, window, &mut state, session).await;
-            session.acting = outer;
-            done?;
+            self.recompute(table, window, &mut state, session).await?;
         }
         state.save(&mut session.transaction().store).await?;
         Box::pin(session.commit()).await.map(|()| self)
@@ -142,6 +177,7 @@ impl Refresh {
         };
         let last = last.min(state.buckets.last(first.saturating_add_unsigned(self.span)));
 
+        let outer = session.act_as_owner_of(self.id, &*session.open_catalog()?);
         let (environment, options) = (session.current_environment(), session.optimizer_options());
         let plan = |times: &Times| {
             let bounds = |ty| [value_at(*times.start(), ty), value_at(*times.end(), ty)];
@@ -152,6 +188,7 @@ impl Refresh {
         session.describe_statement([table.id].into(), true, false);
         let done = materialize(table, first..=last, &plan, state, &mut session.exec(&environment, &[])).await;
         session.end_statement();
+        session.acting = outer;
         let (done, rows) = done?;
         if let Some(open) = &mut session.open {
             open.modified_rows.add(table, rows);

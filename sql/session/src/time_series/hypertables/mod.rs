@@ -27,7 +27,7 @@ const CREATES_INDEXES: Input = optional("create_default_indexes", Bool, "true");
 const IF_NOT_EXISTS: Input = optional("if_not_exists", Bool, "false");
 const MIGRATE_DATA: Input = optional("migrate_data", Bool, "false");
 
-pub(crate) const NATIVES: &[Native] = &[
+pub const NATIVES: &[Native] = &[
     Native {
         name: "create_hypertable",
         inputs: &[

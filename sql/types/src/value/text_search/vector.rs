@@ -63,11 +63,11 @@ impl<'a> Lexeme<'a> {
     }
 
     pub fn positions(self) -> impl ExactSizeIterator<Item = Position> + use<'a> {
-        let position = |pair: &[u8]| Position {
+        let position = |pair: &[u8; 2]| Position {
             number: u16::from_be_bytes([pair[0], pair[1]]) & POSITION_MAX,
             weight: pair[0] >> 6,
         };
-        self.positions.chunks_exact(2).map(position)
+        self.positions.as_chunks().0.iter().map(position)
     }
 }
 

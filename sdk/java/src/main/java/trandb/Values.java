@@ -66,36 +66,25 @@ final class Values {
   }
 
   private static Value.Builder encode(Object value, Value.Builder message) {
-    if (value == null) {
-      return message;
-    } else if (value instanceof Boolean bool) {
-      return message.setBoolValue(bool);
-    } else if (value instanceof Long || value instanceof Integer || value instanceof Short || value instanceof Byte) {
-      return message.setIntValue(((Number) value).longValue());
-    } else if (value instanceof Double || value instanceof Float) {
-      return message.setFloatValue(((Number) value).doubleValue());
-    } else if (value instanceof String || value instanceof UUID) {
-      return message.setTextValue(wellFormed(value.toString()));
-    } else if (value instanceof byte[] bytes) {
-      return message.setBytesValue(ByteString.copyFrom(bytes));
-    } else if (value instanceof BigDecimal decimal) {
-      return message.setDecimalValue(decimal.toPlainString());
-    } else if (value instanceof BigInteger) {
-      return message.setDecimalValue(value.toString());
-    } else if (value instanceof Collection<?> items) {
-      return message.setArrayValue(encodeRow(items));
-    } else if (value.getClass().isArray()) {
-      return encode(IntStream.range(0, Array.getLength(value)).mapToObj(i -> Array.get(value, i)).toList(), message);
-    } else if (value instanceof Optional<?> optional) {
-      return encode(optional.orElse(null), message);
-    } else if (value instanceof OptionalInt optional) {
-      return optional.isPresent() ? message.setIntValue(optional.getAsInt()) : message;
-    } else if (value instanceof OptionalLong optional) {
-      return optional.isPresent() ? message.setIntValue(optional.getAsLong()) : message;
-    } else if (value instanceof OptionalDouble optional) {
-      return optional.isPresent() ? message.setFloatValue(optional.getAsDouble()) : message;
-    }
-    return encodeTime(value instanceof Date date ? modern(date) : value, message);
+    return switch (value) {
+      case null -> message;
+      case Boolean bool -> message.setBoolValue(bool);
+      case Long _, Integer _, Short _, Byte _ -> message.setIntValue(((Number) value).longValue());
+      case Double _, Float _ -> message.setFloatValue(((Number) value).doubleValue());
+      case String _, UUID _ -> message.setTextValue(wellFormed(value.toString()));
+      case byte[] bytes -> message.setBytesValue(ByteString.copyFrom(bytes));
+      case BigDecimal decimal -> message.setDecimalValue(decimal.toPlainString());
+      case BigInteger integer -> message.setDecimalValue(integer.toString());
+      case Collection<?> items -> message.setArrayValue(encodeRow(items));
+      case Object array when array.getClass().isArray() ->
+          encode(IntStream.range(0, Array.getLength(array)).mapToObj(i -> Array.get(array, i)).toList(), message);
+      case Optional<?> optional -> encode(optional.orElse(null), message);
+      case OptionalInt optional -> optional.isPresent() ? message.setIntValue(optional.getAsInt()) : message;
+      case OptionalLong optional -> optional.isPresent() ? message.setIntValue(optional.getAsLong()) : message;
+      case OptionalDouble optional -> optional.isPresent() ? message.setFloatValue(optional.getAsDouble()) : message;
+      case Date date -> encodeTime(modern(date), message);
+      default -> encodeTime(value, message);
+    };
   }
 
   /** JDBC's dates and times are clock readings in the default time zone. */
@@ -107,27 +96,21 @@ final class Values {
   }
 
   private static Value.Builder encodeTime(Object value, Value.Builder message) {
-    if (value instanceof Instant instant) {
-      return message.setTimestampValue(micros(instant));
-    } else if (value instanceof OffsetDateTime time) {
-      return message.setTimestampValue(micros(time.toInstant()));
-    } else if (value instanceof ZonedDateTime time) {
-      return message.setTimestampValue(micros(time.toInstant()));
-    } else if (value instanceof LocalDateTime time) {
-      return message.setLocalTimestampValue(micros(time.toInstant(ZoneOffset.UTC)));
-    } else if (value instanceof LocalDate date) {
-      return message.setDateValue(Math.toIntExact(date.toEpochDay()));
-    } else if (value instanceof LocalTime time) {
-      return message.setTypeOid(TIME_OID).setTextValue(time.truncatedTo(ChronoUnit.MICROS).toString());
-    } else if (value instanceof OffsetTime time) {
-      return message.setTypeOid(TIMETZ_OID).setTextValue(time.truncatedTo(ChronoUnit.MICROS).toString());
-    } else if (value instanceof Duration duration) {
-      long micros = duration.dividedBy(ChronoUnit.MICROS.getDuration());
-      return message.setTypeOid(INTERVAL_OID).setTextValue(micros + " microseconds");
-    } else if (value instanceof Period period) {
-      return message.setTypeOid(INTERVAL_OID).setTextValue(period.toString());
-    }
-    throw Errors.invalid("no SQL type for a value of " + value.getClass());
+    return switch (value) {
+      case Instant instant -> message.setTimestampValue(micros(instant));
+      case OffsetDateTime time -> message.setTimestampValue(micros(time.toInstant()));
+      case ZonedDateTime time -> message.setTimestampValue(micros(time.toInstant()));
+      case LocalDateTime time -> message.setLocalTimestampValue(micros(time.toInstant(ZoneOffset.UTC)));
+      case LocalDate date -> message.setDateValue(Math.toIntExact(date.toEpochDay()));
+      case LocalTime time -> message.setTypeOid(TIME_OID).setTextValue(time.truncatedTo(ChronoUnit.MICROS).toString());
+      case OffsetTime time ->
+          message.setTypeOid(TIMETZ_OID).setTextValue(time.truncatedTo(ChronoUnit.MICROS).toString());
+      case Duration duration ->
+          message.setTypeOid(INTERVAL_OID)
+              .setTextValue(duration.dividedBy(ChronoUnit.MICROS.getDuration()) + " microseconds");
+      case Period period -> message.setTypeOid(INTERVAL_OID).setTextValue(period.toString());
+      default -> throw Errors.invalid("no SQL type for a value of " + value.getClass());
+    };
   }
 
   private static Object decode(Value value) {

@@ -1,0 +1,1 @@
+"""The Python test suites and benchmarks. README.md is their index."""
