@@ -13,6 +13,7 @@ use std::time::Duration;
 use trandb_cluster::jobs::Destination;
 use trandb_cluster::span::Territory;
 use trandb_cluster::{EncodedKey, PartitionId};
+use trandb_codecs::Rare;
 use trandb_runtime::backup::Repository;
 use trandb_runtime::fault::{NOTIFICATIONS_RECEIVED, dies};
 
@@ -38,10 +39,10 @@ impl Actor for NodeControl {
         message: ControlMessage,
         context: &mut Arc<NodeContext>,
     ) -> Result<(), ActorProcessingErr> {
-        let ControlMessage::Control(call, reply) = message;
+        let ControlMessage::Control(Rare(call), reply) = message;
         let context = context.clone();
         // Requests may be slow and must not block each other. The peers' budgets bound their number.
-        tokio::spawn(async move { reply.send(serve(&context, call).await) });
+        tokio::spawn(async move { reply.send(Rare(serve(&context, call).await)) });
         Ok(())
     }
 }

@@ -41,7 +41,7 @@ pub(crate) async fn send_fragment(
     };
     match context.call_control(node, ControlCall::Fragment(call), within, weight).await {
         Ok(Ok(ControlResponse::Fragment(done))) => done,
-        Ok(Ok(other)) => Err(Error::internal(format!("unexpected response to a plan fragment: {other:?}"))),
+        Ok(Ok(_)) => Err(Error::unexpected_response()),
         Ok(Err(error)) => Err(Error::internal(error)),
         Err(error) => Err(Error::unavailable(format!("{node} did not execute a plan fragment: {error}"))),
     }
@@ -77,9 +77,8 @@ pub(crate) async fn request_sessions(
     let within = request.deadline.saturating_duration_since(Instant::now());
     match context.call_control(node, ControlCall::Sessions(call), within, REQUEST_WEIGHT).await {
         Ok(Ok(ControlResponse::Sessions(sessions))) => Ok(sessions),
-        Ok(other) => {
-            Err(Error::internal(format!("unexpected response to a request about sessions: {other:?}")))
-        }
+        Ok(Ok(_)) => Err(Error::unexpected_response()),
+        Ok(Err(why)) => Err(Error::internal(format!("{node}: {why}"))),
         Err(error) => Err(Error::unavailable(format!(
             "{node} did not respond to a request about its sessions: {error}"
         ))),

@@ -1,7 +1,7 @@
 //! [`Client`], the main interface for applications.
 
 use crate::Error;
-use crate::dispatch::{Dispatch, Task, mismatch};
+use crate::dispatch::{Dispatch, Task};
 use crate::options::{Addresses, Builder, DURATION_MAX, Options};
 use crate::routing::Target;
 use crate::scan::{Pages, Source};
@@ -20,7 +20,7 @@ use trandb_protocol::wire::{
     CheckpointReport, ClusterView, Page, Request, Response, ScanRequest, Topology, TraceContext,
     VerifyReport, Versioned,
 };
-use trandb_protocol::{NodeId, Timestamp};
+use trandb_protocol::{NodeId, Timestamp, payload};
 
 /// A handle to a cluster. Clones are cheap and share connections; use one from as many tasks as you like.
 ///
@@ -165,10 +165,7 @@ impl Client {
     async fn read(&self, key: &[u8], at: Option<Timestamp>) -> Result<Option<Versioned>, Error> {
         let (key, target) = self.locate(key)?;
         let request = Request::Get { key, at, keyspace: self.keyspace.clone() };
-        match self.run(request, target).await? {
-            Response::Value(value) => Ok(value),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(request, target).await?, Response::Value(value) => value)
     }
 
     /// Returns a key's version, or `None` if it does not exist.
@@ -177,10 +174,8 @@ impl Client {
     /// As [`get`](Self::get).
     pub async fn exists(&self, key: impl AsRef<[u8]>) -> Result<Option<Timestamp>, Error> {
         let (key, target) = self.locate(key.as_ref())?;
-        match self.run(Request::Exists { key, keyspace: self.keyspace.clone() }, target).await? {
-            Response::Exists(version) => Ok(version),
-            other => Err(mismatch(&other)),
-        }
+        let response = self.run(Request::Exists { key, keyspace: self.keyspace.clone() }, target).await?;
+        payload!(response, Response::Exists(version) => version)
     }
 
     /// Sets a key.
@@ -329,19 +324,15 @@ impl Client {
     ) -> Result<Changed, Error> {
         let (key, target) = self.locate(key.as_ref())?;
         let request = Request::Change { key, change, condition, keyspace: self.keyspace.clone(), lifetime };
-        match self.run(request, target).await? {
-            Response::Changed { version, previous, result } => {
-                Ok(Changed { result, written: Written { version, previous } })
-            }
-            other => Err(mismatch(&other)),
-        }
+        let response = self.run(request, target).await?;
+        payload!(response, Response::Changed { version, previous, result } => {
+            Changed { result, written: Written { version, previous } }
+        })
     }
 
     async fn write(&self, request: Request, target: Target) -> Result<Written, Error> {
-        match self.run(request, target).await? {
-            Response::Written { version, previous } => Ok(Written { version, previous }),
-            other => Err(mismatch(&other)),
-        }
+        let response = self.run(request, target).await?;
+        payload!(response, Response::Written { version, previous } => Written { version, previous })
     }
 
     /// Returns one page of a range, in key order. All pages of a scan read the same snapshot.
@@ -353,10 +344,7 @@ impl Client {
             scan.keyspace.clone_from(&self.keyspace);
         }
         let target = self.dispatch.routes().locate_prefix(scan.keyspace.as_deref(), &scan.prefix);
-        match self.run(Request::Scan(scan), target).await? {
-            Response::Page(page) => Ok(page),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(Request::Scan(scan), target).await?, Response::Page(page) => page)
     }
 
     /// All pages of a scan, fetched one by one. The request's `limit` is the page size.
@@ -386,7 +374,7 @@ impl Client {
                 self.dispatch.install(topology.clone());
                 Ok(topology)
             }
-            other => Err(mismatch(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 
@@ -407,10 +395,7 @@ impl Client {
     }
 
     async fn cluster_status_from(&self, target: Target) -> Result<ClusterView, Error> {
-        match self.run(Request::ClusterStatus, target).await? {
-            Response::Cluster(view) => Ok(view),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(Request::ClusterStatus, target).await?, Response::Cluster(view) => view)
     }
 
     /// Compares all replicas' contents, partition by partition.
@@ -418,10 +403,7 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get).
     pub async fn verify(&self) -> Result<VerifyReport, Error> {
-        match self.run(Request::Verify, Target::Any).await? {
-            Response::Verified(report) => Ok(report),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(Request::Verify, Target::Any).await?, Response::Verified(report) => report)
     }
 
     /// Writes a checkpoint on every replica, which shortens the next restart.
@@ -429,10 +411,7 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get).
     pub async fn checkpoint(&self) -> Result<CheckpointReport, Error> {
-        match self.run(Request::Checkpoint, Target::Any).await? {
-            Response::Checkpointed(report) => Ok(report),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(Request::Checkpoint, Target::Any).await?, Response::Checkpointed(report) => report)
     }
 
     /// Creates, lists and revokes invitations for new nodes.
@@ -440,10 +419,8 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get); `not_found` for an invitation that does not exist.
     pub async fn invitations(&self, request: InvitationRequest) -> Result<InvitationResponse, Error> {
-        match self.run(Request::Invitations(request), Target::Any).await? {
-            Response::Invitations(response) => Ok(response),
-            other => Err(mismatch(&other)),
-        }
+        let response = self.run(Request::Invitations(request), Target::Any).await?;
+        payload!(response, Response::Invitations(response) => response)
     }
 
     /// Permanently removes a node that is down. Other nodes take over its replicas.
@@ -452,10 +429,7 @@ impl Client {
     /// `not_found` for a node that never was a member, `condition_failed` for one that is up or still needed; otherwise as
     /// [`get`](Self::get).
     pub async fn remove_node(&self, node: NodeId) -> Result<(), Error> {
-        match self.run(Request::RemoveNode(node), Target::Any).await? {
-            Response::NodeRemoved => Ok(()),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(Request::RemoveNode(node), Target::Any).await?, Response::NodeRemoved => ())
     }
 
     /// Manages users, roles and tokens.
@@ -463,10 +437,8 @@ impl Client {
     /// # Errors
     /// `invalid` for a malformed request; otherwise as [`get`](Self::get).
     pub async fn access(&self, request: AccessRequest) -> Result<AccessResponse, Error> {
-        match self.run(Request::Access(request), Target::Any).await? {
-            Response::Access(response) => Ok(response),
-            other => Err(mismatch(&other)),
-        }
+        let response = self.run(Request::Access(request), Target::Any).await?;
+        payload!(response, Response::Access(response) => response)
     }
 
     /// Creates, alters, lists and drops keyspaces.
@@ -482,7 +454,7 @@ impl Client {
                 }
                 Ok(response)
             }
-            other => Err(mismatch(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 
@@ -491,10 +463,7 @@ impl Client {
     /// # Errors
     /// As [`get`](Self::get).
     pub async fn ping(&self) -> Result<(), Error> {
-        match self.run(Request::Ping, Target::Any).await? {
-            Response::Pong => Ok(()),
-            other => Err(mismatch(&other)),
-        }
+        payload!(self.run(Request::Ping, Target::Any).await?, Response::Pong => ())
     }
 
     fn locate(&self, key: &[u8]) -> Result<(Bytes, Target), Error> {

@@ -444,7 +444,7 @@ impl Dispatch {
                 self.install(topology);
                 Ok(())
             }
-            Ok(other) => Err(mismatch(&other)),
+            Ok(_) => Err(Error::unexpected_response()),
             Err(failure) => Err(failure.error),
         }
     }
@@ -484,29 +484,6 @@ impl Dispatch {
 
 fn all_failing() -> Error {
     Error::unavailable("every node is failing")
-}
-
-/// The error for a response that does not match its request.
-pub(crate) fn mismatch(response: &Response) -> Error {
-    let kind = match response {
-        Response::Value(_) => "value",
-        Response::Exists(_) => "exists",
-        Response::Written { .. } => "written",
-        Response::Page(_) => "page",
-        Response::Topology(_) => "topology",
-        Response::Cluster(_) => "cluster",
-        Response::Verified(_) => "verified",
-        Response::Checkpointed(_) => "checkpointed",
-        Response::Pong => "pong",
-        Response::Txn(_) => "transaction",
-        Response::Invitations(_) => "invitations",
-        Response::Keyspaces(_) => "keyspaces",
-        Response::SignedIn => "signed in",
-        Response::Access(_) => "access",
-        Response::NodeRemoved => "node removed",
-        Response::Changed { .. } => "changed",
-    };
-    Error::internal(format!("unexpected response from the node: {kind}"))
 }
 
 /// Whether a request that may have been executed can be retried, because it is read-only or idempotent. A duplicate transaction from a

@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::channel::Body;
 use crate::client::Client;
-use crate::dispatch::{Task, mismatch};
+use crate::dispatch::Task;
 use crate::routing::Target;
 use crate::scan::{Pages, Source};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use trandb_protocol::layout::{FollowerRead, LayoutReport, LayoutRequest};
 use trandb_protocol::regions::{PolicyReport, PolicyRequest};
 use trandb_protocol::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_protocol::wire::{Page, Response, ScanRequest, Versioned};
-use trandb_protocol::{ErrorCode, NodeId, Timestamp};
+use trandb_protocol::{ErrorCode, NodeId, Timestamp, payload};
 
 /// The size of a response that arrives in parts. A larger one is `too_large`.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
@@ -86,10 +86,8 @@ impl Client {
 
     pub(crate) async fn frame_to(&self, extension: Extension, target: Target) -> Result<Bytes, Error> {
         let (request, deadline) = (Body::Extension(Box::new(extension)), Instant::now() + self.timeout);
-        match self.dispatch.run(Task { request, target, deadline, trace: self.trace }).await? {
-            Response::Value(Some(response)) => Ok(response.value),
-            other => Err(mismatch(&other)),
-        }
+        let response = self.dispatch.run(Task { request, target, deadline, trace: self.trace }).await?;
+        payload!(response, Response::Value(Some(response)) => response.value)
     }
 
     /// For the command line; not a stable interface.

@@ -125,4 +125,3 @@ pub fn metadata_at(chain: &[Manifest], at: Timestamp) -> Result<Metadata, String
 }
 
 crate::messages!(Vec<Record>);
-crate::messages!(rare: Manifest);

@@ -66,7 +66,7 @@ pub use error::{Error, ErrorCode};
 pub use ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 pub use key::{EncodedKey, Key, Token};
 pub use timestamp::Timestamp;
-pub use trandb_api::{Reason, error, timestamp};
+pub use trandb_api::{Reason, error, payload, timestamp};
 pub use trandb_protocol::{
     alterations, change, change_records, colocation, compression, cursor, extension, fault, health, history,
     ids, invitations, key, keyspace, limits, partition_map, replication, settings, span, times,

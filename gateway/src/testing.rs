@@ -13,7 +13,7 @@ use trandb_backend::{
     Activity, Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ChangedKeys,
     ClusterStatus, Endpoint, FaultInjection, ForwardedStatement, KeyValue, Leader, MemoryReservation,
     Notifications, OpReply, Place, RemoteSql, RequestContext, Resources, SessionRequest, SignInMethod,
-    SqlIdentity, Startup,
+    SqlIdentity,
 };
 use trandb_cluster::access::{
     AccessCommand, AccessRequest, AccessResponse, Credentials, Rules, SignedIn, UserId,
@@ -38,10 +38,7 @@ use trandb_runtime::disk::SimDisk;
 use trandb_runtime::engine::MemoryEngine;
 use trandb_runtime::memory::NoMeter;
 use trandb_runtime::password::scram::Proof;
-use trandb_sql_service::{SqlOptions, sql_service};
-
-/// The reason that [`TestBackend::starting`] reports.
-pub(crate) const STARTING: &str = "the node is loading its replicas";
+use trandb_sql_service::{Sessions, SqlEngine, SqlOptions, sql_service};
 
 /// The removal of this node succeeds without reaching the backend, because a single node has no member that it could remove.
 pub(crate) const LOST_MEMBER: NodeId = NodeId(3);
@@ -49,6 +46,7 @@ pub(crate) const LOST_MEMBER: NodeId = NodeId(3);
 /// A decorator around a real backend.
 pub(crate) struct TestBackend {
     inner: Arc<dyn Backend>,
+    pub(crate) sql: SqlEngine,
     /// While false, calls of `execute` and `txn` wait.
     pub(crate) gate: watch::Sender<bool>,
     /// The context of each of these calls.
@@ -71,7 +69,9 @@ impl TestBackend {
             reference_copies: Arc::default(),
         };
         let (opened, _listeners) = node::open(options).await.expect("the node opens");
-        let mut node = opened.start(sql_service(Arc::default(), sql)).await.expect("the node starts");
+        let sessions = Arc::<Sessions>::default();
+        let mut node =
+            opened.start(sql_service(sessions.clone(), sql.clone())).await.expect("the node starts");
         node.set_serving(Vec::new());
         let backend = node.backend();
         tokio::spawn(async move {
@@ -85,19 +85,16 @@ impl TestBackend {
             }
         };
         assert!(timeout(Duration::from_secs(30), ready).await.is_ok(), "{:?}", backend.health());
-        Self::around(backend)
-    }
-
-    /// A node that does not serve yet, and refuses requests as `unavailable`. It has no timers, so a test may pause time.
-    pub(crate) fn starting() -> Arc<Self> {
-        let startup = Startup::new(STARTING.to_owned());
-        startup.allow_monitoring();
-        Self::around(Arc::new(startup))
-    }
-
-    fn around(inner: Arc<dyn Backend>) -> Arc<Self> {
         let (calls, left) = (watch::Sender::new(Vec::new()), watch::Sender::new(Vec::new()));
-        Arc::new(Self { inner, gate: watch::Sender::new(true), calls, left })
+        let sql = SqlEngine::new(backend.clone(), sessions, sql);
+        Arc::new(Self { inner: backend, sql, gate: watch::Sender::new(true), calls, left })
+    }
+
+    /// Starts a node, and then pauses time.
+    pub(crate) async fn paused() -> Arc<Self> {
+        let backend = Self::serving().await;
+        tokio::time::pause();
+        backend
     }
 
     /// Waits for the first call of `execute` or `txn`.
@@ -163,10 +160,8 @@ macro_rules! delegate {
 impl KeyValue for TestBackend {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         match name {
-            // Also while the node is starting, so that requests get as far as `execute` and `txn`.
-            None => Ok(KeyspaceId::DEFAULT),
             Some("panic") => panic!("asked to"),
-            Some(_) => self.inner.keyspace(name),
+            _ => self.inner.keyspace(name),
         }
     }
 
@@ -270,7 +265,7 @@ impl Notifications for TestBackend {
         fn announce(announcements: Vec<Announcement>, context: RequestContext) -> Reply<()>;
         fn relay_cancel(request: Announcement, context: RequestContext) -> BoxFuture<'static, ()>;
         fn report_gap(database: Option<String>);
-        fn listeners() -> Option<Arc<trandb_backend::Listeners>>;
+        fn listeners() -> Arc<trandb_backend::Listeners>;
     }
 }
 
@@ -306,6 +301,6 @@ impl FaultInjection for TestBackend {
 
 impl SqlIdentity for TestBackend {
     delegate! {
-        fn for_sql() -> Option<Arc<dyn Backend>>;
+        fn for_sql() -> Arc<dyn Backend>;
     }
 }

@@ -3,7 +3,7 @@
 //! The node implements [`Backend`], which protocols and SQL call. SQL implements [`SqlService`], which the node calls.
 //!
 //! Read `traits/mod.rs` first: it composes [`Backend`] from one trait per concern. Requests carry a [`RequestContext`], SQL sessions use a
-//! [`Transaction`](trandb_api::txn::Transaction), and [`Startup`] is the backend of a node that does not serve yet. [`rules`] has the shared request checks.
+//! [`Transaction`](trandb_api::txn::Transaction), and [`Startup`] says why a node has no backend yet. [`rules`] has the shared request checks.
 
 mod catalog_lease;
 mod forwarding;

@@ -58,7 +58,7 @@ impl ClusterAdmin<'_> {
         let call = ControlCall::Checkpoint { group, within_ms };
         match self.context.call_control(node, call, within, CALL_BYTES).await {
             Ok(Ok(ControlResponse::Checkpointed(index))) => Ok(index),
-            Ok(Ok(_)) => Err("unexpected response".to_owned()),
+            Ok(Ok(_)) => Err(Error::unexpected_response().message),
             Ok(Err(why)) => Err(why),
             Err(error) => Err(error.to_string()),
         }

@@ -3,7 +3,7 @@
 use super::holds::is_abandoned_group;
 use super::{KeyspaceAdmin, PlacementAdmin};
 use crate::kv::lost_for;
-use crate::system::{SystemClient, unexpected_response};
+use crate::system::SystemClient;
 use futures_util::future::try_join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -169,7 +169,7 @@ impl KeyspaceAdmin<'_> {
         let id = match SystemClient::of(self.kv).propose(command, context).await? {
             SystemApplied::KeyspaceIs(id) | SystemApplied::KeyspaceDropped(id) => id,
             SystemApplied::Refused(why) => return Err(Error::invalid(why)),
-            other => return Err(unexpected_response(&other)),
+            _ => return Err(Error::unexpected_response()),
         };
         SystemClient::of(self.kv).wait_until(context, |system| predicate(system, id)).await;
         SystemClient::of(self.kv).wait_for_propagation(self.context.system().epoch, context).await;

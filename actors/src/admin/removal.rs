@@ -5,7 +5,6 @@ use crate::context::{NodeContext, propose};
 use crate::group_health::GroupHealth;
 use crate::kv::KvClient;
 use crate::mailboxes::{ControlCall, ControlResponse};
-use crate::system::unexpected_response;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -29,7 +28,7 @@ impl ClusterAdmin<'_> {
         let call = ControlCall::Remove { node, within_ms: within.as_millis() as u64 };
         match self.context.call_control(leader, call, within, 64).await {
             Ok(Ok(ControlResponse::Removal(result))) => result,
-            Ok(Ok(_)) => Err(Error::internal(format!("unexpected response from {leader}"))),
+            Ok(Ok(_)) => Err(Error::unexpected_response()),
             Ok(Err(why)) => Err(Error::unavailable(why)),
             Err(error) => Err(Error::unavailable(format!("{leader}, which leads the system group: {error}"))),
         }
@@ -59,7 +58,7 @@ pub(crate) async fn remove(context: &Arc<NodeContext>, node: NodeId, within: Dur
             tracing::info!(%node, "a member was removed");
             Ok(())
         }
-        Ok(Ok(other)) => Err(unexpected_response(&other)),
+        Ok(Ok(_)) => Err(Error::unexpected_response()),
         // The removal passed its check a moment ago, so a refusal may be transient.
         Ok(Err(why)) => Err(Error::unavailable(why)),
         Err(_) => Err(Error::unavailable("timed out waiting for the system group")),

@@ -6,7 +6,7 @@
 use super::ClusterAdmin;
 use crate::mailboxes::ControlCall;
 use crate::sql_catalog::CatalogReader;
-use crate::system::{SystemClient, unexpected_response};
+use crate::system::SystemClient;
 use futures_util::future::try_join_all;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -79,7 +79,7 @@ impl ClusterAdmin<'_> {
         let epoch =
             match SystemClient::of(self.kv).propose(SystemCommand::Finalize { version }, context).await? {
                 SystemApplied::Finalized(epoch) => epoch,
-                other => return Err(unexpected_response(&other)),
+                _ => return Err(Error::unexpected_response()),
             };
         tracing::info!(%version, "the upgrade is finalized");
 

@@ -1,7 +1,7 @@
 //! Manages users, roles, tokens and privileges.
 
 use super::UserAdmin;
-use crate::system::{SystemClient, unexpected_response};
+use crate::system::SystemClient;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_backend::RequestContext;
@@ -11,7 +11,7 @@ use trandb_cluster::access::{
 };
 use trandb_cluster::keyspace::SQL_PREFIX;
 use trandb_cluster::system::{PreparedAccess, SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::{Error, ErrorCode, TxnId, wire};
+use trandb_cluster::{Error, ErrorCode, TxnId};
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
 
@@ -135,7 +135,7 @@ impl UserAdmin<'_> {
         commit: Option<(TxnId, i64)>,
         context: &RequestContext,
     ) -> Result<(), Error> {
-        let bytes = wire::encode(&SystemCommand::Access(command.clone())).len();
+        let bytes = trandb_codecs::encode(&SystemCommand::Access(command.clone())).len();
         if bytes > CHANGES_BYTES_MAX {
             let message =
                 format!("the changes of roles have {bytes} bytes, the limit is {CHANGES_BYTES_MAX}");
@@ -188,7 +188,7 @@ impl UserAdmin<'_> {
                 Ok(epoch.0)
             }
             SystemApplied::Refused(why) => Err(Error::invalid(why)),
-            other => Err(unexpected_response(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 }

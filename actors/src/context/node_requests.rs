@@ -3,8 +3,10 @@
 use super::NodeContext;
 use crate::mailboxes::{ControlCall, ControlMessage, ControlResponse};
 use bytes::Bytes;
+use futures_util::TryFutureExt;
 use std::time::Duration;
 use trandb_cluster::{Error, NodeId};
+use trandb_codecs::Rare;
 use trandb_runtime::rpc::RpcError;
 
 impl NodeContext {
@@ -16,7 +18,8 @@ impl NodeContext {
         within: Duration,
         weight: usize,
     ) -> impl Future<Output = Result<Result<ControlResponse, String>, RpcError>> {
-        self.hub.call(node, "control", within, weight, |reply| ControlMessage::Control(call, reply))
+        let message = |reply| ControlMessage::Control(Rare(call), reply);
+        self.hub.call(node, "control", within, weight, message).map_ok(|Rare(response)| response)
     }
 
     /// Both the request and the response are encoded. The other node checks no rights.
@@ -33,7 +36,8 @@ impl NodeContext {
         let weight = request.len();
         match self.call_control(node, ControlCall::Node(request), within, weight).await {
             Ok(Ok(ControlResponse::Node(response))) => response,
-            Ok(other) => Err(Error::internal(format!("unexpected response from {node}: {other:?}"))),
+            Ok(Ok(_)) => Err(Error::unexpected_response()),
+            Ok(Err(why)) => Err(Error::internal(format!("{node}: {why}"))),
             Err(error) => Err(Error::unavailable(format!("{node} did not respond: {error}"))),
         }
     }

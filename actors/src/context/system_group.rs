@@ -6,9 +6,9 @@ use ractor::ActorRef;
 use ractor::rpc::CallResult;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use trandb_cluster::PartitionId;
 use trandb_cluster::raft::{Group, LogId};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
+use trandb_cluster::{Error, PartitionId};
 
 /// The system group's Raft state, shared for status queries.
 #[derive(Default)]
@@ -77,7 +77,7 @@ pub(crate) async fn propose_anywhere(
     }
     match context.call_control(leader, ControlCall::Propose(command), deadline, 1024).await {
         Ok(Ok(ControlResponse::Applied(applied))) => Ok(applied),
-        Ok(Ok(_)) => Err("unexpected response".into()),
+        Ok(Ok(_)) => Err(Error::unexpected_response().message),
         Ok(Err(refusal)) => Err(refusal),
         Err(error) => Err(format!("{leader}: {error}")),
     }

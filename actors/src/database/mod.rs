@@ -36,8 +36,8 @@ pub(crate) fn backend(principal: Principal, context: Arc<NodeContext>) -> Arc<dy
 }
 
 impl SqlIdentity for Database {
-    fn for_sql(&self) -> Option<Arc<dyn Backend>> {
-        Some(backend(self.kv.principal.through_sql(), self.kv.context.clone()))
+    fn for_sql(&self) -> Arc<dyn Backend> {
+        backend(self.kv.principal.through_sql(), self.kv.context.clone())
     }
 
     fn slot_feeds(&self) -> Option<&dyn SlotFeeds> {

@@ -36,7 +36,7 @@ impl Notifications for Database {
     }
 
     /// Needs no right: a session checks its user before it passes a notification on.
-    fn listeners(&self) -> Option<Arc<Listeners>> {
-        Some(self.kv.context.listeners.clone())
+    fn listeners(&self) -> Arc<Listeners> {
+        self.kv.context.listeners.clone()
     }
 }

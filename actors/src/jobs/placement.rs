@@ -9,13 +9,14 @@ use crate::survey::Survey;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use trandb_cluster::regions::Compliance;
+use trandb_cluster::settings::RESTORE_REGIONS;
 use trandb_cluster::{Error, ErrorCode, KeyspaceId};
 use trandb_controller::Scope;
 
-/// `scopes` have the keyspaces of the backup, and `targets` their counterparts. A policy whose regions lack nodes is left out.
+/// `scopes` have the keyspaces of the backup, and `targets` their counterparts.
 ///
 /// # Errors
-/// `unavailable` if a node that the move needs stays down.
+/// `invalid` if the regions of a policy lack nodes, unless [`RESTORE_REGIONS`] is off. `unavailable` if a node that the move needs stays down.
 pub(super) async fn place(
     run: &Run,
     mut scopes: Vec<Scope>,
@@ -24,11 +25,20 @@ pub(super) async fn place(
     for scope in &mut scopes {
         scope.keyspaces = scope.keyspaces.iter().filter_map(|id| targets.get(id).copied()).collect();
     }
-    scopes.retain(|scope| {
-        !scope.keyspaces.is_empty()
-            && !scope.policy.regions.is_empty()
-            && run.context.system().check_policy(&scope.policy).is_ok()
-    });
+    scopes.retain(|scope| !scope.keyspaces.is_empty() && !scope.policy.regions.is_empty());
+    let system = run.context.system();
+    if system.layout.settings.is_on(RESTORE_REGIONS) {
+        for scope in &scopes {
+            system.check_policy(&scope.policy).map_err(|why| {
+                Error::invalid(format!(
+                    "the {} cannot be placed in its regions: {why}. To store it elsewhere, run `trandb setting set {} off`",
+                    scope.name, RESTORE_REGIONS.name
+                ))
+            })?;
+        }
+    }
+    scopes.retain(|scope| system.check_policy(&scope.policy).is_ok());
+    drop(system);
 
     let mut until = Instant::now() + RETRY_TIMEOUT;
     for scope in &scopes {

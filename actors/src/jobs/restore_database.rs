@@ -16,7 +16,7 @@ use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::keyspace::{KeyspaceRequest, NewKeyspace, SQL_CATALOG};
 use trandb_cluster::wire::{KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, Error, ErrorCode};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, payload};
 
 /// The catalog transaction writes this key, so that a later attempt knows that it has committed.
 fn marker(run: &Run) -> Bytes {
@@ -170,10 +170,8 @@ async fn allocate_oids(run: &Run, count: i64) -> Result<i64, Error> {
     persist(|context| {
         Box::pin(async move {
             let mut replies = run.kv.execute_settled(vec![KeyOp::Write(write.clone())], &context).await;
-            match replies.pop().map(|reply| reply.result).transpose()? {
-                Some(KeyResult::Write(WriteOutcome::Changed { result, .. })) => Ok(result),
-                other => Err(Error::internal(format!("unexpected response to an increment: {other:?}"))),
-            }
+            let response = replies.pop().map(|reply| reply.result).transpose()?;
+            payload!(response, Some(KeyResult::Write(WriteOutcome::Changed { result, .. })) => result)
         })
     })
     .await

@@ -15,7 +15,7 @@ use trandb_cluster::backup::{DataFile, Manifest, metadata_at};
 use trandb_cluster::colocation::TableHome;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Checkpoint, Destination, RestoreCheckpoint, RestorePoint};
-use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG};
+use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG, SQL_PREFIX};
 use trandb_cluster::metadata::Metadata;
 use trandb_cluster::regions::NO_DATABASE;
 use trandb_cluster::settings::Settings;
@@ -144,9 +144,6 @@ impl Source {
         run: &Run,
         targets: &BTreeMap<KeyspaceId, KeyspaceId>,
     ) -> Result<(), Error> {
-        if run.context.system().layout.regions.nodes.is_empty() {
-            return Ok(());
-        }
         let ids: BTreeMap<&str, KeyspaceId> =
             self.metadata.keyspaces.iter().map(|(id, keyspace)| (keyspace.name.as_str(), *id)).collect();
         let of_keyspace = |(name, &id): (&&str, &KeyspaceId)| {
@@ -159,7 +156,9 @@ impl Source {
             })
         };
         let mut scopes: Vec<Scope> = ids.iter().filter_map(of_keyspace).collect();
-        if let Some(&catalog) = ids.get(SQL_CATALOG) {
+        let has_tables =
+            ids.iter().any(|(name, id)| name.starts_with(SQL_PREFIX) && targets.contains_key(id));
+        if let Some(&catalog) = ids.get(SQL_CATALOG).filter(|_| has_tables) {
             let catalog = run.context.sql.parse_catalog(&mut self.entries(catalog).await?.iter())?;
             for SqlPolicy { name, policy, keyspaces, .. } in catalog.placement_policies()? {
                 let keyspaces = keyspaces.iter().filter_map(|name| ids.get(name.as_str()).copied()).collect();

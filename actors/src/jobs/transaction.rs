@@ -7,7 +7,7 @@ use bytes::Bytes;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{Isolation, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
-use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
+use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId, payload};
 
 /// See the module.
 pub(super) struct Transaction {
@@ -27,10 +27,6 @@ pub(super) fn put(keyspace: &str, key: Bytes, value: Option<Bytes>, expires: Opt
     }
 }
 
-fn unexpected(response: &TxnResponse) -> Error {
-    Error::internal(format!("unexpected response in a transaction: {response:?}"))
-}
-
 async fn send(kv: &KvClient, txn_request: TxnRequest) -> Result<TxnResponse, Error> {
     Box::pin(Txns::of(kv).txn(txn_request, &request())).await
 }
@@ -44,10 +40,8 @@ impl Transaction {
             idle_timeout_ms: 0,
             run: 0,
         };
-        match send(kv, begin).await? {
-            TxnResponse::Begun { txn, .. } => Ok(Self { kv: kv.clone(), id: txn, is_open: true }),
-            other => Err(unexpected(&other)),
-        }
+        let response = send(kv, begin).await?;
+        payload!(response, TxnResponse::Begun { txn, .. } => Self { kv: kv.clone(), id: txn, is_open: true })
     }
 
     pub(super) async fn get(&self, keyspace: &str, key: &'static [u8]) -> Result<Option<Bytes>, Error> {
@@ -60,10 +54,8 @@ impl Transaction {
     }
 
     async fn read(&self, op: TxnOp) -> Result<Option<Bytes>, Error> {
-        match send(&self.kv, TxnRequest::Op { txn: self.id, op }).await? {
-            TxnResponse::Value(found) => Ok(found.map(|found| found.value)),
-            other => Err(unexpected(&other)),
-        }
+        let response = send(&self.kv, TxnRequest::Op { txn: self.id, op }).await?;
+        payload!(response, TxnResponse::Value(found) => found.map(|found| found.value))
     }
 
     /// A later write of a key replaces an earlier one.
@@ -71,7 +63,7 @@ impl Transaction {
         let count = writes.len();
         match send(&self.kv, TxnRequest::Op { txn: self.id, op: TxnOp::Writes(writes) }).await? {
             TxnResponse::Upto(done) if done == count => Ok(()),
-            other => Err(unexpected(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 

@@ -188,7 +188,7 @@ impl KvClient {
                 Err(Error::condition_failed("a batch of a bulk load was not applied within its lease"))
             }
             TxnApplied::Refused(conflict) => Err(Error::unavailable(conflict.to_string())),
-            other => Err(Error::internal(format!("unexpected response to a sorted batch: {other:?}"))),
+            _ => Err(Error::unexpected_response()),
         }
     }
 

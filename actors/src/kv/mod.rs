@@ -43,7 +43,9 @@ use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::{KeyOp, KeyResult, Versioned};
-use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, PartitionId, Timestamp, compression};
+use trandb_cluster::{
+    ClusterId, EncodedKey, Epoch, Error, KeyspaceId, PartitionId, Timestamp, compression, payload,
+};
 use trandb_replica::keyspace_dropped;
 use trandb_runtime::telemetry::RoundTrips;
 
@@ -93,10 +95,7 @@ pub(crate) fn refuse_all(ops: &[KeyOp], error: &Error) -> Vec<OpReply> {
 
 /// The value in the reply to a get.
 pub(crate) fn value_of(reply: Option<OpReply>) -> Result<Option<Versioned>, Error> {
-    match reply.map(|reply| reply.result).transpose()? {
-        Some(KeyResult::Value(value)) => Ok(value),
-        other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
-    }
+    payload!(reply.map(|reply| reply.result).transpose()?, Some(KeyResult::Value(value)) => value)
 }
 
 /// Decompresses a stored value.

@@ -16,7 +16,7 @@ use std::time::Duration;
 use trandb_cluster::recovery::Survivor;
 use trandb_cluster::system::SystemCommand;
 use trandb_cluster::version::Feature;
-use trandb_cluster::{ClusterId, PartitionId, wire};
+use trandb_cluster::{ClusterId, PartitionId};
 use trandb_runtime::raft::{last_entry, survive};
 use trandb_runtime::wal::RecoveredGroup;
 
@@ -126,7 +126,7 @@ impl Recovery {
         let mut records = Vec::new();
         for (&id, group) in &self.groups {
             let commands = self.invalidations.iter().chain([&command]).filter(|_| id.is_system());
-            let commands = commands.map(|command| wire::encode(command).into()).collect();
+            let commands = commands.map(|command| trandb_codecs::encode(command).into()).collect();
             records.extend(survive(id, group, me, commands).map_err(StartError::Checkpoint)?);
         }
         let writer = self.storage.take_writer();

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use trandb_cluster::partition::{Manifest, PartitionHeader};
 use trandb_cluster::raft::{Archive, Body, Committed, LogId, Membership, Payload};
 use trandb_cluster::run::{Entry, RunInfo, Tier};
-use trandb_cluster::{NodeId, PartitionId};
+use trandb_cluster::{Error, NodeId, PartitionId};
 use trandb_replica::Input;
 use trandb_runtime::fault::{Planted, is_planted, reach};
 use trandb_runtime::rpc::RpcError;
@@ -217,7 +217,7 @@ pub(super) async fn pull_runs(
     let TransferResponse::Runs(opened, mut manifest) =
         receiver.call_sender(TransferCall::Open { by: context.node }).await?
     else {
-        return Err("unexpected response".into());
+        return Err(Error::unexpected_response().message);
     };
     let runs = match is_usable(&opened.header) {
         true => receiver.copy_runs(opened.loan, &mut manifest).await,
@@ -242,7 +242,7 @@ impl Receiver<'_> {
         let TransferResponse::Runs(opened, manifest) =
             self.call_sender(TransferCall::Open { by: self.context.node }).await?
         else {
-            return Err("unexpected response".into());
+            return Err(Error::unexpected_response().message);
         };
         let loan = opened.loan;
         let fetched = self.fetch_runs(*opened, manifest).await;
@@ -288,7 +288,7 @@ impl Receiver<'_> {
             }
             let answer = self.call_sender(TransferCall::Versions { loan, run, after }).await?;
             let TransferResponse::Versions { versions, rest_ms } = answer else {
-                return Err("unexpected response".into());
+                return Err(Error::unexpected_response().message);
             };
             let Some(last) = versions.last() else { break };
             after = Some((last.key.clone(), last.version.timestamp));
@@ -327,7 +327,7 @@ impl Receiver<'_> {
             }
             let answer = self.call_sender(TransferCall::Blocks { loan, run, from }).await?;
             let TransferResponse::Blocks { blocks, rest_ms } = answer else {
-                return Err("unexpected response".into());
+                return Err(Error::unexpected_response().message);
             };
             let rest = tokio::time::sleep(Duration::from_millis(rest_ms));
             let append = move || blocks.iter().try_for_each(|block| copy.append(block)).map(|()| copy);

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use std::io;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::Duration;
+use trandb_cluster::PartitionId;
 use trandb_cluster::raft::{Body, Committed, LogId, MembershipAt};
-use trandb_cluster::stored::Applied;
+use trandb_cluster::stored::{Applied, compress_snapshot, decompress_snapshot};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine;
 use trandb_runtime::published::Published;
 use trandb_runtime::raft::witness;
@@ -39,7 +39,7 @@ pub(crate) fn expected_system(
     }
     for (at, command) in log.into_iter().filter(|(at, _)| at.index > there.id.index) {
         if let Some(command) = command {
-            state.apply(at.index, wire::decode(&command).map_err(undecodable)?);
+            state.apply(at.index, trandb_codecs::decode(&command).map_err(undecodable)?);
         }
     }
     Ok(Some(ExpectedSystem { state, last }))
@@ -47,7 +47,7 @@ pub(crate) fn expected_system(
 
 fn checkpoint(engine: &dyn engine::Engine) -> io::Result<Applied> {
     let meta = engine.meta(PartitionId::SYSTEM)?;
-    meta.map_or_else(|| Ok(Applied::default()), |meta| wire::decode(&meta).map_err(undecodable))
+    meta.map_or_else(|| Ok(Applied::default()), |meta| trandb_codecs::decode(&meta).map_err(undecodable))
 }
 
 fn undecodable(error: impl std::fmt::Display) -> io::Error {
@@ -58,7 +58,7 @@ fn undecodable(error: impl std::fmt::Display) -> io::Error {
 #[cfg(test)]
 pub(crate) fn system_checkpoint_meta(index: u64) -> Vec<u8> {
     let at = MembershipAt { id: LogId { term: 1, index }, ..MembershipAt::default() };
-    wire::encode(&Applied { at, ..Applied::default() })
+    trandb_codecs::encode(&Applied { at, ..Applied::default() })
 }
 
 /// The system group's state machine.
@@ -85,7 +85,7 @@ impl SystemMachine {
     ) -> io::Result<Arc<Self>> {
         let meta = engine.run(|engine| engine.meta(PartitionId::SYSTEM)).await.map_err(io::Error::other)?;
         let applied: Applied = match meta {
-            Some(bytes) => wire::decode(&bytes).map_err(io::Error::other)?,
+            Some(bytes) => trandb_codecs::decode(&bytes).map_err(io::Error::other)?,
             None => Applied::default(),
         };
         let mark = Some(applied.at.clone()).filter(|at| at.id.index > 0);
@@ -132,7 +132,7 @@ impl SystemMachine {
         if applied.at.id.index == 0 {
             return Ok(0);
         }
-        let bytes = wire::encode(&applied);
+        let bytes = trandb_codecs::encode(&applied);
         let size = bytes.len();
         metrics::gauge!("trandb_system_state_bytes").set(size as f64);
         self.engine
@@ -186,7 +186,7 @@ impl SystemMachine {
                     None
                 }
                 Body::Command(bytes) => {
-                    let command: SystemCommand = wire::decode(&bytes).map_err(io::Error::other)?;
+                    let command: SystemCommand = trandb_codecs::decode(&bytes).map_err(io::Error::other)?;
                     let result = applied.state.apply(id.index, command);
                     if let SystemApplied::Refused(why) = &result {
                         tracing::debug!(index = id.index, why, "system command refused");
@@ -205,13 +205,14 @@ impl SystemMachine {
     /// Returns a function that encodes the present state for a replica that lacks entries.
     pub(super) fn encoder(&self) -> Box<dyn Fn() -> Bytes + Send + Sync> {
         let applied = self.applied_now().clone();
-        let encoded = LazyLock::new(move || Bytes::from(applied.to_snapshot()));
+        let encoded = LazyLock::new(move || Bytes::from(compress_snapshot(&trandb_codecs::encode(&applied))));
         Box::new(move || Bytes::clone(&encoded))
     }
 
     /// Installs another replica's state and makes it durable. Returns its last log entry.
     pub(super) async fn install(&self, encoded: &Bytes) -> io::Result<MembershipAt> {
-        let received = Applied::from_snapshot(encoded).map_err(io::Error::other)?;
+        let received = decompress_snapshot(encoded).and_then(|encoded| trandb_codecs::decode(&encoded));
+        let received: Applied = received.map_err(io::Error::other)?;
         let at = received.at.clone();
         {
             let mut applied = self.applied_now();
@@ -290,7 +291,7 @@ mod tests {
             version: Default::default(),
             colocates: None,
         };
-        let found = Bytes::from(wire::encode(&found));
+        let found = Bytes::from(trandb_codecs::encode(&found));
         let log = [(log_id(1, 1), None), (log_id(2, 2), Some(found)), (log_id(2, 3), None)];
         let blank = |id| vec![Committed { id, body: Body::Blank }];
         // The expectation ends when its last entry is applied, or an entry of a later term whose leader lacked the rest of the log.

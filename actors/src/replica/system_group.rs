@@ -125,7 +125,7 @@ impl System {
                 let proposed = match self.hand_over {
                     Some(_) => Err("the system group's leadership is being transferred".to_owned()),
                     None => {
-                        let command = Bytes::from(wire::encode(&command));
+                        let command = Bytes::from(trandb_codecs::encode(&command));
                         self.group(|group| group.propose(command)).map_err(|why| why.to_string())
                     }
                 };

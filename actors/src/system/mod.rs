@@ -20,11 +20,6 @@ const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for a change to reach the other nodes. A node that has not seen it by then counts as unreachable.
 const PROPAGATION_MAX: Duration = Duration::from_secs(1);
 
-/// The error for a result that does not belong to the proposed command.
-pub(crate) fn unexpected_response(applied: &SystemApplied) -> Error {
-    Error::internal(format!("unexpected response from the system group: {applied:?}"))
-}
-
 handles! {
     /// Proposes commands to the system group, and waits until their effects are visible.
     SystemClient;
@@ -87,7 +82,7 @@ impl SystemClient<'_> {
                 self.state_with(context, |state| state.jobs.revision >= index).await
             }
             SystemApplied::Refused(why) => Err(Error::decoded(ErrorCode::ConditionFailed, why)),
-            other => Err(unexpected_response(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 
@@ -102,7 +97,7 @@ impl SystemClient<'_> {
                 self.state_with(context, |state| state.epoch >= epoch).await
             }
             SystemApplied::Refused(why) => Err(Error::condition_failed(why)),
-            other => Err(unexpected_response(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 

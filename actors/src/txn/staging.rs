@@ -138,9 +138,7 @@ impl<'a> Staging<'a> {
                     Ok(TxnApplied::Prepared) => None,
                     Ok(TxnApplied::Refused(conflict)) => Some(Error::from(&conflict)),
                     Ok(TxnApplied::Aborted(why)) => Some(Error::decoded(ErrorCode::Conflict, why)),
-                    Ok(other) => {
-                        Some(Error::internal(format!("unexpected response to a prepare: {other:?}")))
-                    }
+                    Ok(_) => Some(Error::unexpected_response()),
                     Err(error) => Some(error),
                 };
                 // A partition that has not answered may be open too.

@@ -10,7 +10,9 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use trandb_client::{AccessRequest, AccessResponse, AccessView, Client, Grant, Hidden, Right, UserLimits};
+use trandb_client::{
+    AccessRequest, AccessResponse, AccessView, Client, Error, Grant, Hidden, Right, UserLimits,
+};
 use trandb_cluster::times::parse_ms;
 
 #[derive(clap::Subcommand)]
@@ -170,7 +172,7 @@ pub(super) async fn make_first_user(global: &Global, addrs: &str) -> Result<(), 
 async fn all(client: &Client) -> Result<AccessView, Failure> {
     match client.access(AccessRequest::List).await? {
         AccessResponse::All(all) => Ok(all),
-        _ => Err(Failure::new(super::failure::FAILED, "unexpected response from the node")),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 

@@ -7,7 +7,7 @@ use super::failure::{Failure, USAGE};
 use super::job::{self, Detach};
 use super::output::Rows;
 use serde_json::json;
-use trandb_client::Client;
+use trandb_client::{Client, Error};
 use trandb_cluster::jobs::{
     COMPRESSION_LEVELS, Destination, JobOptions, JobRequest, JobResponse, JobSpec, JobView, Recurrence,
     Schedule,
@@ -177,7 +177,7 @@ async fn list(destination: Destination, global: &Global, client: &Client) -> Res
                 eprintln!("trandb: {damage}; `trandb backup verify` shows which backups can be restored");
                 (backups, older)
             }
-            _ => return Err(job::unexpected()),
+            _ => return Err(Error::unexpected_response().into()),
         };
     if older > 0 {
         eprintln!("trandb: {older} older backups are not shown");

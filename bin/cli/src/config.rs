@@ -5,12 +5,12 @@ use super::args::{Format, Global};
 use super::failure::Failure;
 use super::output::{self, Rows};
 use crate::members;
-use crate::node_args::NodeArgs;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
 use trandb_client::{Client, ErrorCode};
 use trandb_cluster::NodeId;
+use trandb_flags::NodeArgs;
 use trandb_runtime::config::{Config, EX_CONFIG};
 use trandb_runtime::node_request::{NodeRequest, RELOAD_CLIENT, ReloadReport};
 

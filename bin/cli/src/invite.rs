@@ -58,7 +58,9 @@ pub(crate) async fn invite(
 ) -> Result<(), Failure> {
     let Invite { directory, expires, uses } = args;
     let asked = InvitationRequest::Make { directory, uses, lasts_ms: expires };
-    let InvitationResponse::Made(made) = client.invitations(asked).await? else { return Err(mismatch()) };
+    let InvitationResponse::Made(made) = client.invitations(asked).await? else {
+        return Err(Error::unexpected_response().into());
+    };
     if global.output != Format::Table {
         let fields = vec![json!(made.id), json!(made.token), json!(made.command)];
         return Ok(output::print_fields(&["id", "token", "command"], fields, global.output, out)?);
@@ -84,7 +86,7 @@ pub(crate) async fn invitations(
         return Ok(());
     }
     let InvitationResponse::List(invitations) = client.invitations(InvitationRequest::List).await? else {
-        return Err(mismatch());
+        return Err(Error::unexpected_response().into());
     };
     let mut rows = Rows::new(&["id", "state", "uses_left", "ends_ms", "node"]);
     for invitation in invitations {
@@ -97,10 +99,6 @@ pub(crate) async fn invitations(
         ]);
     }
     Ok(rows.print(global.output, out)?)
-}
-
-fn mismatch() -> Failure {
-    Error::internal("unexpected response from the node").into()
 }
 
 #[cfg(test)]

@@ -54,17 +54,13 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
     match command {
         Command::List => {
             let JobResponse::Jobs(jobs) = client.job(JobRequest::List).await? else {
-                return Err(unexpected());
+                return Err(Error::unexpected_response().into());
             };
             print_list(&jobs, global.output)
         }
         Command::Wait { id } => wait(client, JobRequest::List, id, |_| false, global.output).await,
         Command::Cancel { id } => client.job(JobRequest::Cancel(id)).await.map(drop).map_err(Failure::from),
     }
-}
-
-pub(super) fn unexpected() -> Failure {
-    Error::internal("unexpected response from the node").into()
 }
 
 /// A client with a longer timeout, for requests that make a node read a destination.
@@ -108,7 +104,7 @@ impl Detach {
             }
         });
         let JobResponse::Job(job) = response? else {
-            return Err(unexpected());
+            return Err(Error::unexpected_response().into());
         };
         match self.detach {
             true if global.output == Format::Table => Ok(writeln!(std::io::stdout(), "{}", job.id)?),
@@ -133,7 +129,7 @@ pub(super) async fn wait(
         let job = match client.job(request.clone()).await {
             Ok(JobResponse::Job(job)) => Some(job),
             Ok(JobResponse::Jobs(jobs)) => jobs.into_iter().find(|job| job.id == id && job.node.is_some()),
-            Ok(_) => return Err(unexpected()),
+            Ok(_) => return Err(Error::unexpected_response().into()),
             Err(error) if error.is_retryable() && answered.elapsed() < OUTAGE_MAX => continue,
             Err(error) => {
                 let failure = Failure::from(error);

@@ -2,7 +2,7 @@
 //!
 //! Start with `commands`, which defines the command line, and [`main`], which dispatches to one module per family of commands. Commands receive
 //! the common options as `args::Global`, print through `output::Rows`, and return errors as `failure::Failure`. The REPL (`repl`) shares
-//! the commands of `online`. [`NodeArgs`] defines the flags of `trandb-node`, which `trandb config` also accepts.
+//! the commands of `online`.
 //!
 //! Data goes to stdout, messages to stderr. Exit codes follow the error table of the database.
 
@@ -33,7 +33,6 @@ mod logs;
 mod members;
 mod migrate;
 pub mod network;
-mod node_args;
 mod online;
 mod output;
 mod pg_import;
@@ -60,8 +59,6 @@ mod txn;
 mod upgrade;
 mod watch;
 
-pub use node_args::NodeArgs;
-
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use commands::{Cli, Command};
@@ -72,6 +69,7 @@ use setup::{connect, runtime};
 use std::io::{BufRead, IsTerminal, Write};
 use std::process::ExitCode;
 use trandb_client::Client;
+use trandb_flags::NodeArgs;
 
 /// Runs the program. The caller passes the text of `--version`, so that a new commit does not recompile this crate.
 pub fn main(version: &'static str) -> ExitCode {

@@ -2,12 +2,12 @@
 
 use super::args::{Global, addresses};
 use super::failure::{Failure, USAGE};
-use super::job::{self, Detach};
+use super::job::Detach;
 use super::output;
 use super::standby_change::{Connection, Resync, Update};
 use super::switchover::{Promote, Switchover};
 use serde_json::json;
-use trandb_client::Client;
+use trandb_client::{Client, Error};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec, Primary};
 use trandb_runtime::calendar::format_time;
 
@@ -70,7 +70,7 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
 
 async fn status(global: &Global, client: &Client) -> Result<(), Failure> {
     let JobResponse::Standby { job, applied, now } = client.job(JobRequest::Standby).await? else {
-        return Err(job::unexpected());
+        return Err(Error::unexpected_response().into());
     };
     let state = match job.is_published {
         _ if job.is_stopped() => "stopped",

@@ -8,7 +8,7 @@ use super::job;
 use super::setup::read_secret;
 use std::io::Write;
 use std::path::PathBuf;
-use trandb_client::{Client, Credentials, Hidden};
+use trandb_client::{Client, Credentials, Error, Hidden};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobView, StandbyChange};
 
 /// How a standby connects to its primary.
@@ -115,6 +115,6 @@ impl Resync {
 async fn send(change: StandbyChange, global: &Global, client: &Client) -> Result<JobView, Failure> {
     match job::long_timeout(client, global).job(JobRequest::ChangeStandby(Box::new(change))).await? {
         JobResponse::Job(job) => Ok(job),
-        _ => Err(job::unexpected()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }

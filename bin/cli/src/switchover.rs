@@ -8,7 +8,7 @@ use super::job;
 use super::setup::read_secret;
 use std::path::PathBuf;
 use std::time::Duration;
-use trandb_client::{Client, Credentials, Hidden};
+use trandb_client::{Client, Credentials, Error, Hidden};
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobState};
 use trandb_cluster::switchover::{Awaited, PromotionRequest, Reverse, explain_old_release};
 
@@ -102,7 +102,7 @@ async fn wait(
     global: &Global,
     client: &Client,
 ) -> Result<(), Failure> {
-    let JobResponse::Job(job) = response else { return Err(job::unexpected()) };
+    let JobResponse::Job(job) = response else { return Err(Error::unexpected_response().into()) };
     if job.state == JobState::Succeeded {
         return job::print_result(&job, global.output);
     }

@@ -118,7 +118,7 @@ async fn call(connection: &mut Connection, frame: &ClientFrame) -> Result<Upgrad
             Ok(wire::decode(&status.value)?)
         }
         ServerFrame::Response { result: Err(error), .. } | ServerFrame::Refused(error) => Err(error),
-        _ => Err(Error::internal(format!("{} sent an unexpected response", connection.addr()))),
+        _ => Err(Error::unexpected_response()),
     }
 }
 

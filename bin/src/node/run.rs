@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::Signal;
-use trandb_cli::NodeArgs;
+use trandb_flags::NodeArgs;
 use trandb_runtime::config::{Config, EX_CONFIG, Sources};
 use trandb_runtime::fault::{InjectedFault, MIGRATION_STEPS, choose, plant_named};
 use trandb_runtime::process_control::ProcessControl;

@@ -5,7 +5,7 @@ use super::ending::{OPEN_PAUSE, outcome};
 use super::transact::rerun_until;
 use crate::Error;
 use crate::client::{Client, check_value};
-use crate::dispatch::{Task, mismatch};
+use crate::dispatch::Task;
 use crate::routing::Target;
 use bytes::Bytes;
 use std::time::Duration;
@@ -200,7 +200,7 @@ impl Client {
             Ok(Response::Txn(TxnResponse::Outcome(TxnOutcome::Committed(at)))) => {
                 return Ok(without_answer(txn, at, ops));
             }
-            Ok(other) => mismatch(&other),
+            Ok(_) => Error::unexpected_response(),
             Err(error) => error,
         };
         match lost.code {
@@ -294,6 +294,6 @@ fn result(response: TxnResponse) -> Result<BatchResult, Error> {
         TxnResponse::Value(found) => Ok(BatchResult::Value(found)),
         TxnResponse::Done => Ok(BatchResult::Done),
         TxnResponse::Page(page) => Ok(BatchResult::Page(page)),
-        other => Err(mismatch(&Response::Txn(other))),
+        _ => Err(Error::unexpected_response()),
     }
 }

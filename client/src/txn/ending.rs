@@ -14,13 +14,11 @@
 
 use super::Txn;
 use crate::Error;
-use crate::dispatch::mismatch;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_protocol::txn::{TxnOutcome, TxnRequest, TxnResponse};
-use trandb_protocol::wire::Response;
-use trandb_protocol::{ErrorCode, Timestamp};
+use trandb_protocol::{ErrorCode, Timestamp, payload};
 
 /// The delay between an outcome that is still open and the next commit. The coordinator may still be committing.
 pub(super) const OPEN_PAUSE: Duration = Duration::from_millis(20);
@@ -93,8 +91,5 @@ impl Txn {
 
 /// Extracts the outcome from a response.
 pub(super) fn outcome(response: TxnResponse) -> Result<TxnOutcome, Error> {
-    match response {
-        TxnResponse::Outcome(outcome) => Ok(outcome),
-        other => Err(mismatch(&Response::Txn(other))),
-    }
+    payload!(response, TxnResponse::Outcome(outcome) => outcome)
 }

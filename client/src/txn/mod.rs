@@ -27,7 +27,7 @@ pub(crate) use transact::Runs;
 
 use crate::Error;
 use crate::client::{Client, check_value};
-use crate::dispatch::{Dispatch, Task, mismatch};
+use crate::dispatch::{Dispatch, Task};
 use crate::node::lock;
 use crate::routing::Target;
 use crate::scan::{Pages, Source};
@@ -45,7 +45,7 @@ use trandb_protocol::condition::Condition;
 use trandb_protocol::times::Lifetime;
 use trandb_protocol::txn::{Isolation, TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_protocol::wire::{Page, Request, Response, ScanRequest, TraceContext, Versioned};
-use trandb_protocol::{ErrorCode, Timestamp};
+use trandb_protocol::{ErrorCode, Timestamp, payload};
 
 /// An open transaction. Clones are handles to the same one; when the last is dropped before a commit has returned, it is
 /// aborted in the background.
@@ -194,7 +194,7 @@ impl Client {
                 };
                 Ok(Txn { inner: Arc::new(inner), keyspace: self.keyspace.clone() })
             }
-            other => Err(mismatch(&Response::Txn(other))),
+            _ => Err(Error::unexpected_response()),
         }
     }
 }
@@ -207,10 +207,9 @@ async fn ask(
     deadline: Instant,
     trace: Option<TraceContext>,
 ) -> Result<TxnResponse, Error> {
-    match dispatch.run(Task { request: Request::Txn(request).into(), target, deadline, trace }).await? {
-        Response::Txn(response) => Ok(response),
-        other => Err(mismatch(&other)),
-    }
+    let response =
+        dispatch.run(Task { request: Request::Txn(request).into(), target, deadline, trace }).await?;
+    payload!(response, Response::Txn(response) => response)
 }
 
 impl Txn {
@@ -350,10 +349,7 @@ impl Txn {
         if scan.keyspace.is_none() {
             scan.keyspace.clone_from(&self.keyspace);
         }
-        match self.op(TxnOp::Scan(scan)).await? {
-            TxnResponse::Page(page) => Ok(page),
-            other => Err(mismatch(&Response::Txn(other))),
-        }
+        payload!(self.op(TxnOp::Scan(scan)).await?, TxnResponse::Page(page) => page)
     }
 
     /// All pages of a scan, fetched one by one. The request's `limit` is the page size.
@@ -470,10 +466,7 @@ impl Inner {
             Task { request: request.into(), target: Target::Node(self.id.node), deadline, trace: self.trace };
         let response = self.dispatch.run_tracked(task, &mut sent_to).await;
         self.was_rerouted.store(sent_to != self.id.node, Ordering::Relaxed);
-        match response? {
-            Response::Txn(response) => Ok(response),
-            other => Err(mismatch(&other)),
-        }
+        payload!(response?, Response::Txn(response) => response)
     }
 }
 
@@ -499,15 +492,9 @@ impl Drop for WriteGuard<'_> {
 }
 
 fn value(response: TxnResponse) -> Result<Option<Versioned>, Error> {
-    match response {
-        TxnResponse::Value(found) => Ok(found),
-        other => Err(mismatch(&Response::Txn(other))),
-    }
+    payload!(response, TxnResponse::Value(found) => found)
 }
 
 fn done(response: TxnResponse) -> Result<(), Error> {
-    match response {
-        TxnResponse::Done => Ok(()),
-        other => Err(mismatch(&Response::Txn(other))),
-    }
+    payload!(response, TxnResponse::Done => ())
 }

@@ -6,7 +6,7 @@
 
 use super::ask;
 use crate::Error;
-use crate::dispatch::{Dispatch, mismatch};
+use crate::dispatch::Dispatch;
 use crate::routing::Target;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout_at};
 use trandb_protocol::Timestamp;
 use trandb_protocol::limits::TXN_NAME_MS_MAX;
 use trandb_protocol::txn::{TxnRequest, TxnResponse};
-use trandb_protocol::wire::Response;
 
 /// The number of IDs that are fetched at once.
 const BLOCK_SIZE: u32 = 256;
@@ -69,7 +68,7 @@ impl BatchIds {
                 *ready = Ready { next: first.begin, left: count, expires: Some(asked + BLOCK_LIFETIME) };
                 ready.pop().ok_or_else(late)
             }
-            other => Err(mismatch(&Response::Txn(other))),
+            _ => Err(Error::unexpected_response()),
         }
     }
 }

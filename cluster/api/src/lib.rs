@@ -13,6 +13,7 @@ mod future;
 mod ids;
 mod lifetime;
 mod reason;
+mod response;
 pub mod timestamp;
 pub mod txn;
 

@@ -43,4 +43,4 @@ pub mod wire;
 
 pub use ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 pub use key::{EncodedKey, Key, Token};
-pub use trandb_api::{Error, ErrorCode, Reason, Timestamp, TxnId, error, fault, timestamp};
+pub use trandb_api::{Error, ErrorCode, Reason, Timestamp, TxnId, error, fault, payload, timestamp};

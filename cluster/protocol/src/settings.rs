@@ -75,6 +75,7 @@ settings! {
     DEAD_AFTER "node.dead_after", Kind::Millis(1000, 365 * DAY_MS), 600_000, "downtime after which replicas are replaced";
     PLACEMENT "placement.mode", Kind::Choice(&["auto", "colocate", "spread"]), PLACEMENT_AUTO, "of new SQL databases and of leaders";
     SLOT_TIMEOUT "replication.idle_slot_timeout", Kind::Millis(1000, 365 * DAY_MS), DAY_MS, "time after which an unused replication slot expires";
+    RESTORE_REGIONS "restore.regions", Kind::Flag, 1, "if off, a restore may store data outside the regions of its policy";
     COPY_RATE "split.copy_rate", Kind::Bytes(1 << 16, 1 << 40), 32 << 20, "bytes per second that a split or merge copies, of data that it cannot share";
     SPLIT "split.enabled", Kind::Flag, 1, "split by size, load and node count";
     RETIRED_KEEP "split.keep_outcomes", Kind::Millis(180_000, DAY_MS), DAY_MS, "lifetime of a retired partition";

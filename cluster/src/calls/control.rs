@@ -9,12 +9,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
-// Requests.
-crate::messages!(rare: ControlCall);
-
-// Answers.
-crate::messages!(rare: Result<ControlResponse, String>);
-
 /// A control request to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ControlCall {

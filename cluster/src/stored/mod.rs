@@ -10,7 +10,7 @@ use crate::{Error, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-crate::messages!(Applied, StoredVote);
+crate::messages!(StoredVote);
 crate::messages!(rare: MembershipAt, StoredMeta);
 
 /// A vote as stored in the log.
@@ -88,21 +88,17 @@ pub struct Applied {
 /// Begins a compressed snapshot. MessagePack never uses this byte.
 const COMPRESSED: u8 = 0xC1;
 
-impl Applied {
-    /// Encodes it for another replica. It is compressed, so that a long journal fits in one message.
-    pub fn to_snapshot(&self) -> Vec<u8> {
-        let encoded = wire::encode(self);
-        [&[COMPRESSED][..], &lz4_flex::block::compress_prepend_size(&encoded)].concat()
-    }
+/// Compresses an encoded [`Applied`] for another replica, so that a long journal fits in one message.
+pub fn compress_snapshot(encoded: &[u8]) -> Vec<u8> {
+    [&[COMPRESSED][..], &lz4_flex::block::compress_prepend_size(encoded)].concat()
+}
 
-    /// The inverse of [`Self::to_snapshot`].
-    ///
-    /// # Errors
-    /// `invalid` if it cannot be decoded.
-    pub fn from_snapshot(snapshot: &[u8]) -> Result<Self, Error> {
-        let Some(block) = snapshot.strip_prefix(&[COMPRESSED]) else { return wire::decode(snapshot) };
-        let encoded = lz4_flex::block::decompress_size_prepended(block)
-            .map_err(|error| Error::invalid(format!("undecodable snapshot: {error}")))?;
-        wire::decode(&encoded)
-    }
+/// The inverse of [`compress_snapshot`].
+///
+/// # Errors
+/// `invalid` if the snapshot is damaged.
+pub fn decompress_snapshot(snapshot: &[u8]) -> Result<Vec<u8>, Error> {
+    let Some(block) = snapshot.strip_prefix(&[COMPRESSED]) else { return Ok(snapshot.to_vec()) };
+    lz4_flex::block::decompress_size_prepended(block)
+        .map_err(|error| Error::invalid(format!("undecodable snapshot: {error}")))
 }

@@ -564,9 +564,10 @@ mod tests {
         );
 
         let applied = crate::stored::Applied { state, at: Default::default() };
-        let snapshot = applied.to_snapshot();
+        let encoded = crate::wire::generic::encode(&applied);
+        let snapshot = crate::stored::compress_snapshot(&encoded);
         assert!(snapshot.len() < crate::limits::ENTRY_BYTES_MAX / 2, "{}", snapshot.len());
-        assert!(crate::stored::Applied::from_snapshot(&snapshot).unwrap().state == applied.state);
+        assert!(crate::stored::decompress_snapshot(&snapshot).unwrap() == encoded);
     }
 
     #[test]

@@ -391,8 +391,6 @@ pub enum SystemApplied {
     Blocked(TxnId, Epoch),
 }
 
-crate::messages!(rare: SystemCommand);
-
 impl Forgotten {
     /// All keyspaces that a state of the system group has forgotten.
     pub fn of(state: &SystemState) -> Self {

@@ -84,8 +84,8 @@ fn changes_take_effect_only_with_the_commit_of_their_transaction() {
     model.accept(commit(SECOND));
     assert_eq!((model.state.metadata(), model.journal()), (before, vec![]));
 
-    let stored = Applied { state: model.state, ..Applied::default() }.to_snapshot();
-    model.state = Applied::from_snapshot(&stored).expect("decodes").state;
+    let stored = crate::wire::generic::encode(&Applied { state: model.state, ..Applied::default() });
+    model.state = crate::wire::generic::decode::<Applied>(&stored).expect("decodes").state;
     model.accept(commit(FIRST));
     assert!(model.state.access.users["ada"].roles.contains("a b"));
 

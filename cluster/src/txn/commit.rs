@@ -544,7 +544,7 @@ impl Commit {
 /// The failure for a response that leaves the outcome unknown.
 fn unknown_failure(what: &str, answer: Result<TxnApplied, Error>) -> Failure {
     Failure::Unknown(match answer {
-        Ok(other) => Error::internal(format!("unexpected response to {what}: {other:?}")),
+        Ok(_) => Error::internal(format!("unexpected response to {what}")),
         Err(error) => error,
     })
 }

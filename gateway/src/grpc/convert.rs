@@ -25,10 +25,6 @@ pub(super) fn missing_kind(message: &str) -> Error {
     Error::invalid(format!("the {message} is empty or of an unknown kind"))
 }
 
-pub(super) fn unexpected() -> Error {
-    Error::internal("the database's response does not match the request")
-}
-
 pub(super) fn condition(condition: Option<proto::Condition>) -> Result<Condition, Error> {
     let Some(condition) = condition else { return Ok(Condition::Any) };
     Ok(match condition.kind.ok_or_else(|| missing_kind("condition"))? {
@@ -117,7 +113,7 @@ pub(super) fn result(key: Bytes, response: TxnResponse) -> Result<proto::Operati
         TxnResponse::Done => None,
         TxnResponse::Value(found) => Some(operation_result::Kind::Get(value(key, found))),
         TxnResponse::Page(found) => Some(operation_result::Kind::Scan(page(found))),
-        _ => return Err(unexpected()),
+        _ => return Err(Error::unexpected_response()),
     };
     Ok(proto::OperationResult { kind })
 }

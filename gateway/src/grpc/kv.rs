@@ -1,7 +1,7 @@
 //! `KvService`: single keys and scans. Transactions and feeds have their own modules.
 
 use super::call::Call;
-use super::convert::{self, condition, non_empty, owned, unexpected};
+use super::convert::{self, condition, non_empty, owned};
 use super::methods::{Reply, methods};
 use super::quota::StreamKind;
 use super::status::status;
@@ -57,7 +57,7 @@ async fn get(call: Arc<Call>, get: proto::GetRequest) -> Reply<proto::GetRespons
             .and_then(|_| encode(&call, get.keyspace, get.key.clone()))
             .map(|key| KeyOp::Get { key, at: get.at.map(Timestamp) });
         let Response::Value(found) = execute(&call, Kind::Get, op).await? else {
-            return Err(status(unexpected()));
+            return Err(status(Error::unexpected_response()));
         };
         found
     };
@@ -74,7 +74,7 @@ async fn put(call: Arc<Call>, put: proto::PutRequest) -> Reply<proto::PutRespons
         Response::Written { version, previous } => {
             Ok(proto::PutResponse { version: version.0, previous_version: previous.map(|at| at.0) }.into())
         }
-        _ => Err(status(unexpected())),
+        _ => Err(status(Error::unexpected_response())),
     }
 }
 
@@ -85,7 +85,7 @@ async fn delete(call: Arc<Call>, delete: proto::DeleteRequest) -> Reply<proto::D
         Response::Written { version, previous } => {
             Ok(proto::DeleteResponse { version: version.0, previous_version: previous.map(|at| at.0) }.into())
         }
-        _ => Err(status(unexpected())),
+        _ => Err(status(Error::unexpected_response())),
     }
 }
 
@@ -98,7 +98,7 @@ async fn increment(call: Arc<Call>, increment: proto::IncrementRequest) -> Reply
         Response::Changed { version, result, .. } => {
             Ok(proto::IncrementResponse { value: result, version: version.0 }.into())
         }
-        _ => Err(status(unexpected())),
+        _ => Err(status(Error::unexpected_response())),
     }
 }
 
@@ -121,7 +121,7 @@ async fn reserve_batch_id(
         TxnResponse::Names { first, .. } => {
             Ok(proto::ReserveBatchIdResponse { id: first.to_string() }.into())
         }
-        _ => Err(status(unexpected())),
+        _ => Err(status(Error::unexpected_response())),
     }
 }
 
@@ -140,7 +140,7 @@ async fn get_outcome(call: Arc<Call>, request: proto::GetOutcomeRequest) -> Repl
     let txn = request.id.parse().map_err(status)?;
     match txn::request(&call, TxnRequest::Outcome { txn }).await.map_err(status)? {
         TxnResponse::Outcome(outcome) => Ok(convert::outcome(outcome).into()),
-        _ => Err(status(unexpected())),
+        _ => Err(status(Error::unexpected_response())),
     }
 }
 
@@ -156,7 +156,7 @@ fn encode(call: &Call, keyspace: String, key: Bytes) -> Result<EncodedKey, Error
 async fn execute(call: &Call, kind: Kind, op: Result<KeyOp, Error>) -> Result<Response, tonic::Status> {
     let request = |context| async move {
         let reply = call.backend().execute(vec![op?], context).await.pop();
-        rules::response(reply.ok_or_else(unexpected)?.result?)
+        rules::response(reply.ok_or_else(|| Error::unexpected_response())?.result?)
     };
     call.run((kind, kind.is_write()), call.timeout(), |found| matches!(found, Response::Value(None)), request)
         .await

@@ -1,7 +1,7 @@
 //! Batches, interactive transactions and range deletes.
 
 use super::call::Call;
-use super::convert::{self, missing_kind, unexpected};
+use super::convert::{self, missing_kind};
 use super::status::{Failure, is_unknown};
 use super::stream::Responder;
 use crate::metrics::Kind;
@@ -68,7 +68,7 @@ impl Transaction {
             TxnResponse::Begun { txn, read_at } => {
                 Ok(Self { call: call.clone(), id: txn, read_at, has_ended: false })
             }
-            _ => Err(unexpected()),
+            _ => Err(Error::unexpected_response()),
         }
     }
 
@@ -183,7 +183,7 @@ pub(super) async fn batch(call: &Call, batch: proto::BatchRequest) -> Result<pro
             version: commit_version(id, earlier)?,
             results: Vec::new(),
         },
-        (_, None) => return Err(unexpected()),
+        (_, None) => return Err(Error::unexpected_response()),
     };
     call.reserve_response(&response)
         .map_err(|error| if writes { Error::unknown(error.message) } else { error })?;
@@ -201,7 +201,7 @@ pub(super) async fn delete_range(
     let (txn, mut deleted) = (Transaction::begin(call, Begin::default()).await?, 0);
     loop {
         let TxnResponse::Page(page) = txn.execute(TxnOp::Scan(scan.clone())).await? else {
-            return Err(unexpected());
+            return Err(Error::unexpected_response());
         };
         deleted += page.entries.len() as u64;
         txn.execute(TxnOp::delete_all(page.entries, scan.keyspace.as_deref())).await?;

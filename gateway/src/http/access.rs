@@ -4,13 +4,12 @@ use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::{Query, percent_decode};
 use super::txn::parse;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{Http, RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde_json::json;
-use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::access::{AccessRequest, AccessResponse, Grant, Hidden, UserLimits};
 
@@ -42,41 +41,41 @@ struct TokenBody {
     expires_ms: u64,
 }
 
-pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn list(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     match send_request(&http, RequestInfo::of(&request), AccessRequest::List).await? {
         AccessResponse::All(all) => {
             Ok(json(StatusCode::OK, &json!({ "users": all.users, "roles": all.roles, "tokens": all.tokens })))
         }
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn put_user(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn put_user(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (name, info) = (name(&request)?, RequestInfo::of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
     let UserBody { password, roles, external, limits } = parse(&body.bytes)?;
     done(&http, info, AccessRequest::PutUser { name, password, roles, external, limits }).await
 }
 
-pub(super) async fn drop_user(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn drop_user(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let name = name(&request)?;
     done(&http, RequestInfo::of(&request), AccessRequest::DropUser { name }).await
 }
 
-pub(super) async fn put_role(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn put_role(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (name, info) = (name(&request)?, RequestInfo::of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
     let RoleBody { grants } = parse(&body.bytes)?;
     done(&http, info, AccessRequest::PutRole { name, grants, was: None }).await
 }
 
-pub(super) async fn drop_role(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn drop_role(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let name = name(&request)?;
     done(&http, RequestInfo::of(&request), AccessRequest::DropRole { name }).await
 }
 
-pub(super) async fn make_token(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn make_token(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
@@ -85,11 +84,11 @@ pub(super) async fn make_token(State(http): State<Arc<Http>>, request: Request) 
         AccessResponse::Token { id, token } => {
             Ok(json(StatusCode::CREATED, &json!({ "id": id.to_string(), "token": token })))
         }
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn drop_token(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn drop_token(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let text = name(&request)?;
     let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is not a valid token id")))?;
     done(&http, RequestInfo::of(&request), AccessRequest::DropToken { id }).await
@@ -106,7 +105,7 @@ fn name(request: &Request) -> Result<String, Failure> {
 async fn done(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<Response, Failure> {
     match send_request(http, info, request).await? {
         AccessResponse::Done => Ok(StatusCode::NO_CONTENT.into_response()),
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
@@ -117,8 +116,4 @@ async fn send_request(
 ) -> Result<AccessResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.access(request, context));
     Ok(answer.await??)
-}
-
-fn mismatch() -> Failure {
-    Error::internal("unexpected response from the database").into()
 }

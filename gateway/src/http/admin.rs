@@ -2,7 +2,7 @@
 
 use super::problem::Failure;
 use super::query::{Query, percent_decode};
-use super::{Http, RequestInfo, json};
+use super::{Http, RequestInfo, Server, Serving, json};
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use trandb_backend::FIRST_SQL_JOB_ID;
 use trandb_cluster::colocation::{DatabasePlacement, DatabaseRequest};
 use trandb_cluster::extension::Extension;
+use trandb_cluster::health::Health;
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobView};
 use trandb_cluster::layout::{LayoutReport, LayoutRequest};
 use trandb_cluster::regions::{Compliance, PolicyReport, PolicyRequest};
@@ -33,9 +34,12 @@ pub(super) async fn healthz(request: Request) -> Result<Response, Failure> {
     Ok(json(StatusCode::OK, &json!({ "status": "ok" })))
 }
 
-pub(super) async fn readyz(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn readyz(State(server): State<Arc<Server>>, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
-    let health = http.backend.health();
+    let health = match &server.http {
+        Ok(http) => http.backend.health(),
+        Err(startup) => Health { reasons: vec![startup.reason()], ..Health::default() },
+    };
     let status = if health.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let mut response = json(status, &health);
     if !health.ready {
@@ -44,16 +48,22 @@ pub(super) async fn readyz(State(http): State<Arc<Http>>, request: Request) -> R
     Ok(response)
 }
 
-pub(super) async fn metrics(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn metrics(
+    State(server): State<Arc<Server>>,
+    request: Request,
+) -> Result<Response, Failure> {
     no_parameters(&request)?;
-    let mut response = (http.options.metrics)().into_response();
+    let mut response = (server.options.metrics)().into_response();
     response.headers_mut().insert(header::CONTENT_TYPE, PROMETHEUS_TEXT);
     Ok(response)
 }
 
-pub(super) async fn version(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn version(
+    State(server): State<Arc<Server>>,
+    request: Request,
+) -> Result<Response, Failure> {
     no_parameters(&request)?;
-    Ok(json(StatusCode::OK, &json!({ "version": http.options.version, "commit": http.options.commit })))
+    Ok(json(StatusCode::OK, &json!({ "version": server.options.version, "commit": server.options.commit })))
 }
 
 pub(super) async fn openapi(request: Request) -> Result<Response, Failure> {
@@ -63,19 +73,19 @@ pub(super) async fn openapi(request: Request) -> Result<Response, Failure> {
     Ok(response)
 }
 
-pub(super) async fn cluster(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn cluster(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     Ok(json(StatusCode::OK, &http.backend.cluster_view()))
 }
 
-pub(super) async fn placement(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn placement(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let (info, asked) = (RequestInfo::of(&request), Extension::Layout(LayoutRequest::Report));
     let report = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
     Ok(json(StatusCode::OK, &decode::<LayoutReport>(&report)?))
 }
 
-pub(super) async fn policies(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn policies(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let (info, asked) = (RequestInfo::of(&request), Extension::Policies(PolicyRequest::List));
     let list = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
@@ -101,7 +111,7 @@ pub(super) async fn policies(State(http): State<Arc<Http>>, request: Request) ->
     Ok(json(StatusCode::OK, &decode::<Vec<PolicyReport>>(&list)?.into_iter().map(row).collect::<Vec<_>>()))
 }
 
-pub(super) async fn databases(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn databases(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let (info, asked) = (RequestInfo::of(&request), Extension::Databases(DatabaseRequest::List));
     let list = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
@@ -109,7 +119,7 @@ pub(super) async fn databases(State(http): State<Arc<Http>>, request: Request) -
 }
 
 /// Starts to move the database that the path names into one partition.
-pub(super) async fn gather(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn gather(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let name = percent_decode(request.uri().path().rsplit('/').nth(1).unwrap_or_default())?;
     let name = String::from_utf8(name).map_err(|_| Error::invalid("the database's name is not UTF-8"))?;
@@ -118,12 +128,12 @@ pub(super) async fn gather(State(http): State<Arc<Http>>, request: Request) -> R
     Ok(json(StatusCode::ACCEPTED, &decode::<Vec<DatabasePlacement>>(&list)?.first()))
 }
 
-pub(super) async fn jobs(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn jobs(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let (info, asked) = (RequestInfo::of(&request), Extension::Job(JobRequest::List));
     let response = info.run(&http, false, |context| http.backend.extension(asked, context)).await??;
     let JobResponse::Jobs(jobs) = decode(&response)? else {
-        return Err(Error::internal("unexpected response to a list of jobs").into());
+        return Err(Error::unexpected_response().into());
     };
     let row = |job: JobView| {
         // Holds and SQL jobs do not record their creation: their `created` moves.
@@ -143,31 +153,25 @@ pub(super) async fn jobs(State(http): State<Arc<Http>>, request: Request) -> Res
     Ok(json(StatusCode::OK, &jobs.into_iter().map(row).collect::<Vec<_>>()))
 }
 
-pub(super) async fn verify(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn verify(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let info = RequestInfo::of(&request);
     let report = info.run(&http, false, |context| http.backend.verify(context)).await??;
     Ok(json(StatusCode::OK, &verify_body(&report)))
 }
 
-pub(super) async fn checkpoint(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn checkpoint(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let info = RequestInfo::of(&request);
     let report = info.run(&http, false, |context| http.backend.checkpoint(context)).await??;
     Ok(json(StatusCode::OK, &checkpoint_body(&report)))
 }
 
-pub(super) async fn upgrade_status(
-    State(http): State<Arc<Http>>,
-    request: Request,
-) -> Result<Response, Failure> {
+pub(super) async fn upgrade_status(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     upgrade(&http, request, UpgradeRequest::Status).await
 }
 
-pub(super) async fn finalize_upgrade(
-    State(http): State<Arc<Http>>,
-    request: Request,
-) -> Result<Response, Failure> {
+pub(super) async fn finalize_upgrade(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     upgrade(&http, request, UpgradeRequest::Finalize).await
 }
 
@@ -180,10 +184,7 @@ async fn upgrade(http: &Arc<Http>, request: Request, step: UpgradeRequest) -> Re
 }
 
 /// Removes the permanently lost member that the path names.
-pub(super) async fn remove_node(
-    State(http): State<Arc<Http>>,
-    request: Request,
-) -> Result<Response, Failure> {
+pub(super) async fn remove_node(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     no_parameters(&request)?;
     let name = request.uri().path().strip_prefix(NODES).unwrap_or_default();
     let node: NodeId = name.parse().map_err(Error::invalid)?;

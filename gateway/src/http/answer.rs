@@ -3,8 +3,8 @@
 use super::problem::Failure;
 use super::server::Client;
 use super::{
-    Http, RequestInfo, access, admin, admission, invitations, keys, keyspaces, prometheus, session, sign_in,
-    txn,
+    RequestInfo, Server, access, admin, admission, invitations, keys, keyspaces, prometheus, session,
+    sign_in, txn,
 };
 use crate::metrics::{Kind, Outcome};
 use crate::trace::{parse_traceparent, record_error, tracestate};
@@ -32,17 +32,17 @@ const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
 /// Answers one request.
-pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request<Body>) -> Response {
+pub(super) async fn answer(server: &Server, mut router: Router, mut request: Request<Body>) -> Response {
     let started = Instant::now();
     let kind = kind(request.method(), request.uri().path());
-    let id = request_id(request.headers(), http);
+    let id = request_id(request.headers(), server);
     let trace = request
         .headers()
         .get(TRACEPARENT)
         .and_then(|header| header.to_str().ok())
         .and_then(parse_traceparent);
     let state = trace.and_then(|_| tracestate(request.headers()));
-    let (span, trace) = request_span(span_name(kind), trace, state.as_deref(), http.backend.node());
+    let (span, trace) = request_span(span_name(kind), trace, state.as_deref(), server.node());
     span.record("request_id", id.as_str());
     let client = request.extensions().get::<Client>().cloned();
     let from = client.as_ref().map(|client| client.from);
@@ -50,13 +50,13 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     let is_script = request.headers().get(FETCH_DEST).is_some_and(|dest| dest == "empty");
     let is_data = ["/keys", "/txn/"].iter().any(|prefix| request.uri().path().starts_with(prefix));
     let is_remote_write = request.uri().path() == prometheus::WRITE_PATH;
-    let checked = http.options.admission.check(&request);
+    let checked = server.options.admission.check(&request);
     let is_admitted = checked.is_ok();
     if is_admitted && cross_origin.is_some() && *request.method() == Method::OPTIONS {
         return admission::preflight(cross_origin);
     }
     let user = match checked.and_then(|()| sign_in::presented(&request)) {
-        Ok(presented) => sign_in::user_of(http, presented, client.as_ref()).await,
+        Ok(presented) => sign_in::user_of(server, presented, client.as_ref()).await,
         Err(failure) => Err(failure),
     };
     let mut response = match user {
@@ -90,8 +90,8 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     let status = i64::from(response.status().as_u16());
     let is_unexplained = status >= 500 && outcome == Outcome::Ok;
     record_status(&span, "http.response.status_code", status, is_unexplained.then_some("_OTHER"));
-    http.metrics.count(kind, outcome);
-    http.metrics.took(kind, started.elapsed(), 1);
+    server.metrics.count(kind, outcome);
+    server.metrics.took(kind, started.elapsed(), 1);
     let headers = response.headers_mut();
     if is_data {
         // Also on a 404, which a cache would otherwise keep for a heuristic time.
@@ -190,13 +190,13 @@ fn span_name(kind: Kind) -> &'static str {
 }
 
 /// The client's request ID if it is valid, or else the node's ID and a counter.
-fn request_id(headers: &HeaderMap, http: &Http) -> String {
+fn request_id(headers: &HeaderMap, server: &Server) -> String {
     let given = headers.get(REQUEST_ID).and_then(|value| value.to_str().ok()).filter(|id| {
         (1..=REQUEST_ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
     });
     match given {
         Some(id) => id.to_owned(),
-        None => http.next_request_id(),
+        None => server.next_request_id(),
     }
 }
 

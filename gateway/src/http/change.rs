@@ -4,13 +4,12 @@ use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::Query;
 use super::txn::batch::value_of;
-use super::{Http, RequestInfo, conditions, json, keys};
-use axum::extract::{Request, State};
+use super::{RequestInfo, Serving, conditions, json, keys};
+use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use serde::Deserialize;
 use serde_json::json;
-use std::sync::Arc;
 use trandb_backend::rules;
 use trandb_cluster::Error;
 use trandb_cluster::change::{Append, Change, Increment, Overwrite};
@@ -55,7 +54,7 @@ impl ChangeBody {
     }
 }
 
-pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn run(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["ttl", "keyspace"])?;
     let lifetime = query.lifetime()?;
     let key = keys::key(&http, &request, &query)?;

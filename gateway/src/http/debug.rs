@@ -1,11 +1,10 @@
 //! `/admin/debug`: fault injection for tests of a whole node. Debug builds only, and not part of the documented interface.
 
-use super::Http;
+use super::Serving;
 use super::problem::Failure;
 use super::query::Query;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
-use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::{EncodedKey, Error, KeyspaceId};
 use trandb_runtime::fault::{InjectedFault, STEPS, choose, clear_holds};
@@ -14,14 +13,14 @@ use trandb_runtime::fault::{InjectedFault, STEPS, choose, clear_holds};
 const HOLD_MS_MAX: u64 = 10_000;
 
 /// `POST panic`: the next of this node's partition actors to handle a message panics.
-pub(super) async fn panic(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
+pub(super) async fn panic(Serving(http): Serving, request: Request) -> Result<StatusCode, Failure> {
     Query::parse(request.uri().query(), &[])?;
     choose(Some(http.backend.node()), "partition", InjectedFault::Panic);
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// `POST kill?actor=KIND`: kills all of this node's actors of that kind. The name of a protocol stands for its sessions.
-pub(super) async fn kill(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
+pub(super) async fn kill(Serving(http): Serving, request: Request) -> Result<StatusCode, Failure> {
     let query = Query::parse(request.uri().query(), &["actor"])?;
     let kind = query.text("actor")?.unwrap_or_default().to_owned();
     if !crate::listener::kill_sessions(&kind) {
@@ -32,7 +31,7 @@ pub(super) async fn kill(State(http): State<Arc<Http>>, request: Request) -> Res
 
 /// `POST flip?key=KEY&digest=BOOL`: corrupts a byte of the key's value, only in the memory of this node's replica. With `digest=true`, the
 /// digest is updated to match; by default it is not.
-pub(super) async fn flip(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
+pub(super) async fn flip(Serving(http): Serving, request: Request) -> Result<StatusCode, Failure> {
     let wanted = "a key of the default keyspace";
     let query = Query::parse(request.uri().query(), &["key", "digest"])?;
     let key: Option<String> = query.parsed("key", wanted)?;

@@ -4,13 +4,12 @@ use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::Query;
 use super::txn::parse;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{Http, RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse, InvitationView};
 
@@ -33,7 +32,7 @@ impl Default for MakeBody {
     }
 }
 
-pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn make(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
@@ -56,22 +55,22 @@ pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Res
             }
             Ok(json(StatusCode::CREATED, &body))
         }
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn list(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     match send_request(&http, RequestInfo::of(&request), InvitationRequest::List).await? {
         InvitationResponse::List(invitations) => {
             let invitations: Vec<Value> = invitations.into_iter().map(view).collect();
             Ok(json(StatusCode::OK, &json!({ "invitations": invitations })))
         }
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn revoke(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn revoke(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let text = request.uri().path().rsplit('/').next().unwrap_or_default();
     let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is not a valid invitation id")))?;
@@ -102,8 +101,4 @@ async fn send_request(
 ) -> Result<InvitationResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.invitations(request, context));
     Ok(answer.await??)
-}
-
-fn mismatch() -> Failure {
-    Error::internal("unexpected response from the database").into()
 }

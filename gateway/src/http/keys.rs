@@ -2,13 +2,12 @@
 
 use super::problem::Failure;
 use super::query::{Query, percent_decode};
-use super::{Http, RequestInfo, body, conditions, json};
-use axum::extract::{Request, State};
+use super::{Http, RequestInfo, Serving, body, conditions, json};
+use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde_json::json;
-use std::sync::Arc;
 use trandb_backend::rules;
 use trandb_cluster::command::WriteOutcome;
 use trandb_cluster::extension::Extension;
@@ -28,7 +27,7 @@ const ENDS_HEADER: HeaderName = HeaderName::from_static("x-trandb-ends");
 
 const OCTETS: HeaderValue = HeaderValue::from_static("application/octet-stream");
 
-pub(super) async fn get(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn get(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["at", "keyspace", "staleness"])?;
     let key = key(&http, &request, &query)?;
     let at = query.at()?;
@@ -51,16 +50,16 @@ pub(super) async fn get(State(http): State<Arc<Http>>, request: Request) -> Resu
     match result {
         KeyResult::Value(Some(value)) => found_value(request.headers(), value),
         KeyResult::Value(None) => Err(absent()),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
 /// Returns the headers of a GET, which requires reading the value. The router removes the body.
-pub(super) async fn head(state: State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    get(state, request).await
+pub(super) async fn head(serving: Serving, request: Request) -> Result<Response, Failure> {
+    get(serving, request).await
 }
 
-pub(super) async fn put(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn put(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["ttl", "keyspace"])?;
     let lifetime = query.lifetime()?;
     let key = key(&http, &request, &query)?;
@@ -77,7 +76,7 @@ pub(super) async fn put(State(http): State<Arc<Http>>, request: Request) -> Resu
     Ok(response)
 }
 
-pub(super) async fn delete(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn delete(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["keyspace"])?;
     let key = key(&http, &request, &query)?;
     let condition = conditions::of_write(request.headers())?;
@@ -162,15 +161,6 @@ pub(super) fn written(result: KeyResult) -> Result<Timestamp, Failure> {
         KeyResult::Write(WriteOutcome::Blocked(blocker)) => Err(rules::blocked(&blocker).into()),
         KeyResult::Write(WriteOutcome::Moved) => Err(Error::moved().into()),
         KeyResult::Write(WriteOutcome::Dropped) => Err(rules::keyspace_dropped().into()),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
-}
-
-fn mismatch(result: &KeyResult) -> Failure {
-    let kind = match result {
-        KeyResult::Value(_) => "a value",
-        KeyResult::Exists(_) => "an existence",
-        KeyResult::Write(_) => "a write's outcome",
-    };
-    Error::internal(format!("unexpected response to the operation: {kind}")).into()
 }

@@ -4,14 +4,13 @@ use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::{Query, percent_decode};
 use super::txn::parse;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{Http, RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::alterations::KeyspaceAlteration;
 use trandb_cluster::compression::Compression;
@@ -67,18 +66,18 @@ impl Default for MakeBody {
     }
 }
 
-pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn list(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     match send_request(&http, RequestInfo::of(&request), KeyspaceRequest::List).await? {
         KeyspaceResponse::List(keyspaces) => {
             let keyspaces: Vec<Value> = keyspaces.into_iter().map(view).collect();
             Ok(json(StatusCode::OK, &json!({ "keyspaces": keyspaces })))
         }
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn make(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (name, info) = (name(&request)?, RequestInfo::of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
     let asked = match body.bytes.is_empty() {
@@ -108,11 +107,11 @@ pub(super) async fn make(State(http): State<Arc<Http>>, request: Request) -> Res
     };
     match send_request(&http, info, KeyspaceRequest::Make(new)).await? {
         KeyspaceResponse::Is(keyspace) => Ok(json(StatusCode::OK, &view(keyspace))),
-        _ => Err(mismatch()),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn alter(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn alter(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (name, info) = (name(&request)?, RequestInfo::of(&request));
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
     let asked = Extension::AlterKeyspace(name, alteration(parse(&body.bytes)?)?);
@@ -129,7 +128,7 @@ fn alteration(patch: Map<String, Value>) -> Result<KeyspaceAlteration, Error> {
         .map_err(|error| Error::invalid(format!("the body is not valid: {error}")))
 }
 
-pub(super) async fn remove(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn remove(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let name = name(&request)?;
     send_request(&http, RequestInfo::of(&request), KeyspaceRequest::Drop { name }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -190,8 +189,4 @@ async fn send_request(
 ) -> Result<KeyspaceResponse, Failure> {
     let answer = info.run(http, request.is_write(), |context| http.backend.keyspaces(request, context));
     Ok(answer.await??)
-}
-
-fn mismatch() -> Failure {
-    Error::internal("unexpected response from the database").into()
 }

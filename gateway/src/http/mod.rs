@@ -44,7 +44,8 @@ use super::listener::{self, ListenerArguments, Protocol};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{FromRequestParts, Request};
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
@@ -60,9 +61,9 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trandb_backend::{Backend, RequestContext, Startup, rules};
-use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
+use trandb_cluster::{Error, NodeId};
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
 
@@ -94,45 +95,75 @@ impl fmt::Debug for HttpOptions {
     }
 }
 
-/// The state shared by all requests of the listener.
-struct Http {
-    backend: Arc<dyn Backend>,
+/// The state shared by all requests of the listener, which also answers while the node starts.
+struct Server {
     options: HttpOptions,
     metrics: RequestMetrics,
     /// The counter for generated request IDs.
     requests: AtomicU64,
-    small: Arc<Semaphore>,
-    large: Arc<Semaphore>,
-    /// Browsers that have signed in.
-    sessions: Sessions,
-    /// None while the node starts.
-    sql: Option<SqlEngine>,
-    /// Limits the concurrent SQL requests.
-    sql_requests: Semaphore,
-    /// Those of the latest SQL requests.
-    nonces: nonces::Nonces,
+    /// The database, or the reason why there is none yet.
+    http: Result<Arc<Http>, Startup>,
 }
 
-impl Http {
-    fn new(backend: Arc<dyn Backend>, options: HttpOptions) -> Self {
-        let small_permits = options.gateway.small_permits(backend.memory_limit());
-        Self {
-            backend,
-            metrics: RequestMetrics::new(),
-            requests: AtomicU64::new(1),
-            small: Arc::new(Semaphore::new(small_permits)),
-            large: Arc::new(Semaphore::new(options.gateway.large_permits().max(body::BATCH_BYTES_MAX))),
-            options,
-            sessions: Sessions::default(),
-            sql: None,
-            nonces: nonces::Nonces::default(),
-            sql_requests: Semaphore::new(sql::REQUESTS_MAX),
-        }
+impl Server {
+    fn new(http: Result<Http, Startup>, options: HttpOptions) -> Arc<Self> {
+        let (metrics, requests) = (RequestMetrics::new(), AtomicU64::new(1));
+        Arc::new(Self { options, metrics, requests, http: http.map(Arc::new) })
+    }
+
+    /// This node's ID, or zero while it starts.
+    fn node(&self) -> NodeId {
+        self.http.as_ref().map_or(NodeId(0), |http| http.backend.node())
     }
 
     /// Generates an ID for a request that has none. It is unique until the node restarts.
     fn next_request_id(&self) -> String {
-        format!("{}-{:x}", self.backend.node(), self.requests.fetch_add(1, Ordering::Relaxed))
+        format!("{}-{:x}", self.node(), self.requests.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// The state of the handlers that need the database.
+struct Http {
+    backend: Arc<dyn Backend>,
+    sql: SqlEngine,
+    options: HttpOptions,
+    small: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+    /// Browsers that have signed in.
+    sessions: Sessions,
+    /// Limits the concurrent SQL requests.
+    sql_requests: Semaphore,
+    /// The nonces of the latest SQL requests.
+    nonces: nonces::Nonces,
+}
+
+impl Http {
+    fn new(backend: Arc<dyn Backend>, sql: SqlEngine, options: HttpOptions) -> Self {
+        let small_permits = options.gateway.small_permits(backend.memory_limit());
+        Self {
+            backend,
+            sql,
+            small: Arc::new(Semaphore::new(small_permits)),
+            large: Arc::new(Semaphore::new(options.gateway.large_permits().max(body::BATCH_BYTES_MAX))),
+            options,
+            sessions: Sessions::default(),
+            nonces: nonces::Nonces::default(),
+            sql_requests: Semaphore::new(sql::REQUESTS_MAX),
+        }
+    }
+}
+
+/// Extracts [`Http`] for a handler. While the node starts, the request is refused with the reason.
+struct Serving(Arc<Http>);
+
+impl FromRequestParts<Arc<Server>> for Serving {
+    type Rejection = problem::Failure;
+
+    fn from_request_parts(
+        _: &mut Parts,
+        server: &Arc<Server>,
+    ) -> impl Future<Output = Result<Self, Self::Rejection>> + Send {
+        std::future::ready(server.http.clone().map(Self).map_err(|startup| startup.refusal().into()))
     }
 }
 
@@ -184,7 +215,7 @@ fn json(status: StatusCode, body: &impl Serialize) -> Response {
 
 /// The listener's [`Protocol`] for HTTP.
 struct HttpProtocol {
-    http: Arc<Http>,
+    server: Arc<Server>,
     router: Router,
 }
 
@@ -196,14 +227,14 @@ impl Protocol for HttpProtocol {
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
         Box::pin(server::serve(
             connection,
-            Arc::clone(&self.http),
+            Arc::clone(&self.server),
             self.router.clone(),
             Some(actor.get_cell()),
         ))
     }
 
     fn refuse(&self, stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {
-        Box::pin(server::refuse(stream, error, self.http.next_request_id()))
+        Box::pin(server::refuse(stream, error, self.server.next_request_id()))
     }
 }
 
@@ -217,10 +248,10 @@ pub fn serve_http(
     options: HttpOptions,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(serve(listener, Http { sql: Some(sql), ..Http::new(backend, options) }, shutdown))
+    Box::pin(serve(listener, Server::new(Ok(Http::new(backend, sql, options.clone())), options), shutdown))
 }
 
-/// Like [`serve_http`], before the database is available. `/readyz` and all key requests report the reason.
+/// Like [`serve_http`], before the database is available. `/readyz` and all requests that need it report the reason.
 #[inline(never)]
 pub fn serve_waiting(
     listener: Box<dyn Listener>,
@@ -228,13 +259,12 @@ pub fn serve_waiting(
     options: HttpOptions,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(serve(listener, Http::new(Arc::new(startup), options), shutdown))
+    Box::pin(serve(listener, Server::new(Err(startup), options), shutdown))
 }
 
-async fn serve(listener: Box<dyn Listener>, http: Http, shutdown: CancellationToken) {
-    let config = http.options.gateway.config.clone();
-    let http = Arc::new(http);
-    let router = routes::router(Arc::clone(&http));
-    let protocol = Arc::new(HttpProtocol { http, router });
+async fn serve(listener: Box<dyn Listener>, server: Arc<Server>, shutdown: CancellationToken) {
+    let config = server.options.gateway.config.clone();
+    let router = routes::router(Arc::clone(&server));
+    let protocol = Arc::new(HttpProtocol { server, router });
     listener::run(ListenerArguments { listener, protocol, config, shutdown }).await;
 }

@@ -3,8 +3,8 @@
 use super::nodes::{REPORT_WAIT, chosen_nodes, query_node, query_nodes};
 use super::problem::Failure;
 use super::query::Query;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
 use base64::Engine;
@@ -12,7 +12,6 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
-use std::sync::Arc;
 use trandb_cluster::NodeId;
 use trandb_cluster::access::is_sql_keyspace;
 use trandb_cluster::keyspace::SQL_CATALOG;
@@ -50,7 +49,7 @@ struct NodeHistory {
     history: History,
 }
 
-pub(super) async fn history(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn history(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["since", "series", "node"])?;
     let (info, nodes) = (RequestInfo::of(&request), chosen_nodes(&http, &query)?);
     let selection = HistoryQuery {
@@ -67,10 +66,7 @@ pub(super) async fn history(State(http): State<Arc<Http>>, request: Request) -> 
     Ok(json(StatusCode::OK, &HistoryBody { nodes, unreachable }))
 }
 
-pub(super) async fn hot_partitions(
-    State(http): State<Arc<Http>>,
-    request: Request,
-) -> Result<Response, Failure> {
+pub(super) async fn hot_partitions(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["node"])?;
     let (info, nodes) = (RequestInfo::of(&request), chosen_nodes(&http, &query)?);
     let asked = NodeRequest::Monitoring(MonitoringRequest::HotPartitions);
@@ -126,7 +122,7 @@ fn key_columns(key: &[u8]) -> Option<Vec<String>> {
     Some(values.iter().map(text).collect())
 }
 
-pub(super) async fn forecast(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn forecast(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["days"])?;
     let days = query.bounded("days", FORECAST_DAYS_MAX)?.unwrap_or(FORECAST_DAYS);
     let (info, asked) =

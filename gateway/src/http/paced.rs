@@ -38,7 +38,8 @@ impl RequestPhase {
 /// See the module.
 pub(super) struct PacedStream {
     inner: BoxedStream,
-    backend: Arc<dyn Backend>,
+    /// None while the node starts.
+    backend: Option<Arc<dyn Backend>>,
     phase: RequestPhase,
     /// The phase that `head` belongs to.
     seen: u64,
@@ -52,7 +53,7 @@ pub(super) struct PacedStream {
 }
 
 impl PacedStream {
-    pub(super) fn new(inner: BoxedStream, backend: Arc<dyn Backend>, phase: RequestPhase) -> Self {
+    pub(super) fn new(inner: BoxedStream, backend: Option<Arc<dyn Backend>>, phase: RequestPhase) -> Self {
         Self {
             inner,
             backend,
@@ -86,7 +87,7 @@ impl PacedStream {
     fn poll_stalled(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         loop {
             ready!(self.write.get_or_insert_with(|| sleep(STALL_CHECK)).as_mut().poll(cx));
-            if evicts_stalled_clients(&*self.backend) {
+            if self.backend.as_deref().is_some_and(evicts_stalled_clients) {
                 return Poll::Ready(timed_out(STALLED.to_owned()));
             }
             self.write = None;

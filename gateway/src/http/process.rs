@@ -3,12 +3,11 @@
 use super::nodes::{REPORT_WAIT, chosen_nodes, named_node, query_node, query_nodes};
 use super::problem::Failure;
 use super::query::Query;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
-use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::Error;
 use trandb_runtime::node_request::{
@@ -23,7 +22,7 @@ const PROFILE_SECONDS: u32 = 10;
 /// The time that a node has after sampling, to resolve symbols and to send the profile.
 const PROFILE_GRACE: Duration = Duration::from_secs(30);
 
-pub(super) async fn reload(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn reload(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["node"])?;
     let (info, nodes) = (RequestInfo::of(&request), chosen_nodes(&http, &query)?);
     let within = http.options.gateway.timeout(0);
@@ -37,7 +36,7 @@ pub(super) async fn reload(State(http): State<Arc<Http>>, request: Request) -> R
     Ok(json(StatusCode::OK, &json!({ "complete": responses.failed.is_empty(), "nodes": nodes })))
 }
 
-pub(super) async fn logs(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn logs(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["level", "since", "contains", "limit", "node"])?;
     let limit = query.bounded("limit", LOG_RECORDS_MAX)?.unwrap_or(LOG_RECORDS);
     let asked = NodeRequest::Logs(LogQuery {
@@ -67,7 +66,7 @@ pub(super) async fn logs(State(http): State<Arc<Http>>, request: Request) -> Res
     ))
 }
 
-pub(super) async fn profile(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn profile(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let query = Query::parse(request.uri().query(), &["seconds", "node", "format"])?;
     let seconds = query.bounded("seconds", PROFILE_SECONDS_MAX)?.unwrap_or(PROFILE_SECONDS);
     let (format, media_type) = match query.text("format")? {

@@ -4,7 +4,7 @@
 use super::debug;
 use super::problem::Failure;
 use super::{
-    Http, access, admin, change, console, invitations, keys, keyspaces, monitoring, process, prometheus,
+    Server, access, admin, change, console, invitations, keys, keyspaces, monitoring, process, prometheus,
     scan, session, sql, txn, watch,
 };
 use axum::Router;
@@ -21,7 +21,7 @@ struct Route {
     /// The paths in OpenAPI notation, which has no catch-all. There are several if a catch-all covers more than one.
     #[cfg_attr(not(test), expect(dead_code, reason = "tests check the OpenAPI document against it"))]
     documented: &'static [&'static str],
-    methods: MethodRouter<Arc<Http>>,
+    methods: MethodRouter<Arc<Server>>,
 }
 
 fn routes() -> Vec<Route> {
@@ -110,7 +110,7 @@ pub(super) fn documented() -> Vec<&'static [&'static str]> {
 }
 
 /// The router.
-pub(super) fn router(http: Arc<Http>) -> Router {
+pub(super) fn router(server: Arc<Server>) -> Router {
     let mut router = Router::new();
     for Route { patterns, methods, .. } in routes() {
         for pattern in patterns {
@@ -124,7 +124,7 @@ pub(super) fn router(http: Arc<Http>) -> Router {
         .route("/admin/debug/flip", post(debug::flip))
         .route("/admin/debug/end", post(debug::end))
         .route("/admin/debug/hold", post(debug::hold));
-    router.fallback(no_such_path).method_not_allowed_fallback(no_such_method).with_state(http)
+    router.fallback(no_such_path).method_not_allowed_fallback(no_such_method).with_state(server)
 }
 
 async fn no_such_path(request: Request) -> Failure {

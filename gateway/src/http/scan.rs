@@ -3,15 +3,14 @@
 use super::keys::keyspace_name;
 use super::problem::Failure;
 use super::query::Query;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::Serialize;
-use std::sync::Arc;
 use trandb_cluster::cursor::Cursor;
 use trandb_cluster::limits::{SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::wire::{Page, ScanRequest};
@@ -21,7 +20,7 @@ use trandb_cluster::{Error, Timestamp};
 pub(super) const PARAMETERS: [&str; 10] =
     ["prefix", "start", "end", "limit", "cursor", "at", "keys_only", "reverse", "keyspace", "staleness"];
 
-pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn page(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let scan = parse_scan(&request, &PARAMETERS)?;
     let staleness_ms = Query::parse(request.uri().query(), &PARAMETERS)?.duration_ms("staleness")?;
     if staleness_ms.is_some() && scan.at.is_some() {

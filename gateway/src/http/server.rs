@@ -1,6 +1,6 @@
 //! Serves one connection with hyper's HTTP/1, adding timeouts, draining and an orderly close.
 
-use super::Http;
+use super::Server;
 use super::answer::answer;
 use super::paced::{PacedStream, RequestPhase};
 use crate::connection::{Closed, Connection, close_with_message};
@@ -35,7 +35,7 @@ const SLOW_HEAD: &[u8] = b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\n
 
 /// The service of one connection.
 struct ConnectionService {
-    http: Arc<Http>,
+    server: Arc<Server>,
     router: Router,
     phase: RequestPhase,
     client: Client,
@@ -66,11 +66,11 @@ impl Service<Request<Incoming>> for ConnectionService {
         }
         self.phase.advance();
         let phase = EndRequest(self.phase.clone());
-        let (http, router) = (Arc::clone(&self.http), self.router.clone());
+        let (server, router) = (Arc::clone(&self.server), self.router.clone());
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(self.client.clone());
         Box::pin(async move {
-            let response = answer(&http, router, request).await;
+            let response = answer(&server, router, request).await;
             drop(phase);
             Ok(response)
         })
@@ -80,18 +80,22 @@ impl Service<Request<Incoming>> for ConnectionService {
 /// Serves one connection to its end.
 pub(super) async fn serve(
     connection: Connection,
-    http: Arc<Http>,
+    server: Arc<Server>,
     router: Router,
     actor: Option<ActorCell>,
 ) -> Closed {
     let Connection { stream, from, certified, mut close, slot, .. } = connection;
     let client = Client { from, certified, actor };
     let phase = RequestPhase::default();
-    let stream = TokioIo::new(PacedStream::new(stream, http.backend.clone(), phase.clone()));
+    let stream = TokioIo::new(PacedStream::new(
+        stream,
+        server.http.as_ref().ok().map(|it| it.backend.clone()),
+        phase.clone(),
+    ));
     let mut served = http1::Builder::new()
         .header_read_timeout(None)
         .max_buf_size(BUFFER_BYTES_MAX)
-        .serve_connection(stream, ConnectionService { http: Arc::clone(&http), router, phase, client });
+        .serve_connection(stream, ConnectionService { server: Arc::clone(&server), router, phase, client });
 
     let mut ordered = None;
     let result = poll_fn(|cx| {
@@ -109,7 +113,7 @@ pub(super) async fn serve(
     let (mut stream, foreign_bytes) = served.into_parts().io.into_inner().into_parts();
     if let Some(first) = foreign_bytes {
         let protocol =
-            reject_protocol(&mut stream, &first, ListenerKind::Http, &http.options.gateway.places).await;
+            reject_protocol(&mut stream, &first, ListenerKind::Http, &server.options.gateway.places).await;
         let name = protocol.map_or("another protocol", Protocol::name);
         return Closed::Fault(Error::invalid(format!("the client speaks {name}")));
     }

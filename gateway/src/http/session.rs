@@ -5,14 +5,14 @@ use super::problem::Failure;
 use super::query::Query;
 use super::server::Client;
 use super::txn::parse;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::{self, HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::Error;
@@ -107,7 +107,7 @@ struct SignIn {
 }
 
 /// Describes the caller. The console polls it, to notice the end of a session and a change of the user.
-pub(super) async fn describe(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn describe(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let signed = RequestInfo::of(&request).user;
     let (rules, user) = http.backend.rules_for(signed);
@@ -130,7 +130,7 @@ pub(super) async fn describe(State(http): State<Arc<Http>>, request: Request) ->
     Ok(response)
 }
 
-pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn begin(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let (name, is_encrypted) = (cookie(request.headers()), is_encrypted(&request));
     let (from, replaced) = (RequestInfo::of(&request).from, of(&request));
@@ -147,9 +147,10 @@ pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Re
     })
 }
 
-pub(super) async fn end(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn end(serving: Result<Serving, Failure>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    if let Some(id) = of(&request) {
+    // A node that is starting has no sessions, and only clears the cookie.
+    if let (Ok(Serving(http)), Some(id)) = (serving, of(&request)) {
         http.sessions.end(&id);
     }
     Ok(set_cookie(&cookie(request.headers()), "", Duration::ZERO, is_encrypted(&request))?)

@@ -3,7 +3,7 @@
 
 use super::problem::Failure;
 use super::server::Client;
-use super::{Http, session};
+use super::{Server, session};
 use crate::credentials::parse_authorization;
 use axum::http::{Method, Request, header};
 use trandb_cluster::access::{Credentials, SignedIn};
@@ -42,10 +42,17 @@ pub(super) fn presented<B>(request: &Request<B>) -> Result<Presented, Failure> {
 /// # Errors
 /// Those of `super::Backend::sign_in`.
 pub(super) async fn user_of(
-    http: &Http,
+    server: &Server,
     presented: Presented,
     client: Option<&Client>,
 ) -> Result<Option<SignedIn>, Failure> {
+    let http = match &server.http {
+        Ok(http) => http,
+        Err(startup) if startup.allows_monitoring() || matches!(presented, Presented::NotRequired) => {
+            return Ok(None);
+        }
+        Err(startup) => return Err(startup.refusal().into()),
+    };
     let from = client.map(|client| client.from);
     let credentials = match presented {
         Presented::NotRequired => return Ok(None),

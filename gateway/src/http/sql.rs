@@ -5,8 +5,8 @@ use super::problem::Failure;
 use super::query::Query;
 use super::server::Client;
 use super::txn::parse;
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{Http, RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures_util::FutureExt;
@@ -154,9 +154,8 @@ impl Caller {
         work: impl for<'a> FnOnce(&'a mut ClientSession) -> BoxFuture<'a, T> + Send + 'static,
     ) -> Result<Result<T, SqlError>, Error> {
         let Self { info, listener } = self;
-        let (Some(engine), Some(from)) = (http.sql.clone(), info.from) else {
-            return Err(Error::unavailable("the node is starting"));
-        };
+        let engine = http.sql.clone();
+        let from = info.from.ok_or_else(|| Error::internal("the request has no connection"))?;
         let _permit = http
             .sql_requests
             .try_acquire()
@@ -187,7 +186,7 @@ impl Caller {
     }
 }
 
-pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn run(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let caller = Caller::of(&request);
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;

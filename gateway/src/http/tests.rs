@@ -1,7 +1,7 @@
 //! Tests of the HTTP listener over real sockets, with a single node.
 
 use super::*;
-use crate::testing::{STARTING, TestBackend, filled};
+use crate::testing::{TestBackend, filled};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -35,12 +35,27 @@ fn http_options(gateway: GatewayOptions) -> HttpOptions {
     }
 }
 
+const STARTING: &str = "the node is loading its replicas";
+
+fn starting() -> Arc<Server> {
+    let startup = Startup::new(STARTING.to_owned());
+    startup.allow_monitoring();
+    Server::new(Err(startup), http_options(GatewayOptions::default()))
+}
+
+fn serving(database: &Arc<TestBackend>, options: HttpOptions) -> Arc<Server> {
+    Server::new(Ok(Http::new(database.clone(), database.sql.clone(), options.clone())), options)
+}
+
 async fn open_on(database: Arc<TestBackend>, options: HttpOptions) -> TestServer {
+    listen(serving(&database, options), database).await
+}
+
+async fn listen(server: Arc<Server>, database: Arc<TestBackend>) -> TestServer {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback binds");
     let addr = listener.local_addr().expect("bound");
     let shutdown = CancellationToken::new();
-    let ended =
-        tokio::spawn(serve(Box::new(listener), Http::new(database.clone(), options), shutdown.clone()));
+    let ended = tokio::spawn(serve(Box::new(listener), server, shutdown.clone()));
     TestServer { addr, database, shutdown, ended }
 }
 
@@ -293,10 +308,12 @@ async fn unknown_paths_and_methods_return_problem_details() {
 
 #[tokio::test]
 async fn retryable_errors_have_retry_after() {
-    let starting = open_on(TestBackend::starting(), http_options(GatewayOptions::default())).await;
+    let starting = listen(starting(), TestBackend::serving().await).await;
     let answer = get(&starting, "/keys/k").await;
     assert_eq!((answer.status, answer.problem()), (503, "unavailable".to_owned()));
     assert_eq!(answer.headers["retry-after"], "1");
+    assert_eq!(answer.json()["detail"], STARTING);
+    assert_eq!(get(&starting, "/metrics").await.status, 200);
     let answer = get(&starting, "/readyz").await;
     assert_eq!(answer.status, 503);
     assert_eq!(answer.json()["reasons"][0], STARTING);
@@ -453,8 +470,7 @@ async fn shutdown_aborts_requests_after_the_drain_timeout() {
 }
 
 /// Returns the client's end of an in-memory connection, which allows pausing time, and the server's task.
-fn served(database: Arc<TestBackend>) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
-    let http = Arc::new(Http::new(database, http_options(GatewayOptions::default())));
+fn served(http: Arc<Server>) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
     let router = routes::router(Arc::clone(&http));
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (order, close) = tokio::sync::oneshot::channel();
@@ -490,7 +506,7 @@ async fn read_some(stream: &mut tokio::io::DuplexStream) -> String {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_pauses_reading_keeps_its_connection() {
     const REQUESTS: usize = 1000;
-    let (mut stream, _task) = served(TestBackend::starting());
+    let (mut stream, _task) = served(starting());
     let request = "GET /healthz HTTP/1.1\r\nhost: localhost\r\n";
     let requests = format!("{request}\r\n").repeat(REQUESTS - 1) + request + "connection: close\r\n\r\n";
     stream.write_all(requests.as_bytes()).await.expect("writes");
@@ -504,7 +520,7 @@ async fn a_client_that_pauses_reading_keeps_its_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_head_times_out_but_idle_connection_does_not() {
-    let (mut stream, task) = served(TestBackend::starting());
+    let (mut stream, task) = served(starting());
     for _ in 0..2 {
         tokio::time::sleep(Duration::from_secs(3600)).await;
         stream.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n").await.expect("writes");
@@ -524,10 +540,11 @@ async fn slow_head_times_out_but_idle_connection_does_not() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn request_timeout_starts_after_the_body() {
-    let database = TestBackend::starting();
-    let (mut stream, _task) = served(database.clone());
+    let database = TestBackend::paused().await;
+    database.gate.send_replace(false);
+    let (mut stream, _task) = served(serving(&database, http_options(GatewayOptions::default())));
     stream
         .write_all(b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n1")
         .await
@@ -535,13 +552,14 @@ async fn request_timeout_starts_after_the_body() {
     tokio::time::sleep(Duration::from_secs(20)).await;
     let completed = Instant::now();
     stream.write_all(b"2").await.expect("writes");
-    assert!(read_some(&mut stream).await.contains(STARTING), "the response is the backend's");
+    assert!(read_some(&mut stream).await.starts_with("HTTP/1.1 504"));
     assert_eq!(database.calls.borrow()[0].deadline, completed + Duration::from_secs(10));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_slow_body_is_a_timeout() {
-    let (mut stream, task) = served(TestBackend::starting());
+    let (mut stream, task) =
+        served(serving(&TestBackend::paused().await, http_options(GatewayOptions::default())));
     let started = Instant::now();
     stream
         .write_all(b"PUT /keys/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nhalf")

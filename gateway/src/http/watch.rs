@@ -3,9 +3,9 @@
 use super::keys::keyspace_name;
 use super::problem::Failure;
 use super::query::Query;
-use super::{Http, RequestInfo};
+use super::{Http, RequestInfo, Serving};
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -40,7 +40,7 @@ struct Feed {
     has_changes: bool,
 }
 
-pub(super) async fn events(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn events(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let mut feed = Feed {
         http,
         info: RequestInfo::of(&request),

@@ -298,8 +298,8 @@ async fn protocol_errors_close_only_their_connection_with_a_reason() {
 }
 
 /// Returns the client's end of an in-memory connection, which allows pausing time, and the pump's task.
-fn pumped() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
-    let native = Arc::new(Native::new(TestBackend::starting(), GatewayOptions::default()));
+async fn pumped() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
+    let native = Arc::new(Native::new(TestBackend::paused().await, GatewayOptions::default()));
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (order, close) = tokio::sync::oneshot::channel();
     let slot = crate::connection::Slots::new(metrics::Gauge::noop()).take(1).expect("free");
@@ -331,10 +331,10 @@ async fn hello(stream: &mut tokio::io::DuplexStream) {
     stream.read_exact(&mut vec![0; length]).await.expect("a welcome");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_silent_client_is_refused_after_ten_seconds() {
+    let (stream, task) = pumped().await;
     let started = tokio::time::Instant::now();
-    let (stream, task) = pumped();
     let closed = task.await.expect("no panic");
     assert!(matches!(&closed, Closed::Fault(error) if error.message == "no hello within 10 s"), "{closed:?}");
     // Then it lingers, since the client neither reads nor closes.
@@ -342,11 +342,11 @@ async fn a_silent_client_is_refused_after_ten_seconds() {
     drop(stream);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn slow_frame_times_out_but_idle_connection_does_not() {
-    let (mut stream, task) = pumped();
+    let (mut stream, task) = pumped().await;
     hello(&mut stream).await;
-    tokio::time::sleep(Duration::from_secs(3600)).await;
+    tokio::time::sleep(Duration::from_secs(300)).await;
     assert!(!task.is_finished());
     let started = tokio::time::Instant::now();
     for byte in framed(&filled(1000)) {
@@ -363,9 +363,9 @@ async fn slow_frame_times_out_but_idle_connection_does_not() {
     assert!((30..=33).contains(&started.elapsed().as_secs()), "{:?}", started.elapsed());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_client_that_pauses_reading_keeps_its_connection() {
-    let (mut stream, task) = pumped();
+    let (mut stream, task) = pumped().await;
     hello(&mut stream).await;
     let ping = framed(&encode(&RequestFrame { id: 1, deadline_ms: 0, trace: None, body: get("k") }));
     let mut sent = 0;
@@ -373,7 +373,7 @@ async fn a_client_that_pauses_reading_keeps_its_connection() {
         sent += 1;
         assert!(sent < 100_000, "nothing pushes back");
     }
-    tokio::time::sleep(Duration::from_secs(3600)).await;
+    tokio::time::sleep(Duration::from_secs(300)).await;
     assert!(!task.is_finished());
     // The last request may be incomplete.
     for _ in 0..sent {

@@ -170,7 +170,7 @@ impl Repository {
     /// `conflict` if another backup has taken its number.
     pub fn commit<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            let (name, contents) = (manifest_name(manifest.number), wire::encode(manifest));
+            let (name, contents) = (manifest_name(manifest.number), trandb_codecs::encode(manifest));
             // A number that was pruned is free again, and must not be used.
             let is_taken = self.marker(LATEST).await?.is_ok_and(|(latest, _)| latest >= manifest.number);
             let file = self.seal(&name, envelope::FORMAT, move || contents).await?;

@@ -247,7 +247,7 @@ impl Repository {
     /// As [`Self::manifest`].
     pub fn read_manifest(&self, name: String) -> BoxFuture<'_, Checked<Manifest>> {
         Box::pin(async move {
-            match self.read(&name, None, wire::decode::<Manifest>).await? {
+            match self.read(&name, None, trandb_codecs::decode::<Manifest>).await? {
                 Ok(Manifest { cluster_version, .. }) if cluster_version > LEVEL => {
                     Err(self
                         .file_error(&name, format!("needs a release with cluster version {cluster_version}")))
@@ -268,7 +268,7 @@ impl Repository {
     /// It cannot be written.
     pub fn write_draft<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Result<String, Error>> {
         Box::pin(async move {
-            let (name, contents) = (self.new_data_name(manifest.number), wire::encode(manifest));
+            let (name, contents) = (self.new_data_name(manifest.number), trandb_codecs::encode(manifest));
             let file = self.seal(&name, envelope::FORMAT, move || contents).await?;
             self.put(&name, file).await?;
             Ok(name)

@@ -2,7 +2,7 @@
 //!
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 
-use crate::definitions::{Object, ObjectId, Table};
+use crate::definitions::ObjectId;
 use crate::store::Mutation;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -55,15 +55,6 @@ pub struct ChangeRecord {
 
 fn malformed(error: impl std::fmt::Display) -> SqlError {
     SqlError::internal(format!("a change record is malformed: {error}"))
-}
-
-/// An entry of [`Change::Definitions`]. It omits statistics, whose values a placement policy may restrict.
-pub fn definition(object: &Object) -> Result<Bytes> {
-    let encoded = match object.as_table().filter(|table| table.statistics.is_some()) {
-        Some(table) => Object::Table(Arc::new(Table { statistics: None, ..Table::clone(table) })).encode(),
-        None => object.encode(),
-    };
-    encoded.map(Bytes::from).map_err(malformed)
 }
 
 impl ChangeRecord {

@@ -32,12 +32,7 @@ impl SqlEngine {
     /// Creates it, once per node.
     pub fn new(backend: Arc<dyn Backend>, sessions: Arc<Sessions>, options: SqlOptions) -> Self {
         sessions.node.start_time.get_or_init(|| options.clock.now_ms() as i64 * 1000 - TO_2000);
-        Self(Arc::new(State {
-            sessions,
-            backend: backend.for_sql().unwrap_or(backend),
-            options,
-            workers: OnceLock::new(),
-        }))
+        Self(Arc::new(State { sessions, backend: backend.for_sql(), options, workers: OnceLock::new() }))
     }
 
     /// Runs the statements that other nodes forward, for as long as this engine exists.
@@ -60,7 +55,7 @@ impl SqlEngine {
 
     /// The same for one session. Each statement clones it, which is slow if other threads use the same reference count.
     pub(crate) fn session_backend(&self) -> Arc<dyn Backend> {
-        self.0.backend.for_sql().unwrap_or_else(|| self.0.backend.clone())
+        self.0.backend.for_sql()
     }
 
     /// The settings and resources that it was created with.

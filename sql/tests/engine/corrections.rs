@@ -449,6 +449,19 @@ fn stored_patterns_keep_their_meaning() {
 }
 
 #[test]
+fn a_constant_that_reaches_a_composed_pattern_is_reported() {
+    let mut session = migrated(&[r"CREATE FUNCTION has(a text) RETURNS bool LANGUAGE plpgsql AS $$
+        DECLARE word text := '\bsecret\b'; BEGIN RETURN a ~ ('(?i)' || word); END $$"]);
+    check(
+        &mut session,
+        &[(
+            "SELECT problem FROM trandb_pending_corrections WHERE problem > ''",
+            "a pattern has no translation",
+        )],
+    );
+}
+
+#[test]
 fn a_policy_keeps_its_meaning_or_denies() {
     let function = "CREATE FUNCTION has(a text, p text) RETURNS bool LANGUAGE sql AS 'SELECT a ~ p'";
     let denies = "t|policy \"hides\" denies, because a pattern has no translation";
@@ -465,6 +478,24 @@ fn a_policy_keeps_its_meaning_or_denies() {
         ]);
         check(&mut session, &[(PROBLEMS, problems), ("SET ROLE ada", ""), ("TABLE t", visible)]);
     }
+}
+
+#[test]
+fn a_policy_denies_if_its_function_has_no_translation() {
+    let mut session = migrated(&[
+        r"CREATE FUNCTION has(a text) RETURNS bool LANGUAGE plpgsql AS $$
+            DECLARE word text := '\bsecret\b'; BEGIN RETURN a ~ word; END $$",
+        "CREATE FUNCTION is_hidden(a text) RETURNS bool LANGUAGE sql AS 'SELECT has(a)'",
+        "CREATE TABLE t (a text)",
+        "INSERT INTO t VALUES ('public'), ('top secret')",
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "CREATE POLICY hides ON t USING (NOT is_hidden(a))",
+        "CREATE ROLE ada",
+        "GRANT SELECT ON t TO ada",
+    ]);
+    let problem = "SELECT problem FROM trandb_pending_corrections WHERE object_name = 't'";
+    let denies = "policy \"hides\" denies, because a pattern has no translation";
+    check(&mut session, &[(problem, denies), ("SET ROLE ada", ""), ("TABLE t", "")]);
 }
 
 #[test]

@@ -28,6 +28,7 @@ use trandb_sql::store::{
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError};
 use trandb_sql_catalog::stored::{row_key, row_value};
+use trandb_sql_records::{decode_object, encode_object};
 
 /// Small pages, so that what goes on after one is tested as well.
 const PAGE_ENTRIES_MAX: usize = 7;
@@ -102,8 +103,8 @@ impl Memory {
     /// Rewrites the catalog's records as an earlier release would have written them. Only new nodes see that.
     pub(crate) fn age_records(&self, age: impl Fn(Object) -> Object) {
         for (key, record) in self.catalog_entries() {
-            let object = Object::decode(&record).expect("is an object");
-            self.put(CATALOG, key, Some(age(object).encode().expect("was decoded").into()));
+            let object = decode_object(&record).expect("is an object");
+            self.put(CATALOG, key, Some(encode_object(&age(object)).expect("was decoded").into()));
         }
     }
 
@@ -122,7 +123,7 @@ impl Memory {
     /// Stores a row as release 1595379 did: without a version, and with its large values inline.
     pub(crate) fn put_old_row(&self, table: &str, values: &[Value]) {
         let named =
-            |record: &Bytes| Object::decode(record).ok()?.as_table().filter(|own| own.name == table).cloned();
+            |record: &Bytes| decode_object(record).ok()?.as_table().filter(|own| own.name == table).cloned();
         let table = self.catalog_entries().values().find_map(named).expect("the table exists");
         let (key, row) = (row_key(&table, values), row_value(&table, values, &[]).expect("can be stored"));
         self.put(&table.rows.keyspace, key, Some(row));

@@ -1,6 +1,6 @@
 //! Placement policies of the cluster and its keyspaces, in restores and on standbys.
 
-use super::{cli, listed};
+use super::{cli, listed, refused};
 use crate::cluster::standby::catch_up;
 use crate::harness::{Cluster, Ports, eventually};
 use crate::sql::row_locks::run;
@@ -51,7 +51,7 @@ fn a_restore_applies_the_policies_of_its_moment() {
 
 #[test]
 #[ignore = "ci"]
-fn a_restore_into_another_region_reports_the_policies_that_it_cannot_meet() {
+fn a_restore_leaves_its_regions_only_on_request() {
     let (source, folder) = (node_in("eu"), tempfile::tempdir().expect("a folder"));
     let url = folder.path().display();
     cli(&source, "cluster policy set default --regions eu --replicas 1");
@@ -61,6 +61,11 @@ fn a_restore_into_another_region_reports_the_policies_that_it_cannot_meet() {
     assert!(!source.nodes[0].http("GET", "/readyz", &[], b"").text().contains("policy"));
 
     let target = node_in("us");
+    for scope in ["", "--database trandb --as copy", "--keyspace default --as copy"] {
+        refused(&target, &format!("restore {url} {scope}"), "no node is in the region eu");
+    }
+    let target = node_in("us");
+    cli(&target, "setting set restore.regions off");
     let result = cli(&target, &format!("restore {url}"));
     assert!(result.contains("applies them: keyspace default (--regions eu --replicas 1)"), "{result}");
     assert_eq!(cli(&target, "get k").trim(), "v");

@@ -2,6 +2,7 @@
 //!
 //! Each archive holds the directories `n0`… of nodes that were killed with SIGKILL, and `expected.json`: what that release answered.
 
+use crate::faults::power_cuts::Mount;
 use crate::harness::{Node, Ports, eventually, trandb};
 use base64::Engine;
 use postgres::{NoTls, SimpleQueryMessage};
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::Path;
+use std::process::Command;
 use tempfile::TempDir;
 use trandb_cluster::system::LEVEL;
 #[cfg(debug_assertions)]
@@ -44,7 +46,15 @@ impl Release {
         Self::start_after(name, |_| {})
     }
 
-    /// The same, after `prepare` has seen the unpacked archive.
+    /// Unpacks an archive. Its nodes see their directories only when they are restarted.
+    fn stopped(name: &str) -> Self {
+        let skip_once = "[ -e \"$2/../started\" ] && exec \"$0\" \"$@\"; touch \"$2/../started\"";
+        let mut release = Self::start_by(&["sh", "-c", skip_once].map(str::to_owned), name, |_| {});
+        release.nodes.iter_mut().for_each(|node| assert_eq!(node.wait_exit(), Some(0)));
+        release
+    }
+
+    /// Starts the nodes after `prepare` has seen the unpacked archive.
     fn start_after(name: &str, prepare: impl FnOnce(&Path)) -> Self {
         Self::start_by(&[], name, prepare)
     }
@@ -194,11 +204,7 @@ fn opens_alone(name: &str) {
 /// Aborts an archive's first node at each step of its migration in turn. Returns the steps that it has reached.
 #[cfg(debug_assertions)]
 fn opens_after_an_abort_at_each_step(name: &str) -> Vec<&'static str> {
-    // The first start would otherwise migrate the directory.
-    let wrapper = ["sh", "-c", "[ -e \"$2/../started\" ] && exec \"$0\" \"$@\"; touch \"$2/../started\""]
-        .map(str::to_owned);
-    let mut release = Release::start_by(&wrapper, name, |_| {});
-    release.nodes.iter_mut().for_each(|node| assert_eq!(node.wait_exit(), Some(0)));
+    let mut release = Release::stopped(name);
     let (node, mut reached) = (&mut release.nodes[0], Vec::new());
     let is_sled = name.ends_with("sled");
     let (has_records, has_old_log) = (name.starts_with("7e"), name.starts_with("7ea5f26"));
@@ -240,6 +246,43 @@ fn all_archives_open_although_they_are_killed_at_each_step_of_their_migration() 
     {
         let name = file.expect("is listed").file_name().into_string().expect("is text");
         opens_after_an_abort_at_each_step(name.strip_suffix(".tar.xz").expect("is an archive"));
+    }
+}
+
+#[test]
+#[ignore = "ci/system: mounts a file system, which takes root"]
+fn a_full_disk_stops_a_migration_with_nothing_lost() {
+    for name in ["7ea5f26-sled", "7e9e899-one", "1219198-sled", "1219198-encrypted"] {
+        let mut release = Release::stopped(name);
+        let node = &mut release.nodes[0];
+        let (data, aside) = (node.data_dir(), release.folder.path().join("aside"));
+        fs::rename(&data, &aside).expect("is ours");
+        let mount = Mount::new(&data, 500);
+        assert!(Command::new("cp").arg("-aT").args([&aside, &data]).status().expect("runs").success());
+
+        // Each start gets more space, and so fails at a later step.
+        let mut stops = 0;
+        for kib in (0..16).map(|power| (1 << power) / 4 * 4) {
+            mount.leave(kib);
+            let logged = node.log().len();
+            node.restart_with(&[]);
+            let log = eventually("the end of the migration", || {
+                let log = node.log().split_off(logged);
+                let has_ended = log.contains("is migrated") || log.contains("of free space on the disk");
+                if has_ended { Ok(log) } else { Err(format!("{name} with {kib} KiB: {log}")) }
+            });
+            node.kill9();
+            if log.contains("is migrated") {
+                break;
+            }
+            stops += usize::from(log.contains("migrating the data directory"));
+        }
+        assert!(stops > 0, "{name} never ran out of space during its migration");
+
+        mount.resize(1000);
+        node.restart_with(&[]);
+        release.check_across_a_restart();
+        release.nodes.clear();
     }
 }
 

@@ -58,3 +58,13 @@ fn a_directory_of_an_earlier_release_opens_with_all_its_data() {
     assert_ne!(get(&["put", "plain-2", "back", "--keyspace", "default"]), "");
     assert_eq!(found("plain-2", "default").trim_end(), "back");
 }
+
+#[test]
+fn the_configuration_file_of_0_1_4_starts_a_node() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/processes/upgrades/node-0.1.4.toml");
+    let mut node = Node::start(folder.path(), Ports::free(1).remove(0), &["--config".into(), config.into()]);
+    node.wait_ready();
+    node.client().put("key", "value").expect("is written");
+    assert!(node.data_dir().join("sled").is_dir());
+}

@@ -72,8 +72,8 @@ impl<T> Backend for T where
 /// Access to the database on behalf of SQL.
 pub trait SqlIdentity {
     /// The same database under the internal identity of SQL, which checks privileges itself. A request then needs only a valid user,
-    /// counts against that user's limits, and may change the keyspaces of SQL. None if this database has no such identity.
-    fn for_sql(&self) -> Option<Arc<dyn Backend>>;
+    /// counts against that user's limits, and may change the keyspaces of SQL.
+    fn for_sql(&self) -> Arc<dyn Backend>;
 
     /// Replication slots. None unless this is the result of [`Self::for_sql`].
     fn slot_feeds(&self) -> Option<&dyn SlotFeeds> {

@@ -22,6 +22,6 @@ pub trait Notifications {
     /// Gives the listeners of a database a gap, on all nodes.
     fn report_gap(&self, database: Option<String>);
 
-    /// This node's listeners. None while it is starting.
-    fn listeners(&self) -> Option<Arc<Listeners>>;
+    /// This node's listeners.
+    fn listeners(&self) -> Arc<Listeners>;
 }

@@ -1,8 +1,8 @@
 //! Copies a snapshot of the primary into hidden keyspaces, and publishes them at once. During a resync the old copy stays readable until then.
 
+use super::Standby;
 use super::catalog_version::{CATALOG_OFFSET, shift};
 use super::stop::resync_stop_message;
-use super::{Standby, unexpected};
 use crate::admin::JobAdmin;
 use crate::jobs::loader::Loader;
 use crate::jobs::run::persist;
@@ -88,7 +88,7 @@ impl Standby<'_> {
     async fn load(&self, catalog_offset: i64) -> Result<(Loader<'_>, Box<Baseline>, Following), Error> {
         let begun =
             persist(|_| Box::pin(self.call_primary(ReplicationRequest::Begin(self.cluster), None))).await?;
-        let ReplicationResponse::Baseline(baseline) = begun else { return Err(unexpected()) };
+        let ReplicationResponse::Baseline(baseline) = begun else { return Err(Error::unexpected_response()) };
         if self.run.job()?.standby.resync.is_some_and(|accepted| accepted != baseline.cluster) {
             return Err(Error::with_remedy(
                 "the address now belongs to another cluster: `trandb standby resync PRIMARY` accepts it",
@@ -173,7 +173,7 @@ impl Standby<'_> {
             let ReplicationResponse::Copy(mut page) =
                 persist(|_| Box::pin(self.call_primary(copy.clone(), None))).await?
             else {
-                return Err(unexpected());
+                return Err(Error::unexpected_response());
             };
             if let Some((key, offset)) = shifted
                 && let Some(found) = page.versions.iter_mut().find(|found| found.key == *key)

@@ -2,7 +2,7 @@
 
 use super::catalog_version::{CATALOG_OFFSET, parse, shift};
 use super::stop::{needs_new_client, stop_message};
-use super::{RETRY, Standby, unexpected};
+use super::{RETRY, Standby};
 use crate::jobs::transaction::{Transaction, put};
 use crate::replication::StandbyPosition;
 use std::time::Duration;
@@ -105,7 +105,9 @@ impl Standby<'_> {
         let other = ClusterId(!self.cluster.0);
         let begun = self.call_primary(ReplicationRequest::Begin(other), None).await;
         self.call_primary(ReplicationRequest::Hold(other, None), None).await?;
-        let ReplicationResponse::Baseline(baseline) = begun? else { return Err(unexpected()) };
+        let ReplicationResponse::Baseline(baseline) = begun? else {
+            return Err(Error::unexpected_response());
+        };
         let step = JobStep::AdoptAccess(baseline.journal_next, Box::new(baseline.metadata.access));
         self.run.step(step).await.map(drop)
     }
@@ -172,7 +174,7 @@ impl Standby<'_> {
                         self.replay(following.journal_next, change).await?;
                         return Ok((start.applied, None));
                     }
-                    _ => return Err(unexpected()),
+                    _ => return Err(Error::unexpected_response()),
                 };
 
             let mut writes = writes_of(versions, &following, self.run.now().await?);

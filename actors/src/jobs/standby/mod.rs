@@ -31,10 +31,6 @@ const REACH_MAX: Duration = Duration::from_secs(3);
 /// The pause after a failure.
 const RETRY: Duration = Duration::from_millis(250);
 
-fn unexpected() -> Error {
-    Error::internal("unexpected response from the primary")
-}
-
 /// Runs until the standby is promoted. After the initial copy no failure ends it, because the cluster would become writable.
 pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Error> {
     let cluster = run.context.system().standby_id();

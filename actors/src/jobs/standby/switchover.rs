@@ -1,7 +1,7 @@
 //! Carries out the steps that [`Switchover`] chooses, and starts the former primary's replication.
 
+use super::Standby;
 use super::catalog_version::{CATALOG_OFFSET, parse};
-use super::{Standby, unexpected};
 use crate::jobs::run::{PAUSE, is_transient, request};
 use crate::jobs::transaction::{Transaction, put};
 use crate::replication::{Replication, STANDBY_POSITION, StandbyPosition};
@@ -151,7 +151,7 @@ impl Standby<'_> {
         let client = self.client().with_timeout(CALL_MAX);
         match client.replicate(ReplicationRequest::Switchover(Box::new(request)), node).await {
             Ok(ReplicationResponse::Switchover(reply)) => Ok(reply),
-            Ok(_) => Err(unexpected()),
+            Ok(_) => Err(Error::unexpected_response()),
             Err(error) => Err(Error::at_primary(error)),
         }
     }

@@ -31,10 +31,6 @@ const PLACE_KEPT: Duration = Duration::from_millis(100);
 /// The same after a client's request has timed out. It covers the pause that `Retry-After` asks for.
 pub(super) const REQUEUE_MAX: Duration = Duration::from_secs(3);
 
-fn unexpected() -> Error {
-    Error::internal("unexpected response to a lock request")
-}
-
 impl Locks<'_> {
     /// See the [module](self).
     ///
@@ -243,7 +239,7 @@ impl Locks<'_> {
                 *committing = holders;
                 Ok(Vec::new())
             }
-            _ => Err(unexpected()),
+            _ => Err(Error::unexpected_response()),
         }
     }
 
@@ -306,7 +302,7 @@ impl Locks<'_> {
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
             LockResponse::TimedOut { .. } | LockResponse::Done => Ok(None),
-            LockResponse::Committing(_) => Err(unexpected()),
+            LockResponse::Committing(_) => Err(Error::unexpected_response()),
         }
     }
 

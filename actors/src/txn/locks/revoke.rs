@@ -1,7 +1,7 @@
 //! Has the system group [revoke locks](trandb_cluster::txn::Revocations). Each method returns once they may be released.
 
 use super::Locks;
-use crate::system::{SystemClient, unexpected_response};
+use crate::system::SystemClient;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trandb_backend::RequestContext;
@@ -28,7 +28,7 @@ impl Locks<'_> {
                 self.context.receive_revocations(&all);
                 Ok(())
             }
-            other => Err(unexpected_response(&other)),
+            _ => Err(Error::unexpected_response()),
         }
     }
 

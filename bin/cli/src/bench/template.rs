@@ -293,7 +293,7 @@ enum Verdict {
 pub(crate) fn begun(frame: &[u8]) -> Result<TxnId, Error> {
     match wire::decode(frame)? {
         ServerFrame::Response { result: Ok(Response::Txn(TxnResponse::Begun { txn, .. })), .. } => Ok(txn),
-        _ => Err(Error::internal("unexpected response to begin")),
+        _ => Err(Error::unexpected_response()),
     }
 }
 

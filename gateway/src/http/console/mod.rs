@@ -3,7 +3,7 @@
 //! It is one self-contained document, assembled from the files in this directory. Its content security policy allows only this exact
 //! script, whatever a key or value contains, and forbids other sites to frame the page.
 
-use super::Http;
+use super::Server;
 use super::problem::Failure;
 use super::query::Query;
 use axum::extract::{Request, State};
@@ -58,7 +58,7 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 });
 
 /// Returns the page to browsers, and a short usage text to clients such as `curl`.
-pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn page(State(server): State<Arc<Server>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let mut response = if takes_html(request.headers()) {
         let mut response = PAGE.as_str().into_response();
@@ -82,8 +82,8 @@ pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
              curl {tls}-X PUT --data-raw world {scheme}://{host}/keys/hello\n\
              curl {tls}{scheme}://{host}/keys/hello\n\n\
              Everything else is described at {scheme}://{host}/openapi.json; a browser shows a page here.\n",
-            http.options.version,
-            http.backend.node()
+            server.options.version,
+            server.node()
         )
         .into_response()
     };

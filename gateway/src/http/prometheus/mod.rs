@@ -12,13 +12,13 @@ mod spans;
 mod tests;
 mod writing;
 
-use super::Http;
 use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::Query;
 use super::sql::Caller;
+use super::{Http, Serving};
 use crate::options::MEMORY_WAIT;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use connection::{Connection, Failed};
@@ -89,7 +89,7 @@ async fn serve<T: Send + 'static>(
     Ok(result.await?.map_err(|error| Failed::reported(&error))??)
 }
 
-pub(super) async fn write(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
+pub(super) async fn write(Serving(http): Serving, request: Request) -> Result<StatusCode, Failure> {
     let backend = http.backend.clone();
     serve(&http, request, writing::working_bytes, move |mut connection, message| {
         Box::pin(async move { writing::store(&message, &mut connection, &*backend).await })
@@ -98,7 +98,7 @@ pub(super) async fn write(State(http): State<Arc<Http>>, request: Request) -> Re
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn read(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn read(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let dot_matches_newline = !header_text(&request, header::USER_AGENT).starts_with("Prometheus/2.");
     let backend = http.backend.clone();
     let response = serve(

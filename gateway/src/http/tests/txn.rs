@@ -220,12 +220,12 @@ async fn bodies_accept_exactly_the_documented_fields() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn timeout_is_unknown_for_writes_and_unavailable_for_reads() {
-    let database = TestBackend::starting();
+    let database = TestBackend::paused().await;
     database.gate.send_replace(false);
-    let http = Http::new(database.clone(), http_options(GatewayOptions::default()));
-    let router = || routes::router(Arc::new(Http::new(http.backend.clone(), http.options.clone())));
+    let http = serving(&database, http_options(GatewayOptions::default()));
+    let router = || routes::router(http.clone());
     for (method, path, status) in [
         ("PUT", "/keys/k", 504),
         ("POST", "/txn/1-1/commit", 504),

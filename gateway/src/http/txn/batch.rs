@@ -4,9 +4,9 @@ use super::super::body::{self, Purpose};
 use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, ValueBody, cursor, version_body, with_direction};
-use super::super::{Http, RequestInfo, json};
-use super::{mismatch, parse, send_request};
-use axum::extract::{Request, State};
+use super::super::{RequestInfo, Serving, json};
+use super::{parse, send_request};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
 use base64::Engine;
@@ -14,7 +14,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::sync::Arc;
 use trandb_cluster::command::Condition;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{
@@ -78,7 +77,7 @@ enum OpBody {
     },
 }
 
-pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn run(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;
@@ -117,18 +116,18 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
                 results: None,
             },
         )),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
 /// Issues an ID with which a batch can be retried and its outcome queried.
-pub(crate) async fn reserve_id(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn reserve_id(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     match send_request(&http, RequestInfo::of(&request), TxnRequest::Names { count: 1 }).await? {
         TxnResponse::Names { first, .. } => {
             Ok(json(StatusCode::CREATED, &json!({ "id": first.to_string() })))
         }
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
@@ -252,7 +251,7 @@ impl Shape {
             (Self::Scan { keys_only }, TxnResponse::Page(page)) => {
                 ResultBody::Page(PageBody::new(page, *keys_only))
             }
-            (_, other) => return Err(mismatch(other)),
+            (_, _) => return Err(Error::unexpected_response().into()),
         })
     }
 }

@@ -5,13 +5,12 @@ use super::super::keys::{absent, decode_key, found_value, keyspace_name};
 use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, parse_scan};
-use super::super::{Http, RequestInfo, conditions, json};
-use super::{mismatch, send_request, split};
-use axum::extract::{Request, State};
+use super::super::{Http, RequestInfo, Serving, conditions, json};
+use super::{send_request, split};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
-use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::txn::{TxnId, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::Versioned;
@@ -26,16 +25,16 @@ const AFTER_LOCKED: &str = "/lock";
 pub(crate) const SCAN_PARAMETERS: [&str; 8] =
     ["prefix", "start", "end", "limit", "cursor", "keys_only", "reverse", "keyspace"];
 
-pub(crate) async fn get(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn get(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let value = read(&http, RequestInfo::of(&request), parse_read(&request)?).await?;
     found_value(request.headers(), value)
 }
 
-pub(crate) async fn head(state: State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    get(state, request).await
+pub(crate) async fn head(serving: Serving, request: Request) -> Result<Response, Failure> {
+    get(serving, request).await
 }
 
-pub(crate) async fn put(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn put(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (txn, key, query) = target(&request, &["ttl", "keyspace"], "")?;
     let lifetime = query.lifetime()?;
     let condition = conditions::of_write(request.headers())?;
@@ -49,7 +48,7 @@ pub(crate) async fn put(State(http): State<Arc<Http>>, request: Request) -> Resu
     Ok(json(StatusCode::OK, &json!({ "version": null })))
 }
 
-pub(crate) async fn delete(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn delete(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (txn, key, _) = target(&request, &["keyspace"], "")?;
     let condition = conditions::of_write(request.headers())?;
     let op = TxnOp::Write(TxnWrite { key, value: None, condition, lifetime: None });
@@ -57,7 +56,7 @@ pub(crate) async fn delete(State(http): State<Arc<Http>>, request: Request) -> R
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-pub(crate) async fn lock(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn lock(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let (txn, key, _) = target(&request, &["keyspace"], AFTER_LOCKED)?;
     done(
         send_request(&http, RequestInfo::of(&request), TxnRequest::Op { txn, op: TxnOp::Lock(key) }).await?,
@@ -65,7 +64,7 @@ pub(crate) async fn lock(State(http): State<Arc<Http>>, request: Request) -> Res
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-pub(crate) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn page(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let scan = parse_scan(&request, &SCAN_PARAMETERS)?;
     let (txn, _) = split(&request)?;
     let keys_only = scan.keys_only;
@@ -73,7 +72,7 @@ pub(crate) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
         .await?
     {
         TxnResponse::Page(page) => Ok(json(StatusCode::OK, &PageBody::new(&page, keys_only))),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
@@ -90,14 +89,14 @@ fn parse_read(request: &Request) -> Result<TxnRequest, Failure> {
 async fn read(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<Versioned, Failure> {
     match send_request(http, info, request).await? {
         TxnResponse::Value(found) => found.ok_or_else(absent),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
 fn done(response: TxnResponse) -> Result<(), Failure> {
     match response {
         TxnResponse::Done => Ok(()),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 

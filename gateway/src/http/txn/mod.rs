@@ -19,14 +19,13 @@ pub(super) mod keys;
 use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::{Query, point_in_time};
-use super::{Http, RequestInfo, json};
-use axum::extract::{Request, State};
+use super::{Http, RequestInfo, Serving, json};
+use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use std::sync::Arc;
 use std::time::Duration;
 use trandb_backend::rules;
 use trandb_cluster::txn::{Isolation, TxnId, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
@@ -50,7 +49,7 @@ struct BeginBody {
     idle_timeout_ms: u32,
 }
 
-pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn begin(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let info = RequestInfo::of(&request);
     let body = body::read(request.into_body(), Purpose::Options, &http).await?;
@@ -69,11 +68,11 @@ pub(super) async fn begin(State(http): State<Arc<Http>>, request: Request) -> Re
             response.headers_mut().insert(header::LOCATION, location);
             Ok(response)
         }
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
-pub(super) async fn outcome(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn outcome(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let txn = parse_txn_id(&request)?;
     let outcome = end(&http, RequestInfo::of(&request), TxnRequest::Outcome { txn }).await?;
     let mut body = json!({ "id": txn.to_string(), "outcome": name(&outcome) });
@@ -85,7 +84,7 @@ pub(super) async fn outcome(State(http): State<Arc<Http>>, request: Request) -> 
     Ok(json(StatusCode::OK, &body))
 }
 
-pub(super) async fn commit(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn commit(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let txn = parse_txn_id(&request)?;
     match end(&http, RequestInfo::of(&request), TxnRequest::Commit { txn }).await? {
         TxnOutcome::Committed(timestamp) => Ok(json(StatusCode::OK, &committed(timestamp))),
@@ -95,7 +94,7 @@ pub(super) async fn commit(State(http): State<Arc<Http>>, request: Request) -> R
     }
 }
 
-pub(super) async fn abort(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn abort(Serving(http): Serving, request: Request) -> Result<Response, Failure> {
     let txn = parse_txn_id(&request)?;
     match end(&http, RequestInfo::of(&request), TxnRequest::Abort { txn }).await? {
         TxnOutcome::Aborted(_) => Ok(StatusCode::NO_CONTENT.into_response()),
@@ -130,7 +129,7 @@ fn name(outcome: &TxnOutcome) -> &'static str {
 async fn end(http: &Http, info: RequestInfo, request: TxnRequest) -> Result<TxnOutcome, Failure> {
     match send_request(http, info, request).await? {
         TxnResponse::Outcome(outcome) => Ok(outcome),
-        other => Err(mismatch(&other)),
+        _ => Err(Error::unexpected_response().into()),
     }
 }
 
@@ -162,18 +161,4 @@ fn split(request: &Request) -> Result<(TxnId, &str), Failure> {
 /// Reads a JSON body.
 pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     serde_json::from_slice(bytes).map_err(|error| Error::invalid(format!("the body is not valid: {error}")))
-}
-
-fn mismatch(response: &TxnResponse) -> Failure {
-    let kind = match response {
-        TxnResponse::Begun { .. } => "a begin",
-        TxnResponse::Value(_) => "a value",
-        TxnResponse::Done => "an acknowledgement",
-        TxnResponse::Page(_) => "a page",
-        TxnResponse::Outcome(_) => "an outcome",
-        TxnResponse::Batch { .. } => "a batch",
-        TxnResponse::Names { .. } => "names",
-        TxnResponse::Upto(_) => "a count of completed operations",
-    };
-    Error::internal(format!("unexpected response to the transaction's request: {kind}")).into()
 }

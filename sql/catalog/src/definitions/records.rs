@@ -26,18 +26,6 @@ pub enum Object {
 }
 
 impl Object {
-    /// Its stored record. Calling rmp-serde from another crate would compile the codecs of all definitions again.
-    #[inline(never)]
-    pub fn encode(&self) -> Result<Vec<u8>, rmp_serde::encode::Error> {
-        rmp_serde::to_vec_named(self)
-    }
-
-    /// The inverse of [`Self::encode`].
-    #[inline(never)]
-    pub fn decode(record: &[u8]) -> Result<Self, rmp_serde::decode::Error> {
-        rmp_serde::from_slice(record)
-    }
-
     /// Its OID.
     pub fn id(&self) -> ObjectId {
         match self {

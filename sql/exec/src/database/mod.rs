@@ -23,7 +23,7 @@ pub use reader::{NODE_BYTES_MAX, SnapshotReader, page_bytes};
 pub use reference::{LoadOutcome, ReferenceCopies};
 pub use services::{
     AccessControl, BatchInFlight, CatalogInvalidation, ClusterSessions, Counters, Database, Feature,
-    GuardedAdd, Keyspaces, Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, Waits,
-    counter_value, repeat_if_unknown,
+    GuardedAdd, Keyspaces, NO_DATABASE, Resources, Runtime, Scratch, TableKeyspaces, Transactions,
+    VersionGates, Waits, counter_value, repeat_if_unknown,
 };
 pub use transaction::{KvTransaction, UsedTokens};

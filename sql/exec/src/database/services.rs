@@ -1,4 +1,7 @@
 //! The services of the cluster that SQL needs, with one trait for each concern.
+//!
+//! The default methods describe an absent database: they refuse requests, and report nothing. The node overrides all of
+//! them, which `clippy::missing_trait_methods` checks.
 
 use super::{CatalogEpoch, ForwardedCommit, Publishers, ReferenceCopies, SnapshotReader};
 use bytes::Bytes;
@@ -15,6 +18,17 @@ use trandb_sql_catalog::store::{
     ReadScope, Signal, Snapshot, TransactionSize, WeakLock,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The state with which an absent database refuses requests. No handler in a function may catch it.
+pub const NO_DATABASE: &str = state::CANNOT_CONNECT_NOW;
+
+fn refusal() -> SqlError {
+    SqlError::new(NO_DATABASE, "a detached session has no database")
+}
+
+fn refuse<T: Send + 'static>() -> BoxFuture<'static, Result<T>> {
+    Box::pin(std::future::ready(Err(refusal())))
+}
 
 /// The cluster.
 pub trait Database:
@@ -50,20 +64,33 @@ pub trait Transactions: Send + Sync {
     /// A handle to the same database.
     fn to_shared(&self) -> Arc<dyn Database>;
     /// Begins a transaction on this node.
-    fn begin_transaction(&self, options: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>>;
+    fn begin_transaction(&self, _options: BeginOptions) -> BoxFuture<'_, Result<Box<dyn Transaction>>> {
+        refuse()
+    }
     /// A reader of the data as of a timestamp, or as of its first read. Except for a single key, it retains that history.
-    fn reader(&self, scope: ReadScope, at: Option<Timestamp>) -> Result<Box<dyn SnapshotReader>>;
+    fn reader(&self, _scope: ReadScope, _at: Option<Timestamp>) -> Result<Box<dyn SnapshotReader>> {
+        Err(refusal())
+    }
     /// Commits a single write without a transaction, with a timestamp below `before`. Returns false if a key that must be new exists, and
     /// None if the write needs a transaction.
-    fn write_one(&self, mutation: Mutation, before: Option<Timestamp>)
-    -> BoxFuture<'_, Result<Option<bool>>>;
+    fn write_one(
+        &self,
+        _mutation: Mutation,
+        _before: Option<Timestamp>,
+    ) -> BoxFuture<'_, Result<Option<bool>>> {
+        refuse()
+    }
     /// A timestamp after every commit so far.
-    fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>>;
+    fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>> {
+        refuse()
+    }
     /// Leaves so many timestamps unused, as the LSNs of the next commit's changes.
-    fn skip_timestamps(&self, count: u64) -> BoxFuture<'_, Result<()>>;
+    fn skip_timestamps(&self, _count: u64) -> BoxFuture<'_, Result<()>> {
+        refuse()
+    }
     /// Whether commits need a catalog lease. On a single node, a schema change waits for every commit instead.
     fn needs_leases(&self) -> bool {
-        self.is_distributed()
+        false
     }
     /// Whether these are the statements that another node has forwarded.
     fn is_forwarded(&self) -> bool {
@@ -119,20 +146,26 @@ pub trait Transactions: Send + Sync {
     }
     /// Writes keys outside of any transaction, in any order. Returns the position of the first one that had to be new and was not, or their
     /// number.
-    fn ingest(&self, puts: Vec<Mutation>) -> BoxFuture<'_, Result<usize>>;
+    fn ingest(&self, _puts: Vec<Mutation>) -> BoxFuture<'_, Result<usize>> {
+        refuse()
+    }
     /// The number of rows from which a load, a rewrite or an index build uses bulk ingest.
     fn bulk_rows(&self) -> usize {
         1000
     }
     /// Starts to write strictly ascending keys in the background, outside of any transaction.
-    fn ingest_sorted(&self, keyspace: &str, puts: PackedPuts) -> BatchInFlight;
+    fn ingest_sorted(&self, _keyspace: &str, _puts: PackedPuts) -> BatchInFlight {
+        Box::pin(std::future::ready(Err(refusal())))
+    }
     /// The first keys from `start` on that were written or deleted after a snapshot, without values.
     fn changed_keys<'a>(
         &'a self,
-        keyspace: &'a str,
-        start: Bytes,
-        since: Snapshot,
-    ) -> BoxFuture<'a, Result<Page>>;
+        _keyspace: &'a str,
+        _start: Bytes,
+        _since: Snapshot,
+    ) -> BoxFuture<'a, Result<Page>> {
+        refuse()
+    }
 }
 
 /// A sorted batch in flight. Its result is whether a key that had to be new was not.
@@ -141,16 +174,22 @@ pub type BatchInFlight = Pin<Box<dyn Future<Output = Result<bool>> + Send + Sync
 /// The keyspaces of tables and indexes.
 pub trait Keyspaces: Send + Sync {
     /// The ID of an existing keyspace.
-    fn keyspace_id(&self, name: &str) -> Option<u32>;
+    fn keyspace_id(&self, _name: &str) -> Option<u32> {
+        None
+    }
     /// Creates the catalog's keyspace, unless it exists.
-    fn create_catalog(&self) -> BoxFuture<'_, Result<()>>;
+    fn create_catalog(&self) -> BoxFuture<'_, Result<()>> {
+        refuse()
+    }
     /// Creates a keyspace for a table or an index, unless it exists.
     fn create_keyspace(
         &self,
-        name: &str,
-        placement: Placement,
-        home: KeyspaceHome<'_>,
-    ) -> BoxFuture<'static, Result<()>>;
+        _name: &str,
+        _placement: Placement,
+        _home: KeyspaceHome<'_>,
+    ) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
     /// Checks that the cluster can meet a placement policy.
     ///
     /// # Errors
@@ -177,7 +216,9 @@ pub trait Keyspaces: Send + Sync {
         Box::pin(std::future::ready(Ok(TableKeyspaces::default())))
     }
     /// Drops a keyspace, if there is one of that name.
-    fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>>;
+    fn drop_keyspace(&self, _name: &str) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
 }
 
 /// Non-transactional counters, for sequences and OIDs.
@@ -187,9 +228,13 @@ pub trait Counters: Send + Sync {
         None
     }
     /// Adds to a counter in the catalog's keyspace, outside of any transaction, and returns the sum. Counters start at zero.
-    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
+    fn add(&self, _key: Bytes, _by: i64) -> BoxFuture<'static, Result<i64>> {
+        refuse()
+    }
     /// Sets such a counter.
-    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>>;
+    fn set(&self, _key: Bytes, _to: i64) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
     /// Sets such a counter, unless it is higher already.
     fn raise(&self, _key: Bytes, _to: i64) -> BoxFuture<'_, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::unsupported("a write to a reference table"))))
@@ -198,12 +243,10 @@ pub trait Counters: Send + Sync {
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         self.add(key, 0)
     }
-    /// [`Self::add`] for a counter that may have gaps: an increment whose outcome is unknown is repeated.
-    fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
-        Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
-    }
     /// Starts an addition in the background. The future returns the sum, or None if the addition was refused or its outcome is unknown.
-    fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>>;
+    fn add_guarded(&self, _add: GuardedAdd) -> BoxFuture<'static, Option<i64>> {
+        Box::pin(std::future::ready(None))
+    }
     /// Passes a request to [`Sequences::serve`](crate::sequences::Sequences::serve) on the node that leads a counter. None unless that is another
     /// node. The future returns None if the request has failed, and may still have taken effect.
     fn call_counter_leader(
@@ -212,6 +255,13 @@ pub trait Counters: Send + Sync {
         _request: &dyn Fn() -> Bytes,
     ) -> Option<BoxFuture<'static, Option<Bytes>>> {
         None
+    }
+}
+
+impl dyn Database + '_ {
+    /// [`Counters::add`] for a counter that may have gaps: an increment whose outcome is unknown is repeated.
+    pub fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
     }
 }
 
@@ -248,15 +298,25 @@ pub fn counter_value(stored: Option<&[u8]>) -> Result<i64> {
 /// Keeps the nodes' cached catalogs consistent with schema changes.
 pub trait CatalogInvalidation: Send + Sync {
     /// The current epoch. The node's copies expire after half a second, and with [`Self::wait_for_nodes`].
-    fn catalog_epoch(&self) -> CatalogEpoch;
+    fn catalog_epoch(&self) -> CatalogEpoch {
+        CatalogEpoch { invalidations: 0, at_ms: 0, until_ms: u64::MAX }
+    }
     /// A timestamp that the cluster issued a moment ago, for the lease of commits. It is no snapshot: acknowledged writes can be newer.
-    fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>>;
+    fn recent_timestamp(&self) -> BoxFuture<'_, Result<u64>> {
+        refuse()
+    }
     /// Expires the catalog copies of all nodes.
-    fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
+    fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
     /// Registers a commit in progress until the returned guard is dropped.
-    fn begin_commit(&self) -> Box<dyn Send>;
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(())
+    }
     /// Expires the catalog copies of all nodes, and waits until no transaction can commit by an expired copy.
-    fn wait_for_commits(&self) -> BoxFuture<'static, ()>;
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// SQL features that the previous release lacks.
@@ -312,7 +372,9 @@ pub trait ClusterSessions: Send + Sync {
     }
     /// The same, and the sessions of jobs that have table locks, under negative process IDs. Also returns whether all nodes have answered.
     /// With a lock, it first waits for its release, for a second at most.
-    fn sessions_and_jobs(&self, awaited: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)>;
+    fn sessions_and_jobs(&self, _awaited: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)> {
+        Box::pin(std::future::ready((Vec::new(), false)))
+    }
     /// The session with this process ID, after sending it the signal if there is one.
     fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         Box::pin(std::future::ready(Ok(None)))

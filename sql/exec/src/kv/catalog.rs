@@ -12,6 +12,7 @@ use trandb_sql_catalog::definitions::{
     Schema,
 };
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, Range, ReadMode};
+use trandb_sql_records::{decode_object, encode_object};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The key of the catalog's version.
@@ -76,7 +77,7 @@ pub fn write_object<'f>(
     Box::pin(async move {
         let record = match object {
             None => None,
-            Some(object) => Some(Bytes::from(object.encode().map_err(corrupt)?)),
+            Some(object) => Some(Bytes::from(encode_object(object).map_err(corrupt)?)),
         };
         store.write(&Arc::from(CATALOG), key_of(id), record).await
     })
@@ -156,7 +157,7 @@ async fn read_all(store: &mut SqlTransaction, mut catalog: Catalog) -> Result<Ca
         };
         let page = store.scan(range).await?;
         for (_, record) in page.entries {
-            catalog.put(Object::decode(&record).map_err(corrupt)?);
+            catalog.put(decode_object(&record).map_err(corrupt)?);
         }
         start = page.next;
     }
@@ -177,7 +178,7 @@ async fn read_changed(
         let records = store.get_all(&Arc::from(CATALOG), keys, ReadMode::Snapshot).await?;
         for (&id, record) in ids.iter().zip(records) {
             match record {
-                Some(record) => catalog.put(Object::decode(&record).map_err(corrupt)?),
+                Some(record) => catalog.put(decode_object(&record).map_err(corrupt)?),
                 None => catalog.remove(id),
             }
         }

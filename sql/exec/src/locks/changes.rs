@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::definitions::{
     AccessRecord, Catalog, Dependent, Excluded, OBJECT_ID_END, Object, ObjectId, Table,
 };
+use trandb_sql_records::encode_object;
 use trandb_sql_types::parse::ast::LockMode::{
     self, AccessExclusive, AccessShare, Share, ShareRowExclusive, ShareUpdateExclusive,
 };
@@ -107,7 +108,7 @@ impl<'a> Changes<'a> {
                 }
                 // `==` does not compare the labels of a type.
                 (Some(old @ (Object::Type(_) | Object::Function(_) | Object::Schema(_))), Some(new))
-                    if old.encode().ok() != new.encode().ok() =>
+                    if encode_object(old).ok() != encode_object(new).ok() =>
                 {
                     all.redefined.insert(id);
                 }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::{Catalog, Correction, Object, ObjectId};
 use trandb_sql_expr::functions::regex::translate_definition;
 use trandb_sql_types::data_types::Type::{Name, Text};
+use trandb_sql_types::parse::token::significant;
 
 /// A correction, the schema and name of an object, and what is wrong with that object.
 type Pending = (Option<Correction>, Option<(ObjectId, String)>, Option<String>);
@@ -32,6 +33,13 @@ fn pending(catalog: &Catalog) -> BTreeSet<Pending> {
     rows
 }
 
+/// Whether the stored query of a policy begins as the migration leaves one that denies.
+fn denies(query: &str) -> bool {
+    let words =
+        significant(query).filter(|token| token.text != "(").map(|token| token.text.to_ascii_lowercase());
+    words.take(3).eq(["select", "false", "and"])
+}
+
 /// Describes the definitions of an object that still have a pattern without a translation.
 fn untranslated(object: &Object, catalog: &Catalog) -> Vec<String> {
     let is_incomplete = |text: &str| {
@@ -40,7 +48,7 @@ fn untranslated(object: &Object, catalog: &Catalog) -> Vec<String> {
     let (mut rest, mut problems) = (object.clone(), Vec::new());
     if let Object::Table(table) = &mut rest {
         for policy in std::mem::take(&mut std::sync::Arc::make_mut(table).security.policies) {
-            if policy.using.iter().chain(&policy.check).any(|text| is_incomplete(text)) {
+            if policy.using.iter().chain(&policy.check).any(|text| denies(text)) {
                 problems
                     .push(format!("policy \"{}\" denies, because a pattern has no translation", policy.name));
             }

@@ -3,13 +3,14 @@
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::ops::Range;
-use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId};
 use trandb_sql_catalog::encoding::{
     LARGE_VALUES, Loaded, has_pointers, missing_value, requests, resolve, wanted_pointers,
 };
 use trandb_sql_catalog::store::CATALOG;
 use trandb_sql_exec::kv::catalog::{OBJECTS, corrupt, key_of};
 use trandb_sql_exec::kv::replication::{KeyAt, Replication, Version};
+use trandb_sql_records::decode_object;
 use trandb_sql_types::error::Result;
 
 /// The keys of a range that were written at one position, or that existed then.
@@ -89,7 +90,7 @@ pub(super) async fn read_catalog(
         Scan { rest: Some(key_of(0)..key_of(ObjectId::MAX)), ..Scan::of_rows(keyspace, at, is_snapshot) };
     while let Some((KeyAt { key, .. }, record)) = records.next(history).await? {
         match record {
-            Some(record) => catalog.put(Object::decode(&record).map_err(corrupt)?),
+            Some(record) => catalog.put(decode_object(&record).map_err(corrupt)?),
             None => {
                 catalog.remove(ObjectId::from_be_bytes(key[OBJECTS.len()..].try_into().map_err(corrupt)?))
             }

@@ -11,12 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::change_log::{Change, LoggedRow};
 use trandb_sql_catalog::definitions::publications::Operation;
-use trandb_sql_catalog::definitions::{Catalog, Object, ObjectId, Table};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_exec::kv::catalog::corrupt;
 use trandb_sql_exec::kv::lsn;
 use trandb_sql_exec::kv::replication::{LogPosition, Replication};
 use trandb_sql_expr::functions::Environment;
+use trandb_sql_records::decode_object;
 use trandb_sql_session::Session;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::pgoutput::Message;
@@ -52,7 +53,7 @@ impl Tables<'_> {
         // A name may have moved from one object to another.
         definitions.iter().for_each(|(id, _)| catalog.remove(*id));
         for record in definitions.iter().filter_map(|(_, record)| record.as_ref()) {
-            catalog.put(Object::decode(record).map_err(corrupt)?);
+            catalog.put(decode_object(record).map_err(corrupt)?);
         }
         let environment = Arc::new(session.unrestricted(Arc::new(catalog)));
         self.own = Some(OwnCatalog { environment, tables: BTreeMap::new() });
@@ -119,7 +120,7 @@ impl Decoder {
             if let Change::Definitions(definitions) = record.change {
                 let defined = survey.defined.get_or_insert_default();
                 for record in definitions.into_iter().filter_map(|(_, record)| record) {
-                    let object = Object::decode(&record).map_err(corrupt)?;
+                    let object = decode_object(&record).map_err(corrupt)?;
                     defined.extend(
                         object.as_table().filter(|it| has_rows(it)).map(|it| it.rows.keyspace.clone()),
                     );

@@ -61,6 +61,7 @@ impl Source {
     }
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl Counters for Source {
     fn counters_id(&self) -> Option<u32> {
         self.backend.keyspace(Some(CATALOG)).ok().map(|keyspace| keyspace.0)

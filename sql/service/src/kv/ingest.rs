@@ -1,7 +1,6 @@
 //! Bulk ingest for SQL: sorted batches and plain writes for keyspaces that only one transaction knows, and the list for dropping orphans.
 
 use super::store::{REQUEST_MAX, Source};
-use crate::kv::store::unexpected;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -101,7 +100,7 @@ impl Source {
                     Ok(KeyResult::Write(WriteOutcome::ConditionFailed { .. })) => {
                         first_refused = first_refused.min(write.0)
                     }
-                    Ok(other) => return Err(unexpected(other)),
+                    Ok(_) => return Err(translated(Error::unexpected_response())),
                     // These had no effect. Waiting for the partition slows the load down instead of failing it.
                     Err(error)
                         if may_repeat

@@ -61,6 +61,7 @@ impl Source {
     }
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl Keyspaces for Source {
     fn keyspace_id(&self, name: &str) -> Option<u32> {
         self.backend.keyspace(Some(name)).ok().map(|id| id.0)

@@ -26,6 +26,7 @@ const COMPACT_REQUEST_MAX: Duration = Duration::from_secs(3);
 /// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
 const AHEAD_MICROS_MAX: i64 = 100_000;
 
+#[warn(clippy::missing_trait_methods)]
 impl CatalogInvalidation for Source {
     fn catalog_epoch(&self) -> CatalogEpoch {
         let (invalidations, at_ms) = self.backend.catalog_epoch();
@@ -64,6 +65,7 @@ impl VersionGates for Source {
     }
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl ClusterSessions for Source {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(async move {
@@ -93,7 +95,7 @@ impl ClusterSessions for Source {
     }
 
     fn notification_queue_usage(&self) -> f64 {
-        self.backend.listeners().map_or(0.0, |listeners| listeners.usage())
+        self.backend.listeners().usage()
     }
 
     fn report_lost_notifications(&self, database: Option<String>) {
@@ -113,6 +115,7 @@ impl ClusterSessions for Source {
     }
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl Resources for Source {
     fn has_memory_for(&self, bytes: u64) -> bool {
         self.backend.check_memory(bytes).is_ok()
@@ -169,6 +172,7 @@ impl Resources for Source {
     }
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl Runtime for Source {
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep(Duration::from_micros(micros)))

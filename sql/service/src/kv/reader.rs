@@ -13,12 +13,12 @@ use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
 use trandb_coordinator::{page_of, scan_request};
 use trandb_runtime::telemetry::{WaitMeter, metered};
+use trandb_sql::Result;
 use trandb_sql::kv::SnapshotReader;
 use trandb_sql::kv::Transactions;
 use trandb_sql::kv::translated;
 use trandb_sql::pushdown::{Fragment, FragmentResults};
 use trandb_sql::store::{Page, Range, ReadMode, ReadScope, TokenPrefix, stored_range};
-use trandb_sql::{Result, SqlError};
 
 /// See the [module](self).
 pub(crate) struct Reader {
@@ -120,7 +120,7 @@ async fn read_keys(
     found
         .map(|result| match result {
             KeyResult::Value(found) => Ok(found),
-            other => Err(SqlError::internal(format!("unexpected response to a get: {other:?}"))),
+            _ => Err(translated(Error::unexpected_response())),
         })
         .collect()
 }

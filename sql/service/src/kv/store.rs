@@ -22,13 +22,13 @@ use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
+use trandb_sql::Result;
 use trandb_sql::budget::check_cancelled;
 use trandb_sql::kv::translated;
 use trandb_sql::kv::{BatchInFlight, Transactions};
 use trandb_sql::kv::{Database, ForwardedCommit, ReferenceCopies, SnapshotReader};
 use trandb_sql::store::{CATALOG, Mutation, PackedPuts, Page, Snapshot, TransactionSize};
 use trandb_sql::store::{KeyFilter, ReadScope, TO_2000};
-use trandb_sql::{Result, SqlError};
 
 /// The identity and the address of a client.
 #[derive(Debug, Clone, Copy)]
@@ -42,10 +42,6 @@ impl User {
         let (deadline, trace) = (Instant::now() + within, current_trace_context());
         RequestContext { deadline, trace, user: self.signed, from: Some(self.from) }
     }
-}
-
-pub(crate) fn unexpected(answer: impl std::fmt::Debug) -> SqlError {
-    SqlError::internal(format!("unexpected response to a write: {answer:?}"))
 }
 
 /// The database for one session or job.
@@ -124,7 +120,7 @@ impl Source {
         match self.write_autocommit(write).await? {
             WriteOutcome::Changed { result, .. } => Ok(result),
             WriteOutcome::Done { .. } => Ok(0),
-            other => Err(unexpected(other)),
+            _ => Err(translated(Error::unexpected_response())),
         }
     }
 
@@ -149,11 +145,12 @@ impl Source {
         };
         match self.with_retries(REQUEST_MAX, write).await.map_err(translated)? {
             Some(KeyResult::Write(outcome)) => Ok(outcome),
-            other => Err(unexpected(other)),
+            _ => Err(translated(Error::unexpected_response())),
         }
     }
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl Transactions for Source {
     fn to_shared(&self) -> Arc<dyn Database> {
         Arc::new(self.clone())
@@ -187,7 +184,7 @@ impl Transactions for Source {
             match self.write_autocommit(Write { unless_locked: is_new, before, ..write }).await {
                 Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
                 Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
-                Ok(other) => Err(unexpected(other)),
+                Ok(_) => Err(translated(Error::unexpected_response())),
                 // Only a transaction can wait for a lock or renew a lease.
                 Err(error) if error.is_retryable() => Ok(None),
                 Err(error) => Err(error),
@@ -200,9 +197,7 @@ impl Transactions for Source {
         boxed(|| async move {
             match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {
                 TxnResponse::Names { first, .. } => Ok(first.begin),
-                other => Err(SqlError::internal(format!(
-                    "unexpected response to a request for transaction ids: {other:?}"
-                ))),
+                _ => Err(translated(Error::unexpected_response())),
             }
         })
     }
@@ -214,6 +209,10 @@ impl Transactions for Source {
                 .await
                 .map_err(translated)
         })
+    }
+
+    fn needs_leases(&self) -> bool {
+        self.is_distributed()
     }
 
     fn is_forwarded(&self) -> bool {

@@ -37,8 +37,7 @@ impl SqlEngine {
     #[inline(never)]
     pub fn serve_relayed_cancels(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let Some(listeners) = self.backend().listeners() else { return std::future::pending().await };
-            let listener = listeners.add();
+            let listener = self.backend().listeners().add();
             listener.subscribe(Some(RELAY_DATABASE), &[String::new()].into());
             loop {
                 listener.changed().await;

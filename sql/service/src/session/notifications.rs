@@ -7,33 +7,28 @@ use trandb_cluster::wire::Announcement;
 use trandb_sql::session::Session;
 use trandb_sql::{SqlError, state};
 
-/// The queue of a session's notifications. None on a node that is starting.
-pub(super) struct Notifications(Option<Arc<Listener>>);
+/// The queue of a session's notifications.
+pub(super) struct Notifications(Arc<Listener>);
 
 impl Notifications {
     /// The queue follows the channels of the session from now on.
     pub(super) fn of(session: &mut Session, backend: &dyn Backend) -> Self {
-        let listener = backend.listeners().map(|listeners| Arc::new(listeners.add()));
-        if let Some(listener) = listener.clone() {
-            session.subscribe =
-                Some(Box::new(move |database, channels| listener.subscribe(database, channels)));
-        }
+        let listener = Arc::new(backend.listeners().add());
+        let subscriber = listener.clone();
+        session.subscribe =
+            Some(Box::new(move |database, channels| subscriber.subscribe(database, channels)));
         Self(listener)
     }
 
     /// Waits until there may be something to deliver. Safe to cancel.
     pub(super) async fn wait(&self) {
-        match &self.0 {
-            Some(listener) => listener.changed().await,
-            None => std::future::pending().await,
-        }
+        self.0.changed().await;
     }
 
     /// Passes on the notifications that have arrived so far.
     pub(super) async fn deliver(&self, session: &Session, client: &mut dyn Client) -> Result<(), End> {
-        let Some(listener) = &self.0 else { return Ok(()) };
-        for _ in 0..listener.queued() {
-            let Some(queued) = listener.take() else { break };
+        for _ in 0..self.0.queued() {
+            let Some(queued) = self.0.take() else { break };
             let Announcement { channel, payload, connection, .. } = &queued.announcement;
             if session.listens_to(channel) {
                 client.notification(*connection, channel, payload);
@@ -47,7 +42,7 @@ impl Notifications {
 
     /// Ends the session once it has received all notifications before a gap.
     pub(super) fn check_gap(&self) -> Result<(), End> {
-        let Some(reason) = self.0.as_ref().and_then(|listener| listener.take_gap()) else { return Ok(()) };
+        let Some(reason) = self.0.take_gap() else { return Ok(()) };
         let message = "terminating connection because notifications may have been lost";
         let error = SqlError::new(state::ADMIN_SHUTDOWN, message)
             .detail(reason)

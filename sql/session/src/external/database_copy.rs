@@ -13,6 +13,7 @@ use trandb_sql_catalog::definitions::{
 use trandb_sql_catalog::privileges::Roles;
 use trandb_sql_exec::kv::catalog::{corrupt, key_of};
 use trandb_sql_exec::sequences;
+use trandb_sql_records::encode_object;
 use trandb_sql_types::data_types::Modifier;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
@@ -67,7 +68,7 @@ impl CatalogSnapshot {
         }
         let mut copy = DatabaseCopy::new(&catalog, entries, new_name, (&target.0, roles), counter, None)?;
         for object in &copy.objects {
-            copy.entries.push((key_of(object.id()), object.encode().map_err(corrupt)?.into()));
+            copy.entries.push((key_of(object.id()), encode_object(object).map_err(corrupt)?.into()));
         }
         Ok(copy)
     }

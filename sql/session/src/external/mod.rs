@@ -19,6 +19,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use trandb_sql_catalog::definitions::{AccessData, Catalog, Object, Role, Roles};
 use trandb_sql_exec::kv::catalog::{OBJECTS, corrupt};
 use trandb_sql_exec::sequences::{CHANGES, generation_key};
+use trandb_sql_records::decode_object;
 use trandb_sql_types::error::Result;
 
 /// The key of the counter from which OIDs are allocated.
@@ -37,7 +38,7 @@ impl CatalogSnapshot {
         static EMPTY: LazyLock<Catalog> = LazyLock::new(trandb_sql_exec::system::empty_catalog);
         let mut catalog = EMPTY.emptied(0);
         for (_, record) in entries.into_iter().filter(|(key, _)| key.starts_with(OBJECTS)) {
-            catalog.put(Object::decode(record).map_err(corrupt)?);
+            catalog.put(decode_object(record).map_err(corrupt)?);
         }
         Ok(Self(catalog, Mutex::default()))
     }

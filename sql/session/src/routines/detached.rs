@@ -2,13 +2,13 @@
 //!
 //! The function runs in a session of its own whose database refuses every request, so it never waits.
 
-use super::unavailable::{REFUSED, Unavailable};
+use super::unavailable::Unavailable;
 use crate::{Session, Shared};
 use futures_util::FutureExt;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Routine;
 use trandb_sql_catalog::store::Begin;
-use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::kv::{KvTransaction, NO_DATABASE};
 use trandb_sql_exec::operators::{Host, Invocation};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::DetachedSession;
@@ -63,7 +63,7 @@ impl DetachedSession for Session {
 
         let is_refused = result
             .as_ref()
-            .is_err_and(|error| [REFUSED, state::READ_ONLY_SQL_TRANSACTION].contains(&error.state()));
+            .is_err_and(|error| [NO_DATABASE, state::READ_ONLY_SQL_TRANSACTION].contains(&error.state()));
         if is_refused || self.transaction().channel_actions.mark() != (0, 0) {
             return Err(SqlError::unsupported(format!(
                 "database access by the function {} in a domain check, an index build or an argument of EXECUTE",

@@ -4,11 +4,12 @@ use crate::errors::concurrent_change;
 use crate::schema::catalog_steps::CatalogSteps;
 use crate::{Open, Session, Shared};
 use std::sync::Arc;
-use trandb_sql_catalog::change_log::{Change, ChangeRecord, RecordHome, definition, record_mutation};
+use trandb_sql_catalog::change_log::{Change, ChangeRecord, RecordHome, record_mutation};
 use trandb_sql_catalog::definitions::publications::ChangeLog;
 use trandb_sql_catalog::definitions::{AccessData, AccessRecord, Catalog, DatabaseAccess, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG};
 use trandb_sql_exec::kv::catalog::VERSION;
+use trandb_sql_records::logged_definition;
 use trandb_sql_types::error::Result;
 
 /// The state of an open transaction's change log.
@@ -60,7 +61,7 @@ impl Open {
         let known = self.logged.catalog.as_ref().unwrap_or(&self.written_by);
         if self.changes_schema() && !Arc::ptr_eq(known, &self.catalog) {
             let own = self.catalog.changed_ids(known).into_iter().filter(|id| self.changed.contains(id));
-            let entry = |id| Ok((id, self.catalog.object(id).map(definition).transpose()?));
+            let entry = |id| Ok((id, self.catalog.object(id).map(logged_definition).transpose()?));
             let definitions = own.map(entry).collect::<Result<_>>()?;
             self.append_to_log(BESIDE_CATALOG, Change::Definitions(definitions)).await?;
             self.logged.catalog = Some(self.catalog.clone());

@@ -55,7 +55,8 @@ fn describe(command: &Command, path: &str, inherited: &[[String; 3]], page: &mut
 
 pub(super) fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
-    for mut program in [trandb_cli::NodeArgs::command(), trandb_cli::definition(env!("CARGO_PKG_VERSION"))] {
+    for mut program in [trandb_flags::NodeArgs::command(), trandb_cli::definition(env!("CARGO_PKG_VERSION"))]
+    {
         program.build();
         describe(&program, program.get_name(), &[], &mut page);
     }

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_api::Error;
 use trandb_api::ErrorCode;
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, LockRequest, LockResult, LockTimeout, Values};
 use trandb_sql_types::budget::check_cancelled;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::Result;
 
 impl KvTransaction {
     /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
@@ -23,7 +24,7 @@ impl KvTransaction {
         match self.lock(LockRequest::Keys { keyspace, keys, lock, wait }).await? {
             LockResult::Values(values) => Ok(Some(values)),
             LockResult::TimedOut => Ok(None),
-            other => Err(SqlError::internal(format!("unexpected response to a lock request: {other:?}"))),
+            _ => Err(translated(Error::unexpected_response())),
         }
     }
 

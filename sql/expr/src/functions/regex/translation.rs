@@ -38,8 +38,7 @@ pub fn translate_definition(text: &str, has_patterns: &dyn Fn(&str) -> bool) -> 
     let tokens = Vec::from_iter(significant(text));
     let operands = Vec::from_iter((0..tokens.len()).flat_map(|at| operands_of(&tokens, at, has_patterns)));
     let has_variable_pattern = operands.iter().any(|operand| {
-        !matches!(operand.syntax, Syntax::Replacement)
-            && tokens[operand.tokens.clone()].iter().all(|token| token.kind != Kind::String)
+        !matches!(operand.syntax, Syntax::Replacement) && is_variable(&tokens[operand.tokens.clone()])
     });
 
     let (mut out, mut done, mut is_complete) = (String::new(), 0, true);
@@ -83,6 +82,20 @@ pub fn translate_definition(text: &str, has_patterns: &dyn Fn(&str) -> bool) -> 
 
 fn is(tokens: &[Token<'_>], at: usize, text: &str) -> bool {
     tokens.get(at).is_some_and(|token| token.text.eq_ignore_ascii_case(text))
+}
+
+/// Whether a part of an operand is not a constant, as in `'^' || word`.
+fn is_variable(operand: &[Token<'_>]) -> bool {
+    let is_reference = |(at, token): (usize, &Token<'_>)| {
+        let is_type = [":", "as"].iter().any(|before| is(operand, at.wrapping_sub(1), before))
+            || is(operand, at.wrapping_sub(2), "pg_catalog")
+            || operand.get(at + 1).is_some_and(|next| next.kind == Kind::String);
+        let is_syntax = is(operand, at + 1, "(")
+            || ["array", "as", "pg_catalog"].iter().any(|word| is(operand, at, word));
+        token.kind == Kind::Symbol && token.text.starts_with('$')
+            || token.name().is_some() && !is_type && !is_syntax
+    };
+    operand.iter().all(|token| token.kind != Kind::String) || operand.iter().enumerate().any(is_reference)
 }
 
 /// The operands that the operator or the function call at a position interprets.

@@ -18,6 +18,7 @@ fn parse(connection: &str) -> Result<ConnInfo> {
     })
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl Publishers for Source {
     fn cluster_identity(&self) -> String {
         self.backend.cluster_id().map(|id| format!("{:032x}", id.0)).unwrap_or_default()

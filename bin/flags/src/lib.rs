@@ -96,7 +96,7 @@ pub struct NodeArgs {
     recover_from_minority: Option<String>,
     /// Use TLS for all connections: directory with ca.pem, node.pem and node.key from `trandb cert create`
     #[arg(long, value_name = "DIR")]
-    pub(crate) tls_dir: Option<PathBuf>,
+    pub tls_dir: Option<PathBuf>,
     /// Allow listening on non-loopback addresses without authentication
     #[arg(long)]
     insecure: bool,
