@@ -75,7 +75,7 @@ compare BASELINE CANDIDATE *ARGS:
 
 # Profiles the release build, and rewrites the list of functions that the linker places together
 hot-functions *ARGS:
-    cargo build --release
+    cargo build --release -p trandb
     python3 -m tests.bench.hot_functions {{ARGS}}
 
 # Measures one commit, and regenerates docs/benchmarks.md and the README's table (--help lists the sections and options)

@@ -68,7 +68,7 @@ def parse_options() -> argparse.Namespace:
         parser.error(f"cannot write {options.json}")
     options.programs = options.programs.absolute()
     for program in ("trandb-node", "trandb"):
-        require(options.programs / program, "build it with cargo build --release")
+        require(options.programs / program, "build it with cargo build --release -p trandb")
     require("cc", "install a C compiler")
     return options
 

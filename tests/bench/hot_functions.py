@@ -69,7 +69,7 @@ def main() -> None:
     require("perf", "install it (Debian: apt-get install linux-perf)")
     require_tools("pgbench")
     for name in ("trandb-node", "trandb"):
-        require(programs / name, "run cargo build --release")
+        require(programs / name, "run cargo build --release -p trandb")
 
     size, share = sizes(programs / "trandb-node"), shares(programs, options.seconds, options.port)
     hot: list[str] = []

@@ -237,7 +237,7 @@ impl Layers {
         if value.contains(char::REPLACEMENT_CHARACTER) {
             return Err(fail("the value is not UTF-8".into()));
         }
-        if value.trim().is_empty() && PROTECTIONS.contains(&key.as_str()) {
+        if value.split(',').all(|item| item.trim().is_empty()) && PROTECTIONS.contains(&key.as_str()) {
             return Err(fail("the value is empty: give one, or unset it".into()));
         }
         let value = read_as(default, value).map_err(fail)?;

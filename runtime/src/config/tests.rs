@@ -325,6 +325,9 @@ fn a_secret_that_is_set_but_empty_is_refused() {
     for variable in ["TRANDB_TLS__DIR", "TRANDB_AUDIT__FILE"] {
         assert!(load(None, &[(variable, "")], &[]).expect_err(variable).contains("is empty"));
     }
+    for seeds in ["", ",", " , ,"] {
+        assert!(load(None, &[("TRANDB_NODE__SEEDS", seeds)], &[]).expect_err(seeds).contains("is empty"));
+    }
     let overridden = load(Some("peer.secret = \"\""), &[("TRANDB_PEER__SECRET", "s")], &[]);
     assert_eq!(overridden.expect("has a value").peer.secret.expose(), "s");
 }

@@ -72,7 +72,7 @@ fn wrong_action<T>(relation: &str) -> Result<T> {
 }
 
 /// Refuses the actions that do not apply to a materialized view or a typed table.
-fn check_action(table: &Table, action: &Action) -> Result<()> {
+fn check_action(table: &Table, action: &Action, is_restore: bool) -> Result<()> {
     let changes_columns = matches!(action, Action::AddColumn { .. } | Action::DropColumn { .. })
         || TypeChange::of(action).is_some();
     if table.of_type.is_some() && (changes_columns || matches!(action, Action::RenameColumn { .. })) {
@@ -82,7 +82,17 @@ fn check_action(table: &Table, action: &Action) -> Result<()> {
         action,
         Action::Inherit(_) | Action::OfType(_) | Action::SetRowSecurity(_) | Action::ForceRowSecurity(_)
     );
-    if table.holds.is_some() && (changes_columns || needs_table) {
+    // Earlier releases accepted these, so they can still be undone, and a dump may have a key.
+    let constrains = match action {
+        Action::AddConstraint(_) => !is_restore,
+        Action::SetLogged(is_logged) => !is_logged,
+        Action::AlterColumn { action, .. } => matches!(
+            action,
+            AlterColumn::SetDefault(_) | AlterColumn::SetNotNull | AlterColumn::AddIdentity(_)
+        ),
+        _ => false,
+    };
+    if table.holds.is_some() && (changes_columns || needs_table || constrains) {
         return wrong_action(&format!("materialized view {}", table.name));
     }
     Ok(())
@@ -93,7 +103,8 @@ impl Schema<'_> {
     pub(crate) async fn alter_table(&mut self, alter: &ast::AlterTable) -> Result<()> {
         let Some(target) = self.target(alter.kind, &alter.name, alter.if_exists)? else { return Ok(()) };
         if let Target::Relation(Object::Table(table)) = &target {
-            alter.actions.iter().try_for_each(|action| check_action(table, action))?;
+            let is_restore = self.environment.is_restore();
+            alter.actions.iter().try_for_each(|action| check_action(table, action, is_restore))?;
             return self.alter_family(table, &alter.actions, alter.only).await;
         }
         for action in &alter.actions {

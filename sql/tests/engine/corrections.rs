@@ -449,9 +449,18 @@ fn stored_patterns_keep_their_meaning() {
 }
 
 #[test]
+fn a_default_alone_starts_the_migration() {
+    let mut session = migrated(&[r"CREATE TABLE t (a bool DEFAULT 'a b' ~ '\bb')"]);
+    check(&mut session, &[("INSERT INTO t DEFAULT VALUES RETURNING a", "t")]);
+}
+
+#[test]
 fn a_constant_that_reaches_a_composed_pattern_is_reported() {
-    let mut session = migrated(&[r"CREATE FUNCTION has(a text) RETURNS bool LANGUAGE plpgsql AS $$
-        DECLARE word text := '\bsecret\b'; BEGIN RETURN a ~ ('(?i)' || word); END $$"]);
+    let mut session = migrated(&[
+        "CREATE TABLE t ()",
+        r"CREATE FUNCTION has(a text) RETURNS bool LANGUAGE plpgsql AS $$
+        DECLARE word text := '\bsecret\b'; BEGIN RETURN a ~ ('(?i)' || word); END $$",
+    ]);
     check(
         &mut session,
         &[(

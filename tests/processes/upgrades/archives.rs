@@ -416,7 +416,7 @@ fn a_majority_of_1595379_or_7ea5f26_opens() {
 #[ignore = "ci"]
 fn single_nodes_of_b65120c_open_and_its_backups_restore() {
     ["b65120c-one", "b65120c-sled", "b65120c-encrypted"].into_iter().for_each(opens_alone);
-    ["b65120c-one", "b65120c-encrypted"].into_iter().for_each(restores);
+    ["b65120c-one", "b65120c-sled", "b65120c-encrypted", "b65120c-three"].into_iter().for_each(restores);
 }
 
 #[test]
@@ -428,7 +428,7 @@ fn a_majority_of_b65120c_opens() {
 #[ignore = "ci"]
 fn single_nodes_of_1219198_open_and_its_backups_restore() {
     ["1219198-one", "1219198-sled", "1219198-encrypted"].into_iter().for_each(opens_alone);
-    ["1219198-one", "1219198-encrypted", "1219198-three"].into_iter().for_each(restores);
+    ["1219198-one", "1219198-sled", "1219198-encrypted", "1219198-three"].into_iter().for_each(restores);
 }
 
 /// Its users have privileges, policies, objects and settings through the built-in roles, which get other names in SQL.

@@ -323,6 +323,7 @@ pub(super) fn marks(object: &Object) -> [(Mark, bool); 5] {
     let mut uncomputed = policies
         .flat_map(|policy| policy.using.iter().chain(&policy.check))
         .chain(object.triggers().iter().filter_map(|trigger| trigger.condition.as_ref()))
+        .chain(table.iter().flat_map(|table| &table.columns).filter_map(|column| column.default.as_ref()))
         .chain(code);
     let has_word_boundary =
         |text: &String| (text.contains(r"\b") || text.contains(r"\B")) && may_use_regex(text);

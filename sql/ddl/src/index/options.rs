@@ -81,6 +81,10 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
         IndexMethod::Brin => &[],
     };
     match classes.iter().find(|class| class.name(method) == Some(name)) {
+        Some(TextPattern | VarcharPattern | CharPattern) if !ty.is_collatable() => Err(SqlError::new(
+            state::DATATYPE_MISMATCH,
+            format!("operator class \"{name}\" does not accept data type {ty}"),
+        )),
         Some(class) => Ok(*class),
         None if method == IndexMethod::Gist
             && let Some(default) = btree_gist_class(ty) =>

@@ -88,6 +88,18 @@ impl Dependencies<'_> {
         }
     }
 
+    /// `pg_dump` orders the refreshes of materialized views by their rules. A graph has none, so its users name its elements.
+    fn add_graph_elements(&mut self, rule: Place) {
+        let environment = self.environment;
+        for used in self.recorded.clone().iter().filter(|used| used.dependent == Dependent::Query) {
+            if let Some(Object::View(view)) = environment.catalog.object(used.object)
+                && view.graph.is_some()
+            {
+                view.needs.iter().for_each(|id| self.add_object(rule, *id));
+            }
+        }
+    }
+
     /// Built-in objects always exist, so no dependency on them is listed.
     fn add_type(&mut self, from: Place, ty: u32) {
         if ty >= FIRST_ID {
@@ -308,6 +320,9 @@ impl Dependencies<'_> {
             let rule = (RULE, rule_of(object.id()), 0);
             self.add(rule, place, Kind::Internal);
             self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
+            if self.environment.is_dump() {
+                self.add_graph_elements(rule);
+            }
         }
 
         match object {

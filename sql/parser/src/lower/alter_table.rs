@@ -13,6 +13,11 @@ impl Lowering<'_> {
         let mut actions = Vec::new();
         for &node in nodes {
             match node.kind() {
+                RENAME_COLUMN | RENAME_CONSTRAINT | TABLE_RENAME_TO | ATTACH_PARTITION | DETACH_PARTITION
+                    if nodes.len() > 1 =>
+                {
+                    return Err(node.syntax_error());
+                }
                 // These ask for the state that every table has.
                 SET_WITHOUT_OIDS => {}
                 SET_TABLESPACE => self.tablespace(node)?,

@@ -152,7 +152,13 @@ impl Lowering<'_> {
             }
             _ => {
                 let tree = self.measured(|this| this.join_tree(source.single()?))?;
-                nested(self.child(tree), alias)
+                let tree = self.child(tree);
+                let is_join =
+                    !tree.joins.is_empty() || matches!(tree.first, TableRef::Nested { alias: None, .. });
+                if !is_join && self.is_strict() {
+                    return Err(source.single()?.syntax_error_after());
+                }
+                nested(tree, alias)
             }
         })
     }

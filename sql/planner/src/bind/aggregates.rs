@@ -147,6 +147,9 @@ impl Binder<'_> {
             let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             self.refuse_if_strict(state::INVALID_COLUMN_REFERENCE, message)?;
         }
+        if call.is_distinct {
+            self.require_equality(&args)?;
+        }
         checked(Aggregate { kind, args, distinct: call.is_distinct, filter, order, ty })
     }
 

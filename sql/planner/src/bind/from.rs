@@ -228,6 +228,12 @@ impl Binder<'_> {
                     let field = &joined.fields[*at];
                     !field.is_hidden && !field.is_merged && field.name == name
                 };
+                if (from..to).filter(is_it).nth(1).is_some() {
+                    let side = if from < left_width { "left" } else { "right" };
+                    let message =
+                        format!("common column name \"{name}\" appears more than once in {side} table");
+                    self.refuse_if_strict(state::AMBIGUOUS_COLUMN, message)?;
+                }
                 (from..to).find(is_it).ok_or_else(|| {
                     let message =
                         format!("column \"{name}\" specified in USING clause does not exist in both tables");
@@ -235,6 +241,10 @@ impl Binder<'_> {
                 })
             };
             let (at, other) = (find(0, left_width)?, find(left_width, left_width + right_width)?);
+            if merged.contains(&(at, other)) {
+                let message = format!("column name \"{name}\" appears more than once in USING clause");
+                self.refuse_if_strict(state::DUPLICATE_COLUMN, message)?;
+            }
             let column = |at: usize| joined.fields[at].column(at);
             conditions.push(self.derived(self.compare(Comparison::Equal, column(at), column(other))?)?);
             for field in [&joined.fields[at], &joined.fields[other]] {
@@ -259,12 +269,12 @@ impl Binder<'_> {
         for &(at, other) in &merged {
             let column = |at: usize| fields[at].column(at);
             let expr = match kind {
-                JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti => column(at),
-                JoinKind::Right => column(other),
                 JoinKind::Full => {
                     let (both, ty) = self.unify(vec![column(at), column(other)], "JOIN/USING")?;
                     self.derived(Expr::new(Kind::Coalesce(both), ty))?
                 }
+                JoinKind::Right => self.merged_column(column(other), column(at), false)?,
+                _ => self.merged_column(column(at), column(other), kind == JoinKind::Inner)?,
             };
             shown.push(Field {
                 source: expr.as_column().and_then(|original| fields[original].source),
@@ -282,6 +292,20 @@ impl Binder<'_> {
         plan = Plan::Project { input: Box::new(plan), exprs };
         shown.extend(fields);
         Ok(Query { plan, fields: shown })
+    }
+
+    /// The value of a `USING` column, in the common type of both sides. An inner join takes the side that needs no cast.
+    fn merged_column(&self, own: Expr, other: Expr, is_inner: bool) -> Result<Expr> {
+        let both = [own, other];
+        let ty = self.common_type(&both, "JOIN/USING");
+        let [own, other] = both;
+        match ty {
+            Ok(ty) if ty == own.ty => Ok(own),
+            Ok(ty) if ty == other.ty && is_inner => Ok(other),
+            Ok(ty) => self.derived(self.implicit(own, ty)?),
+            // The sides have an equality operator, which is all that the join needs.
+            Err(_) => Ok(own),
+        }
     }
 }
 

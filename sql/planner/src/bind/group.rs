@@ -1,5 +1,6 @@
 //! Grouping: moves aggregates out of expressions into a plan node.
 
+use super::scope::Origin;
 use super::{Binder, Field, Scope};
 use std::collections::BTreeSet;
 use trandb_sql_expr::functions::system::constraint_of;
@@ -265,9 +266,22 @@ if aggregate.args.iter().chain(aggregate.filter.as_deref()).any(has_aggregate) {
         Ok(Some(width))
     }
 
+    /// Refuses to group values that have no equality. A stored definition may do so, and compares their text.
+    pub(super) fn require_equality(&self, keys: &[Expr]) -> Result<()> {
+        let is_incomparable = |ty| matches!(ty, Type::Json | Type::Jsonpath | Type::Point);
+        match keys.iter().find(|key| key.ty.contains(&is_incomparable)) {
+            Some(key) if self.is_strict() => key.ty.check_equality(),
+            _ => Ok(()),
+        }
+    }
+
     /// Whether the groups have the whole primary key of a column's table: then the column is the same in all rows of a group.
     fn depends_on_groups(&self, index: usize, groups: &Groups, fields: &[Field]) -> bool {
         let field = &fields[index];
+        // A subquery may combine the columns of several rows of one table.
+        if field.origin != Origin::Table && field.original_offset == 0 && self.is_strict() {
+            return false;
+        }
         let Some(table) = field.source.and_then(|(table, _)| self.environment.catalog.table(table)) else {
             return false;
         };

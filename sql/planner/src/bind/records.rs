@@ -87,6 +87,12 @@ impl Binder<'_> {
 
     /// `(record).name`
     pub(super) fn field(&self, record: Expr, name: &str) -> Result<Expr> {
+        if record.ty.attributes().is_some_and(|all| all.iter().filter(|it| it.name == name).count() > 1) {
+            self.refuse_if_strict(
+                state::AMBIGUOUS_COLUMN,
+                format!("column reference \"{name}\" is ambiguous"),
+            )?;
+        }
         let (state, message) = match record.ty {
             ty if let Some((number, attribute)) = attribute_named(ty, name) => {
                 return Ok(select(record, (number, &attribute)));

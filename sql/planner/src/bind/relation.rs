@@ -136,7 +136,7 @@ impl Binder<'_> {
         for ((expr, field), (_, oid, _)) in exprs.iter_mut().zip(&mut query.fields).zip(&view.columns) {
             if let Some(ty) = Type::of_oid(*oid)
                 && ty != field.ty
-                && (matches!((ty.category(), field.ty.category()), ('N', 'N') | ('D', 'D'))
+                && (matches!((ty.category(), field.ty.category()), ('N', 'N') | ('D', 'D') | ('S', 'S'))
                     || ty.element().unwrap_or(ty) == Type::Text)
             {
                 *expr = self.coerce(expr.clone(), ty, Modifier::NONE, CastKind::Assignment)?;

@@ -5,6 +5,10 @@ CREATE MATERIALIZED VIEW cheap_trips AS SELECT sign FROM trips WHERE price < 500
 CREATE FUNCTION count_flights() RETURNS bigint RETURN (SELECT count(*) FROM GRAPH_TABLE (airline MATCH ()-[f]->() COLUMNS (f.price)));
 CREATE POLICY served ON rates USING (code IN (SELECT code FROM GRAPH_TABLE (airline MATCH (a IS airport) COLUMNS (a.code))));
 GRANT SELECT (sign) ON trips TO PUBLIC;
+-- By their names alone, these two would be refreshed in the wrong order.
+CREATE MATERIALIZED VIEW ports AS SELECT code FROM airport;
+CREATE PROPERTY GRAPH stored_ports VERTEX TABLES (ports KEY (code));
+CREATE MATERIALIZED VIEW all_ports AS SELECT * FROM GRAPH_TABLE (stored_ports MATCH (p) COLUMNS (p.code));
 
 CREATE EXTENSION postgis;
 CREATE EXTENSION hstore;

@@ -120,6 +120,7 @@ impl Binder<'_> {
         mut grouping: Grouping,
         build: impl FnOnce(Box<Grouping>) -> Plan,
     ) -> Result<Plan> {
+        self.require_equality(&grouping.groups)?;
         let keys = grouping.groups.into_iter().map(|key| self.collated_key(key, Purpose::Equality));
         grouping.groups = keys.collect::<Result<_>>()?;
         let collated = grouping.groups.iter().enumerate().filter(|(_, key)| key.is_collated());

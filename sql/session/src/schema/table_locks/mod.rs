@@ -97,6 +97,14 @@ pub(crate) async fn lock_tables(session: &mut Session, lock: &LockTables) -> Res
     Ok(StatementResult::Done("LOCK TABLE".to_owned()))
 }
 
+/// Whether `LOCK` accepts a relation. A continuous aggregate is a view in TimescaleDB.
+fn is_lockable(relation: &Relation) -> bool {
+    match relation {
+        Relation::Table(table) => table.holds.is_none() || table.continuous.is_some(),
+        relation => !matches!(relation, Relation::Sequence(_)),
+    }
+}
+
 fn resolve_locks(session: &Session, lock: &LockTables, catalog: &Arc<Catalog>) -> Result<Vec<ObjectId>> {
     let (environment, mut tables) = (session.environment(catalog.clone()), Vec::new());
     for (name, only) in lock.tables.iter().zip(&lock.only) {
@@ -106,7 +114,7 @@ fn resolve_locks(session: &Session, lock: &LockTables, catalog: &Arc<Catalog>) -
             Relation::System(_) if lock.mode > LockMode::AccessShare => {
                 return Err(SqlError::unsupported("locking a system catalog"));
             }
-            Relation::Sequence(_) if lock.mode > LockMode::AccessShare => {
+            relation if !is_lockable(&relation) && lock.mode > LockMode::AccessShare => {
                 return Err(SqlError::new(
                     state::WRONG_OBJECT_TYPE,
                     format!("cannot lock relation \"{name}\""),
