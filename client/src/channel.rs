@@ -83,7 +83,7 @@ struct Outgoing {
     permits: Permits,
 }
 
-/// That of a request, and for the poll of a change feed also one of [`Channel::feed_permits`].
+/// The permit of a request, and for the poll of a change feed also one of [`Channel::feed_permits`].
 type Permits = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
 
 /// The state shared by the callers and the task.

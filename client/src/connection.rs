@@ -110,7 +110,7 @@ impl Connection {
         Self::open_within(dialer, addr, client, timeout).await
     }
 
-    /// The same, with the lookup included in `timeout`, for callers that can use another node. The lookup continues for the next attempt.
+    /// Like [`Self::open`], but `timeout` includes the lookup, for callers that can use another node. The lookup continues for the next attempt.
     pub(crate) async fn open_within(
         dialer: &dyn Dialer,
         addr: &str,

@@ -43,7 +43,7 @@ impl Client {
         }
     }
 
-    /// Repeats a request whose response exceeds a frame. A node of an earlier release cannot decode that, so its `refusal` stands.
+    /// Repeats a request whose response exceeds a frame. If the node cannot decode that, its `refusal` stands.
     async fn in_parts(
         &self,
         request: PartRequest,
@@ -153,7 +153,7 @@ impl Client {
     /// snapshot, which is at most `staleness` old, so that the nearest replicas can serve it.
     ///
     /// # Errors
-    /// `invalid` if `at` is set, or from a node of an earlier release; otherwise as [`scan`](Self::scan).
+    /// `invalid` if `at` is set or the node does not support it; otherwise as [`scan`](Self::scan).
     pub async fn scan_nearby(&self, mut scan: ScanRequest, staleness: Duration) -> Result<Page, Error> {
         if scan.at.is_some() {
             return Err(Error::invalid("at and staleness cannot be combined"));

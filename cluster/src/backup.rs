@@ -24,19 +24,19 @@ pub struct Manifest {
     pub base_at: Timestamp,
     /// The cluster that wrote it.
     pub cluster: ClusterId,
-    /// That cluster's version, which determines the formats of SQL rows and catalog records.
+    /// The writing cluster's version, which determines the formats of SQL rows and catalog records.
     pub cluster_version: u32,
     /// The `upto` of the previous backup; none for a full one.
     pub since: Option<Timestamp>,
-    /// It includes all transactions up to this timestamp.
+    /// The backup includes all transactions up to this timestamp.
     pub upto: Timestamp,
     /// Keyspaces and users at `upto`. Only a full backup has them.
     pub metadata: Option<Metadata>,
-    /// Their changes since the previous backup.
+    /// The changes of keyspaces and users since the previous backup.
     pub changes: Vec<JournalEntry>,
     /// The number of the first journal entry that it does not include.
     pub journal_next: u64,
-    /// Its data files.
+    /// The backup's data files.
     pub files: Vec<DataFile>,
     /// The timeline of `upto`. From format 2 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,9 +49,9 @@ pub struct Manifest {
 /// A data file as its manifest lists it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataFile {
-    /// Its path within the destination.
+    /// The file's path within the destination.
     pub name: String,
-    /// Its size as stored.
+    /// The file's size as stored.
     pub bytes: u64,
     /// The checksum at its end.
     pub checksum: u64,

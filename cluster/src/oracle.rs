@@ -110,7 +110,7 @@ impl Window {
     /// Continues at the end of a window that another leader may have used, once the rest of that window has passed.
     fn skip_to(&mut self, end: Timestamp, time: Time, unknown_length_ms: u64) {
         let length_ms = match end.counter() {
-            // Earlier releases do not record it.
+            // The stored reservation has no length.
             0 => unknown_length_ms,
             recorded => recorded.min(WINDOW_MS_MAX + 1),
         };

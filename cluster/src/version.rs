@@ -16,10 +16,10 @@ use std::fmt;
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "u32", try_from = "u32")]
 pub enum ClusterVersion {
-    /// The formats of commit 7e9e899.
+    /// The formats of a cluster that stores no cluster version.
     #[default]
     V1 = 1,
-    /// The formats of the first release that stores a cluster version.
+    /// The formats that include the stored cluster version.
     V2 = 2,
     /// Checkpoints and snapshots that consist of runs, and drops of a keyspace in one step.
     V3 = 3,

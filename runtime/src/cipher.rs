@@ -103,7 +103,7 @@ pub enum CipherError {
     /// The file with the data keys cannot be read, written or parsed.
     #[error("{}: {error}", path.display())]
     Io {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
         /// The cause.
         error: io::Error,

@@ -17,7 +17,7 @@ pub trait Meter: Send + Sync + 'static {
     /// Returns freed pages to the system now, instead of some seconds later.
     fn release(&self) {}
 
-    /// The same as [`Self::usage`], after a [release](Self::release) if more than `resident_max` bytes are resident.
+    /// [`Self::usage`] after a [release](Self::release) if more than `resident_max` bytes are resident.
     fn usage_within(&self, resident_max: u64) -> Option<Usage> {
         let usage = self.usage()?;
         if usage.resident <= resident_max {

@@ -2,5 +2,5 @@
 
 pub use trandb_api::txn::{CATALOG_LEASE_MS, CatalogLease};
 
-/// How long a node uses its copy of the catalog, from the start of the request that verified it. Earlier releases rely on this value.
+/// How long a node uses its copy of the catalog, from the start of the request that verified it. All nodes must agree on it.
 pub const COPY_AGE_MS_MAX: u64 = 500;

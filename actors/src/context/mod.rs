@@ -109,11 +109,11 @@ pub(crate) struct NodeContext {
     pub node: NodeId,
     /// The ID of its data directory.
     pub instance: InstanceId,
-    /// Its settings at the start. Read those that a reload can change from [`Self::live`].
+    /// The node's settings at the start. Read those that a reload can change from [`Self::live`].
     pub config: Arc<Config>,
-    /// Its current settings.
+    /// The node's current settings.
     pub(crate) live: LiveConfig,
-    /// Its links to other nodes.
+    /// The links to other nodes.
     pub hub: PeerHub,
     /// Random numbers.
     pub random: Random,

@@ -52,7 +52,7 @@ pub(crate) struct ReplicaState {
     /// deleted or read the data.
     writing: Arc<tokio::sync::Mutex<()>>,
     load: Load,
-    /// Its group sleeps, so the node's periodic checks can skip it.
+    /// The replica's group sleeps, so the node's periodic checks can skip it.
     sleeps: AtomicBool,
 }
 

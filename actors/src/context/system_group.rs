@@ -39,7 +39,7 @@ impl SystemGroup {
 #[derive(Debug, Clone)]
 pub(crate) struct ExpectedSystem {
     pub(crate) state: SystemState,
-    /// Its last entry. This state is obsolete once that entry, or one of a later term, has been applied.
+    /// The last entry of this state, which is obsolete once that entry, or one of a later term, is applied.
     pub(crate) last: LogId,
 }
 

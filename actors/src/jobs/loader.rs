@@ -100,7 +100,7 @@ impl<'a> Loader<'a> {
             let before = run.context.system();
             let hidden = |(source, new): &(KeyspaceId, NewKeyspace)| {
                 let mut name = format!("{prefix}{}", source.0);
-                // An attempt from before cluster version 9 has used the plain name.
+                // An attempt from before cluster version 9 has the plain name.
                 if new.placement.is_ordered()
                     && is_sql_keyspace(&new.name)
                     && !before.keyspaces.contains_key(&name)

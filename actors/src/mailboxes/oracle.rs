@@ -21,7 +21,7 @@ pub(crate) struct Waiter {
 
 /// A message to the oracle. The first two variants may come from a peer.
 pub(crate) enum OracleMessage {
-    /// Timestamps for a node of release 0.1.4 that joins or restarts, and does not know the cluster version yet.
+    /// Timestamps for a node of peer protocol 16 that joins or restarts, and does not know the cluster version.
     Grant(GrantCall, Reply<GrantAnswer>),
     /// Another node's oracle wants timestamps.
     GrantWithRevocations(GrantCall, Reply<GrantWithRevocations>),

@@ -296,7 +296,7 @@ impl RunningNode {
         crate::database::backend(Principal::Client, self.context.clone())
     }
 
-    /// Its data directory, if it has one.
+    /// The node's data directory, if it has one.
     pub fn directory(&self) -> Option<&Path> {
         self.storage.directory()
     }

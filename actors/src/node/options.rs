@@ -14,7 +14,7 @@ use trandb_runtime::random::Random;
 
 /// The startup options of a node.
 pub struct NodeOptions {
-    /// Its settings, validated.
+    /// The node's settings, validated.
     pub config: Config,
     /// Dials and listens.
     pub net: Arc<dyn Net>,

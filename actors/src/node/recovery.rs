@@ -28,7 +28,7 @@ pub struct Recovery {
     storage: Storage,
     survivor: Survivor,
     groups: BTreeMap<PartitionId, RecoveredGroup>,
-    /// They precede the recovery, after which the slots could skip transactions.
+    /// Slot invalidations. They precede the recovery, after which the slots could skip transactions.
     invalidations: Vec<SystemCommand>,
     options: NodeOptions,
 }

@@ -86,7 +86,7 @@ impl SystemClient<'_> {
         }
     }
 
-    /// The same for a layout command.
+    /// Like `change_jobs`, for a layout command.
     pub(crate) async fn change_layout(
         self,
         command: LayoutCommand,
@@ -121,7 +121,7 @@ impl SystemClient<'_> {
         }
     }
 
-    /// The same, with the changes of users of all transactions that have committed before this call.
+    /// The current state, with the changes of users of all transactions that committed before this call.
     pub(crate) async fn resolved_state(self, context: &RequestContext) -> Result<Arc<SystemState>, Error> {
         let state = self.current_state(context).await?;
         match &state.prepared_access {

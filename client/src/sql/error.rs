@@ -29,7 +29,7 @@ impl SqlError {
         matches!(self.code, ErrorCode::Conflict | ErrorCode::Unavailable)
     }
 
-    /// The same error of a request that cannot have committed anything.
+    /// This error, for a request that cannot have committed anything.
     pub(super) fn without_effect(self) -> Self {
         if self.code == ErrorCode::Unknown { Self { code: ErrorCode::Unavailable, ..self } } else { self }
     }

@@ -122,7 +122,7 @@ pub enum BatchResult {
 /// A committed batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Its transaction ID.
+    /// The transaction ID.
     pub txn: TxnId,
     /// The commit timestamp, which is the version of all its writes.
     pub at: Timestamp,

@@ -69,7 +69,7 @@ pub struct Txn {
 struct Inner {
     id: TxnId,
     read_at: Timestamp,
-    /// It can write, and its commit validates only the keys that it has written or locked.
+    /// The transaction can write, and its commit validates only the keys that it has written or locked.
     has_unvalidated_reads: bool,
     dispatch: Arc<Dispatch>,
     trace: Option<TraceContext>,
@@ -82,7 +82,7 @@ struct Inner {
     ended: AtomicBool,
     /// Dropping it need not abort it: its outcome is known, an abort has started, or a commit has timed out.
     settled: AtomicBool,
-    /// Its last request went to another node than its coordinator.
+    /// The transaction's last request went to another node than its coordinator.
     was_rerouted: AtomicBool,
     /// A lock for each written key. A change reads and then writes, and no other write of the key may come between.
     writers: Mutex<BTreeMap<Bytes, Arc<tokio::sync::Mutex<()>>>>,
@@ -139,7 +139,7 @@ impl Client {
     /// old, so that the nearest replicas can serve it.
     ///
     /// # Errors
-    /// `invalid` from a node of an earlier release; otherwise as [`begin`](Self::begin).
+    /// `invalid` from a node that does not support it; otherwise as [`begin`](Self::begin).
     pub async fn begin_nearby(&self, staleness: Duration) -> Result<Txn, Error> {
         let options = TxnOptions {
             read_only: true,

@@ -1,6 +1,6 @@
 //! The reasons of errors.
 //!
-//! A reason travels as a field of its error. Release 0.1.4 recognizes it by the message instead, and a partition stores only
+//! A reason travels as a field of its error. Peers and clients without that field parse the message, and a partition stores only
 //! the text of an abort. So the texts of this module must not change, and [`decode`] serves errors that lack the field.
 
 use crate::{ClusterId, Error, ErrorCode, TxnId};
@@ -289,7 +289,7 @@ pub enum SlotRefusal {
     Missing,
     /// Another session owns it, or has owned it since.
     Active,
-    /// Its hold has ended.
+    /// The slot's hold has ended.
     Lost,
     /// The limit on slots or holds is reached.
     Limit,

@@ -1,6 +1,6 @@
 //! The cursors of scans. They are opaque to clients.
 //!
-//! The direction of a scan is part of its cursor, also on the first page. So a release that has no reverse scans rejects the request,
+//! The direction of a scan is part of its cursor, also on the first page. So a node without reverse scans rejects the request,
 //! whereas it would ignore an unknown field.
 
 use crate::codec;

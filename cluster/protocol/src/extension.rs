@@ -65,9 +65,9 @@ pub struct Import {
 pub enum PartRequest {
     /// Executes a feed's request, and keeps the response.
     Watch(WatchRequest),
-    /// The same for a request about jobs.
+    /// Executes a request about jobs, and keeps the response.
     Job(JobRequest),
-    /// The same for a standby's request.
+    /// Executes a standby's request, and keeps the response.
     Replication(ReplicationRequest),
     /// Continues the response with this ID at this offset. The error is `not_found` if the node no longer has it.
     Next(u64, u64),

@@ -89,7 +89,7 @@ pub struct WatchPage {
     pub position: FeedPosition,
     /// The node that answered. It may have sorted the next pages already.
     pub node: NodeId,
-    /// The request's [`WatchRequest::schema_events`], which nodes of earlier releases ignore.
+    /// The request's [`WatchRequest::schema_events`]. Absent if the node does not support them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub schema_events: bool,
     /// A schema change by the page's first transaction.

@@ -259,7 +259,7 @@ impl KeyspaceId {
         }
     }
 
-    /// The same ID with this compression. The ID must not be wide.
+    /// This ID with the given compression. The ID must not be wide.
     #[must_use]
     pub fn with_compression(self, compression: Compression) -> Self {
         match compression {
@@ -453,7 +453,7 @@ impl KeyspaceSettings {
 /// The definition of a new keyspace.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewKeyspace {
-    /// Its name.
+    /// The keyspace's name.
     pub name: String,
     /// The placement of its keys.
     pub placement: Placement,
@@ -482,14 +482,14 @@ pub enum KeyspaceRequest {
     Make(NewKeyspace),
     /// Replaces a keyspace's settings.
     Alter {
-        /// Its name.
+        /// The keyspace's name.
         name: String,
         /// The complete new settings.
         settings: KeyspaceSettings,
     },
     /// Drops a keyspace and all its keys.
     Drop {
-        /// Its name.
+        /// The keyspace's name.
         name: String,
     },
     /// Lists the keyspaces. Returns [`KeyspaceResponse::List`].
@@ -517,13 +517,13 @@ pub enum KeyspaceResponse {
 /// A keyspace as reported to clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyspaceView {
-    /// Its name.
+    /// The keyspace's name.
     pub name: String,
-    /// Its number.
+    /// The keyspace's number.
     pub id: KeyspaceId,
-    /// Its settings.
+    /// The keyspace's settings.
     pub settings: KeyspaceSettings,
-    /// Its dedicated partitions; empty if it shares partitions with other keyspaces.
+    /// The keyspace's dedicated partitions; empty if it shares partitions with other keyspaces.
     pub partitions: Vec<PartitionId>,
 }
 

@@ -28,7 +28,7 @@ pub const DIRECTORY_MAX: usize = 256;
 /// Keyspaces of one cluster: the system group's snapshot lists them all, and must fit in one message. At the limit a new one is refused.
 pub const KEYSPACES_MAX: usize = 100_000;
 
-/// The same before cluster version 10.
+/// The limit on keyspaces when replaying a log from before cluster version 10.
 pub const OLD_KEYSPACES_MAX: usize = 10_000;
 
 /// Keyspaces in a topology or a list for a native client, which must fit in a frame. Beyond it, those of SQL tables and indexes are left out.
@@ -69,7 +69,7 @@ pub const WRITE_BYTES_MAX: usize = ENTRY_BYTES_MAX - (128 << 10);
 /// Nodes of one cluster. Every node keeps a link to every other.
 pub const NODES_MAX: usize = 128;
 
-/// The same before cluster version 5.
+/// The limit on nodes when replaying a log from before cluster version 5.
 pub const OLD_NODES_MAX: usize = 64;
 
 /// Retained invitations, including spent ones, so that a late node learns why it is rejected. At the limit a
@@ -82,7 +82,7 @@ pub const PARTITIONS_MAX: u32 = 4096;
 /// Data partitions of one cluster from version 10 on. Every node knows the leaders of all, and one heartbeat lists those of its sender.
 pub const GROWN_PARTITIONS_MAX: u32 = 16_384;
 
-/// The same before cluster version 5.
+/// The limit on data partitions when replaying a log from before cluster version 5.
 pub const OLD_PARTITIONS_MAX: u32 = 1024;
 
 /// Voters of one group: beyond this, quorums cost more than they protect.

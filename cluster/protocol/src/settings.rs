@@ -34,7 +34,7 @@ enum Kind {
 pub struct Notation {
     /// Returns bytes.
     pub parse_size: fn(&str) -> Option<u64>,
-    /// Its error says what is expected.
+    /// Parses a maintenance window. The error says what is expected.
     pub parse_window: fn(&str) -> Result<u64, &'static str>,
     /// The inverse of `parse_window`.
     pub format_window: fn(u64) -> String,
@@ -43,10 +43,10 @@ pub struct Notation {
 /// The definition of a setting. Every value is stored as a number.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
-    /// Its name.
+    /// The setting's name.
     pub name: &'static str,
     kind: Kind,
-    /// Its value unless it is set.
+    /// The value that applies unless the setting is set.
     pub default: u64,
     /// A human-readable description.
     pub about: &'static str,

@@ -156,10 +156,10 @@ pub enum ControlResponse {
 /// The progress of a replica of a split's or merge's target in obtaining its initial state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BaseProgress {
-    /// It is building or fetching the state.
+    /// The replica is building or fetching the state.
     Building,
-    /// It has the state.
+    /// The replica has the state.
     Ready,
-    /// It is empty, and waits for a snapshot or its next attempt.
+    /// The replica is empty, and waits for a snapshot or its next attempt.
     Failed,
 }

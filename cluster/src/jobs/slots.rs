@@ -122,7 +122,7 @@ impl Slots {
         own.fold(dropped, |all, slot| all.with(slot.progress, slot.active_owner(now).is_none()))
     }
 
-    /// Sets [`SlotProgress::recorded`] in the used slots of a release that lacks it. Any of their consumers may be a PostgreSQL subscriber.
+    /// Sets [`SlotProgress::recorded`] in the used slots that lack it. Any of their consumers may be a PostgreSQL subscriber.
     pub(crate) fn record_confirmed(&mut self) {
         for Slot { progress, .. } in self.by_name.values_mut().filter(|slot| slot.progress.transactions > 0) {
             progress.recorded = Some(progress.restart);

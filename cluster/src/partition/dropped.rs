@@ -31,7 +31,7 @@ pub(super) struct Purged {
     /// Purged keyspaces that `forgotten` does not cover.
     pub(super) listed: BTreeSet<KeyspaceId>,
     pub(super) forgotten: Forgotten,
-    /// Those that may still have keys in memory.
+    /// Purged keyspaces that may still have keys in memory.
     pub(super) in_memory: Vec<KeyspaceId>,
 }
 

@@ -131,7 +131,7 @@ pub struct PartitionHeader {
     /// Further purged keyspaces, which are in neither `dropped` nor `purged`.
     #[serde(default, skip_serializing_if = "Forgotten::is_empty")]
     pub forgotten: Forgotten,
-    /// Its part in splits and merges.
+    /// The partition's part in splits and merges.
     #[serde(default, skip_serializing_if = "Lifecycle::is_default")]
     pub lifecycle: Lifecycle,
     /// Spilled transactions with staged parts, each with the first part that is not installed.

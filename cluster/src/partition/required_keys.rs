@@ -34,9 +34,9 @@ const EXPIRY_SEARCH_BYTES: usize = 1 << 20;
 pub(super) enum RequiredData {
     /// Whether it has changed since then.
     Changes(Timestamp),
-    /// The same, and its newest version.
+    /// Whether the key has changed since then, and its newest version.
     Version(Timestamp),
-    /// Its newest version with the value.
+    /// The key's newest version with the value.
     Value,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Reserved {
     keys: BTreeSet<bytes::Bytes>,
     /// For each range, the key at which the search for changes continues. It is the range's end once the search is complete.
     pub(super) ranges: BTreeMap<ChangedSince, EncodedKey>,
-    /// The same for the search for the value that expires first.
+    /// For each range, the key at which the search for the value that expires first continues.
     pub(super) expiry_searches: BTreeMap<ChangedSince, EncodedKey>,
 }
 
@@ -133,7 +133,7 @@ impl PartitionState {
         }
     }
 
-    /// The same for writes that are about to be proposed.
+    /// The keys that writes about to be proposed need, and that are not in memory.
     pub fn missing_for_writes(&self, writes: &[Write]) -> Vec<KeyLoad> {
         if self.is_all_in_memory() && writes.iter().all(|write| write.change.is_none()) {
             return Vec::new();
@@ -141,7 +141,7 @@ impl PartitionState {
         self.missing(|visit| visit_writes(writes, visit))
     }
 
-    /// The same for a step that is about to be proposed.
+    /// The keys that a step about to be proposed needs, and that are not in memory.
     pub fn missing_for_step(&self, step: &TxnStep) -> Vec<KeyLoad> {
         self.missing(|visit| effects_of(step).into_iter().for_each(|effects| visit_checked(effects, visit)))
     }

@@ -13,7 +13,7 @@ use crate::mvcc::VersionView;
 /// Keys in memory that one page visits. This takes about half a millisecond.
 const KEYS_MAX: usize = if cfg!(test) { 5 } else { 8192 };
 
-/// The same for a snapshot, whose pages follow each other for a long time.
+/// Keys in memory that one page of a snapshot visits. Such pages follow each other for a long time.
 const SNAPSHOT_KEYS_MAX: usize = if cfg!(test) { 5 } else { 2048 };
 
 impl PartitionState {

@@ -135,7 +135,7 @@ impl Group {
         log.committed = committed.max(applied.id.index).min(log.last().index);
         log.load_after(applied.id.index).map_err(RaftError::Unreadable)?;
         if !is_planted(Planted::CommitIndexUnsaved) {
-            // Earlier releases did not always store the commit index, and a torn write can lose it.
+            // A stored log may lack the commit index, and a torn write can lose it.
             log.committed = log.committed.max(log.implied_commit().unwrap_or(0));
         }
         let config = Config {

@@ -35,7 +35,7 @@ impl OldLogId {
 /// A vote.
 #[derive(Serialize, Deserialize)]
 pub struct OldVote {
-    /// Its term and candidate.
+    /// The vote's term and candidate.
     pub leader_id: OldLeader,
 }
 

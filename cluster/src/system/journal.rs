@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 /// The journal is part of the system group's snapshot, and each partition costs memory.
 const LIMITS: (u64, usize) = (100_000, 512);
 
-/// The same before cluster version 10.
+/// The journal's limits when replaying a log of cluster version 8 or 9.
 const V8_LIMITS: (u64, usize) = (32_768, 512);
 
-/// The same before cluster version 8.
+/// The journal's limits when replaying a log from before cluster version 8.
 const OLD_LIMITS: (u64, usize) = (4096, 256);
 
 /// Further changes wait while a running backup or standby is behind by so many entries or partitions.

@@ -144,7 +144,7 @@ impl SystemState {
         self.set_settings(epoch, name, settings, self.copy_origin())
     }
 
-    /// Replicas of earlier releases validate copies like requests, and all replicas must agree.
+    /// A log from before cluster version 8 validates copies like requests, and all replicas must agree.
     fn copy_origin(&self) -> Origin {
         if self.version() >= ClusterVersion::V8 { Origin::Copy } else { Origin::Request }
     }

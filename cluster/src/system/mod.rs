@@ -51,7 +51,7 @@ pub const LEVEL: u32 = ClusterVersion::CURRENT.number();
 /// The highest partition number. Numbers are never reused.
 pub const PARTITION_NUMBER_MAX: u32 = (1 << 29) - 1;
 
-/// The same before cluster version 10.
+/// The highest partition number when replaying a log from before cluster version 10.
 pub const OLD_PARTITION_NUMBER_MAX: u32 = u16::MAX as u32;
 
 /// A node's report on itself: its addresses, group and release level.
@@ -66,7 +66,7 @@ pub struct NodeAddresses {
     /// The node group that it belongs to; empty if none.
     #[serde(default)]
     pub group: String,
-    /// Its release's [`LEVEL`]; zero for those that had none.
+    /// The [`LEVEL`] that the node reports; zero if it reports none.
     #[serde(default)]
     pub level: u32,
 }
@@ -74,11 +74,11 @@ pub struct NodeAddresses {
 /// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its data directory's ID; zero until a seed has reported in.
+    /// The ID of the node's data directory; zero until a seed has reported in.
     pub instance: InstanceId,
-    /// Its addresses.
+    /// The node's addresses.
     pub addresses: NodeAddresses,
-    /// It was removed, or replaced by a fresh data directory. The record is kept so that its ID is never reused.
+    /// The node was removed, or replaced by a fresh data directory. The record prevents reuse of its ID.
     #[serde(default)]
     pub removed: bool,
 }
@@ -107,7 +107,7 @@ pub struct SystemState {
     pub nodes: BTreeMap<NodeId, NodeInfo>,
     /// Keyspaces by name.
     pub keyspaces: KeyspaceNames,
-    /// Their settings, where these are not the default ones.
+    /// The keyspaces' settings, where these are not the default ones.
     #[serde(default)]
     pub keyspace_settings: BTreeMap<KeyspaceId, KeyspaceSettings>,
     /// The highest keyspace number ever assigned; zero while only `default` has existed.
@@ -210,7 +210,7 @@ pub enum SystemCommand {
         instance: InstanceId,
         /// The node ID that it claims; zero requests a new one.
         node: NodeId,
-        /// Its addresses.
+        /// The node's addresses.
         addresses: NodeAddresses,
     },
     /// Sets the planned replicas of partitions. Refused if the map has changed since `epoch`.
@@ -229,7 +229,7 @@ pub enum SystemCommand {
     Admit {
         /// The data directory's ID.
         instance: InstanceId,
-        /// Its addresses.
+        /// The node's addresses.
         addresses: NodeAddresses,
         /// The credentials that it presents.
         shown: JoinCredentials,
@@ -245,7 +245,7 @@ pub enum SystemCommand {
     },
     /// Revokes an invitation.
     Revoke {
-        /// Its number.
+        /// The invitation's number.
         invitation: u64,
     },
     /// Removes a member permanently: it cannot rejoin, and other nodes take over its replicas. Refused for
@@ -268,7 +268,7 @@ pub enum SystemCommand {
     MakeKeyspace(NewKeyspace),
     /// Replaces a keyspace's settings.
     AlterKeyspace {
-        /// Its name.
+        /// The keyspace's name.
         name: String,
         /// All of its settings.
         settings: KeyspaceSettings,
@@ -277,12 +277,12 @@ pub enum SystemCommand {
     MergeKeyspaceSettings(String, KeyspaceAlteration),
     /// Frees a keyspace's name and schedules its keys for deletion.
     DropKeyspace {
-        /// Its name.
+        /// The keyspace's name.
         name: String,
     },
     /// Forgets a dropped keyspace once no partition has its keys, and removes its dedicated partitions.
     ForgetKeyspace {
-        /// Its number.
+        /// The keyspace's number.
         keyspace: KeyspaceId,
     },
     /// Users, roles or tokens change.
@@ -312,7 +312,7 @@ pub enum SystemCommand {
     MakeTableKeyspace {
         /// The keyspace.
         new: NewKeyspace,
-        /// Its database.
+        /// The database of the table or index.
         home: Box<TableHome>,
         /// The nodes for a new colocation group, best first.
         nodes: Vec<NodeId>,

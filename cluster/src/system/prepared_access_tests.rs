@@ -16,7 +16,7 @@ struct Model {
 }
 
 impl Model {
-    /// It has the administrator `ada`, and keeps its journal.
+    /// A cluster that has the administrator `ada`, and keeps its journal.
     fn new() -> Self {
         let state = SystemState { active_version: ClusterVersion::V13, ..SystemState::default() };
         let mut model = Self { state, index: 0 };

@@ -123,7 +123,7 @@ impl SystemState {
         Ok(())
     }
 
-    /// This cluster's journal gets the primary's `change` if that has the same effect here, because earlier releases can read it.
+    /// This cluster's journal gets the primary's `change` if that has the same effect here, because every cluster version can read it.
     fn mirror_access(
         &mut self,
         epoch: Epoch,

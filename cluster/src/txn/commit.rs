@@ -94,7 +94,7 @@ pub enum Failure {
     Aborted(String),
     /// Aborted: a partition did not respond to the prepare in time.
     Unprepared(PartitionId, Error),
-    /// It may have been committed.
+    /// The transaction may have been committed.
     Unknown(Error),
 }
 
@@ -192,7 +192,7 @@ pub struct Commit {
     is_staged: bool,
     /// See [`Self::allow_long_wait`].
     may_wait_long: bool,
-    /// It has waited for the commit of a spilled transaction.
+    /// This commit has waited for the commit of a spilled transaction.
     has_waited: bool,
 }
 

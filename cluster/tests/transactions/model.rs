@@ -39,7 +39,7 @@ pub(crate) struct Txn {
     /// When it began and ended, in steps of the schedule.
     pub(crate) started: usize,
     pub(crate) ended: usize,
-    /// Its snapshot.
+    /// The transaction's snapshot.
     pub(crate) began: Timestamp,
     pub(crate) committed: Option<Timestamp>,
     pub(crate) observed: Vec<Observed>,
@@ -109,7 +109,7 @@ impl Committing {
 struct Runner {
     core: Coordinator,
     stage: Stage,
-    /// It has run before with the same transaction ID.
+    /// The transaction has run before with the same transaction ID.
     again: bool,
     txn: Txn,
 }

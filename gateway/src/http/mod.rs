@@ -73,7 +73,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// The options of the HTTP listener.
 #[derive(Clone)]
 pub struct HttpOptions {
-    /// Its limits.
+    /// The listener's limits.
     pub gateway: GatewayOptions,
     /// The host names and origins that this node accepts.
     pub admission: Admission,

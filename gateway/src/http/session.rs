@@ -44,7 +44,7 @@ impl Sessions {
         self.find(id).map(|(user, _)| user)
     }
 
-    /// The same, with the time that the session has left.
+    /// The user of a session and the time that the session has left, unless it has expired.
     fn find(&self, id: &str) -> Option<(SignedIn, Duration)> {
         let (user, ends) = *self.lock().get(&Token::new(id).digest())?;
         let left = ends.saturating_duration_since(Instant::now());

@@ -36,7 +36,7 @@ struct Feed {
     request: WatchRequest,
     /// The transaction whose event is incomplete.
     open: Option<Timestamp>,
-    /// That event has a change already.
+    /// The incomplete event has a change already.
     has_changes: bool,
 }
 

@@ -64,7 +64,7 @@ impl<'a> SignIn<'a> {
             }
             Err(error) => {
                 self.refusal = Some(error.clone());
-                // The client has applied SASLprep, which an earlier release did not when it stored the password.
+                // The client has applied SASLprep, but the stored verifier may be of the password as typed.
                 if is_normalized { Err(self.refused(error)) } else { self.by_clear_text(wire).await }
             }
         }

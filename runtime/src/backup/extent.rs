@@ -23,7 +23,7 @@ const KEY_TRIES_MAX: usize = 4;
 
 /// The backups that a destination should have. A listing replaces a damaged marker.
 pub struct Extent {
-    /// Their numbers. The range is empty if there is no backup.
+    /// The backups' numbers. The range is empty if there is no backup.
     pub numbers: RangeInclusive<u64>,
     /// The damaged markers.
     pub damage: Vec<Damage>,

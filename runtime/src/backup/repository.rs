@@ -117,7 +117,7 @@ impl Repository {
         Error::invalid(format!("{}/{name} {problem}", self.url.split('?').next().unwrap_or_default()))
     }
 
-    /// The same for a damaged file.
+    /// The error for a damaged file.
     pub(super) fn damage(&self, name: &str, problem: impl fmt::Display) -> Damage {
         Damage(self.file_error(name, problem).message)
     }
@@ -300,7 +300,7 @@ impl Repository {
         Box::pin(self.read(&listed.name, Some((listed.bytes, listed.checksum)), wire::decode::<Vec<Record>>))
     }
 
-    /// The same without keeping the records.
+    /// Checks a data file against its manifest, without keeping the records.
     pub(super) async fn check_data(&self, listed: &DataFile) -> Checked<()> {
         let expected = Some((listed.bytes, listed.checksum));
         self.read(&listed.name, expected, |contents| wire::decode::<Vec<Record>>(contents).map(drop)).await

@@ -50,7 +50,7 @@ const TRANSIENT_CODES: [&str; 7] = [
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 pub(super) struct Transient {
-    /// It names the host but not the URL, which may contain a token.
+    /// The message names the host but not the URL, which may contain a token.
     pub(super) message: String,
     /// The server reported that it is temporarily unavailable, so its address is correct.
     pub(super) is_busy: bool,

@@ -352,7 +352,7 @@ fn parse(text: &str, name: &str) -> Result<Table, ConfigError> {
     };
     let fail = |error: toml::de::Error| fail_at(error.span().map_or(0, |span| span.start), error.message());
     let mut document = DeTable::parse(text).map_err(fail)?;
-    // Copies of the annotated file of 0.1.4 have this section, with an empty address.
+    // A copy of the annotated file may have this removed section, with an empty address.
     if let Some(removed) = document.get_mut().remove("resp")
         && removed.get_ref().get("addr").is_some_and(|addr| addr.get_ref().as_str() != Some(""))
     {

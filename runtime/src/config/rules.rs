@@ -52,7 +52,7 @@ pub enum Violation {
     OutOfRange {
         /// The dotted key.
         key: &'static str,
-        /// Its value.
+        /// The configured value.
         value: u64,
         /// Smallest allowed.
         min: u64,
@@ -106,7 +106,7 @@ pub enum Violation {
     AddressInvalid {
         /// The dotted key.
         key: &'static str,
-        /// Its value.
+        /// The configured address.
         addr: String,
     },
     /// The storage key is too easy to guess.
@@ -114,7 +114,7 @@ pub enum Violation {
         "storage.key has {characters} characters, it must have at least {min}: `openssl rand -hex 32` generates one"
     )]
     KeyTooShort {
-        /// Its length.
+        /// The key's length.
         characters: usize,
         /// The minimum length.
         min: usize,
@@ -140,13 +140,13 @@ pub enum Violation {
     /// The advertised host is invalid.
     #[error("node.advertise: \"{host}\" is not a host without a port")]
     AdvertiseInvalid {
-        /// Its value.
+        /// The configured host.
         host: String,
     },
     /// An entry of `http.hosts` is not a host name or pattern, so no request could match it.
     #[error("http.hosts: \"{host}\" must be a host name without a port, *.suffix, <local> or *")]
     HostInvalid {
-        /// Its value.
+        /// The invalid entry.
         host: String,
     },
     /// A listener binds the wildcard address, which other machines cannot connect to, and no host is advertised.
@@ -156,7 +156,7 @@ pub enum Violation {
     AdvertiseMissing {
         /// The dotted key.
         key: &'static str,
-        /// Its value.
+        /// The configured address.
         addr: String,
     },
     /// Two listeners have the same address.
@@ -164,12 +164,12 @@ pub enum Violation {
     AddressTwice {
         /// One dotted key.
         first: &'static str,
-        /// The other.
+        /// The other dotted key.
         second: &'static str,
-        /// Their value.
+        /// The address that both have.
         addr: String,
     },
-    /// The same seed is named twice.
+    /// A seed is named twice.
     #[error("node.seeds names {seed} twice")]
     SeedTwice {
         /// The seed.
@@ -191,7 +191,7 @@ pub enum Violation {
         "node.join has {bytes} characters, a token has at least {min}: trandb cluster invite creates one"
     )]
     JoinTooShort {
-        /// Its length.
+        /// The token's length.
         bytes: usize,
         /// The minimum length.
         min: usize,
@@ -201,7 +201,7 @@ pub enum Violation {
     Exposed {
         /// The dotted key.
         key: &'static str,
-        /// Its value.
+        /// The configured address.
         addr: String,
         /// How to fix it.
         remedy: &'static str,

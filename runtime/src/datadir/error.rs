@@ -25,7 +25,7 @@ pub enum DataDirError {
         /// The newest format that this build reads.
         known: u32,
     },
-    /// It contains unrelated files.
+    /// The directory contains unrelated files.
     #[error("{} is not a data directory and is not empty: it contains {found:?}", path.display())]
     Foreign {
         /// The directory.
@@ -33,7 +33,7 @@ pub enum DataDirError {
         /// The name of one of them.
         found: String,
     },
-    /// It belongs to another cluster.
+    /// The directory belongs to another cluster.
     #[error("the data directory {} belongs to cluster {found}, not to {expected}", path.display())]
     OtherCluster {
         /// The directory.
@@ -43,7 +43,7 @@ pub enum DataDirError {
         /// The expected cluster.
         expected: ClusterId,
     },
-    /// Its data cannot be rebuilt from other nodes, since it belongs to no cluster.
+    /// The directory's data cannot be rebuilt from other nodes, since it belongs to no cluster.
     #[error("the data directory {} belongs to no cluster yet, so there are no other nodes to rebuild it from", path.display())]
     NoCluster {
         /// The directory.

@@ -58,7 +58,7 @@ const OPEN_PAUSE: Duration = Duration::from_millis(20);
 /// The on-disk [`Engine`].
 pub struct SledEngine {
     db: Db,
-    /// The same file that sled writes to.
+    /// The file that sled writes to.
     file: File,
     blobs: PathBuf,
     /// The files in `blobs` that are known to be on disk.

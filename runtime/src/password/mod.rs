@@ -95,7 +95,7 @@ pub async fn verify(stored: Option<&Password>, text: &str) -> bool {
     let matches =
         |computed: Password| stored.is_some_and(|stored| are_equal(&stored.stored_key, &computed.stored_key));
     let prepared = normalized(text);
-    // Earlier releases hashed the text as it was typed.
+    // A stored verifier may be of the text as it was typed.
     matches(hashed(&prepared, salt, iterations).await)
         || (prepared != text && matches(hashed(text, salt, iterations).await))
 }

@@ -70,7 +70,7 @@ pub(super) struct Identity {
     pub(super) version: u16,
 }
 
-/// The version of releases that did not send one.
+/// The version of a handshake that has none.
 fn first_version() -> u16 {
     4
 }

@@ -28,7 +28,7 @@ pub struct PeerOptions {
     pub node: Option<NodeId>,
     /// The cluster's ID, if known; otherwise [`super::PeerHub::set_cluster`] sets it later.
     pub cluster: Option<ClusterId>,
-    /// The newest protocol version to speak: [`super::VERSION`], or the one of an earlier release in a test.
+    /// The newest protocol version to speak: [`super::VERSION`], or a lower one in a test.
     pub version: u16,
     /// This node's data directory.
     pub instance: InstanceId,

@@ -39,7 +39,7 @@ pub struct Signal {
     exporter_variable: &'static str,
     endpoint_variable: &'static str,
     protocol_variable: &'static str,
-    /// Its path under an endpoint that all signals share.
+    /// The signal's path under an endpoint that all signals share.
     path: &'static str,
     /// Whether the shared endpoint alone enables it.
     is_implied: bool,

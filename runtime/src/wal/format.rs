@@ -125,7 +125,7 @@ pub(super) struct SegmentHeader {
     pub(super) first_batch: u64,
     /// Differs from log to log, unknown to clients.
     pub(super) salt: u64,
-    /// The size that the file was allocated with; zero in segments of earlier releases.
+    /// The size that the file was allocated with; zero if the segment does not record it.
     pub(super) allocated: u64,
 }
 

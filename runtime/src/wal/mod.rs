@@ -23,7 +23,7 @@
 //!
 //! The newest segment has no successor that would reveal its loss. Its header therefore holds its size, and its predecessor gets an *end
 //! mark* after the new segment is durable and before it holds a batch. A last segment that is too short or has an end mark indicates
-//! corruption. Earlier releases ignore both.
+//! corruption. A stored segment may lack both the size and the mark.
 //!
 //! # Torn writes and corruption
 //!

@@ -18,7 +18,7 @@ pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoi
     script_until(cluster, plan, board, async {}).await
 }
 
-/// The same, but after the last fault the workloads continue until `done`.
+/// Runs the storm. After the last fault the workloads continue until `done`.
 pub(super) async fn script_until(
     cluster: Cluster,
     plan: Plan,

@@ -324,7 +324,7 @@ impl Schema<'_> {
         self.free_name_where(schema, parts, ending, |name| !taken.contains(name))
     }
 
-    /// The same among the names that satisfy a condition.
+    /// Generates an unused name that satisfies a condition.
     fn free_name_where(
         &self,
         schema: ObjectId,

@@ -12,11 +12,11 @@ pub struct Fill {
     pub table: ast::QualifiedName,
     /// None if the table stays empty.
     pub query: Option<Box<ast::Query>>,
-    /// It becomes a materialized view afterwards.
+    /// The materialized view that the table becomes afterwards.
     pub holds: Option<MaterializedView>,
     /// False for `REFRESH`, which does not report the number of rows.
     pub is_new: bool,
-    /// It is a materialized view that still has its old rows, and gets only the difference.
+    /// The table is a materialized view that still has its old rows, and gets only the difference.
     pub keeps_rows: bool,
 }
 

@@ -170,7 +170,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// A child may inherit the generated columns of an earlier release, which were not checked.
+    /// A child may inherit stored generated columns that would fail this check.
     fn check_new_generated(&self, table: &mut Table, create: &ast::CreateTable) -> Result<()> {
         let mut is_new = table.parents.is_empty() || !create.likes.is_empty();
         for definition in

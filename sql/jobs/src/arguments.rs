@@ -8,7 +8,7 @@ use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Value, from_text};
 
-/// These parameters are declared only to be refused by name.
+/// Parameters that are declared only to be refused by name.
 const UNSUPPORTED: &[&str] = &[
     "timezone",
     "drop_created_before",

@@ -47,7 +47,7 @@ pub(crate) enum Task {
     AutomaticIndexes,
     /// Compacts the invalidation logs of continuous aggregates.
     Invalidations,
-    /// Discards the hidden objects of statements that have died, and finishes the indexes that an earlier release has left.
+    /// Discards the hidden objects of statements that have died, and finishes visible unfinished indexes.
     IndexBuilds,
     /// Analyzes the tables in which this node has changed many rows.
     Analyze,
@@ -80,7 +80,7 @@ pub struct DueJob {
     /// Identifies it in the cluster.
     pub key: Bytes,
     database: Option<String>,
-    /// Its table or subscription, or the key of its database.
+    /// The job's table or subscription, or the key of its database.
     pub(super) object: ObjectId,
     pub(super) task: Task,
     pub(super) timing: Timing,
@@ -89,7 +89,7 @@ pub struct DueJob {
 }
 
 impl DueJob {
-    /// Its label in metrics.
+    /// The job's label in metrics.
     pub fn kind(&self) -> &'static str {
         self.task.kind()
     }
@@ -143,9 +143,9 @@ impl DueJob {
 pub enum JobRun {
     /// Another node has claimed it, or it is no longer due.
     Skipped,
-    /// It has done its work.
+    /// The job has done its work.
     Succeeded,
-    /// It will be retried.
+    /// The job failed, and will be retried.
     Failed(SqlError),
 }
 

@@ -14,15 +14,15 @@ use trandb_sql_types::error::Result;
 pub enum JobPhase {
     /// A node holds its lease.
     Running,
-    /// It waits for its next run, which begins at this time.
+    /// The job waits for its next run, which begins at this time.
     Scheduled(i64),
-    /// It does not start before the maintenance window opens.
+    /// The job does not start before the maintenance window opens.
     Deferred,
-    /// It starts whenever a node has work for it, or has been up for long enough.
+    /// The job starts whenever a node has work for it, or has been up for long enough.
     OnDemand,
-    /// Its owner has paused it.
+    /// The job's owner has paused it.
     Paused,
-    /// It has run before, and has no more work.
+    /// The job has run before, and has no more work.
     Finished,
 }
 
@@ -31,11 +31,11 @@ pub enum JobPhase {
 pub struct JobStatus {
     /// Identifies it among the SQL jobs of the cluster.
     pub number: u64,
-    /// Its label in metrics.
+    /// The job's label in metrics.
     pub kind: &'static str,
-    /// Its table or database.
+    /// The job's table or database.
     pub target: String,
-    /// Its current activity.
+    /// The job's current activity.
     pub phase: JobPhase,
     /// The number of runs that have started.
     pub runs: i64,

@@ -3,12 +3,12 @@
 /// The rules by which a text is read.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
-    /// A client's statement, or the body of a function that this release has defined.
+    /// A client's statement, or the body of a function with `has_standard_syntax`.
     #[default]
     Postgres,
-    /// The body of a function from release 0.1.4 or earlier. Its queries and changes of rows may have syntax that PostgreSQL rejects.
+    /// A function body without `has_standard_syntax`. Its queries and DML may have syntax PostgreSQL rejects.
     OldBody,
-    /// A definition in the catalog, in the format of every release. It differs in the precedence of signs, prefix operators and pattern
+    /// A definition in the catalog, in the stored format. It differs in the precedence of signs, prefix operators and pattern
     /// operators. The printer puts parentheses wherever that matters, so its output means the same in both dialects.
     Stored,
 }

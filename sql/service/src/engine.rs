@@ -53,7 +53,7 @@ impl SqlEngine {
         &self.0.backend
     }
 
-    /// The same for one session. Each statement clones it, which is slow if other threads use the same reference count.
+    /// The backend for one session. Each statement clones it, which is slow if other threads share the count.
     pub(crate) fn session_backend(&self) -> Arc<dyn Backend> {
         self.0.backend.for_sql()
     }

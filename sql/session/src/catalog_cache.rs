@@ -32,7 +32,7 @@ struct Verified {
     /// See [`Current`].
     at: u64,
     announced: Option<Arc<Announcement>>,
-    /// No change that concerns a statement can commit before the copy expires. Changes on a standby, and those of release 0.1.4, are not announced.
+    /// No change that concerns a statement can commit before the copy expires. Changes on a standby or below cluster version 13 are not announced.
     is_binding: bool,
 }
 
@@ -124,7 +124,7 @@ impl Shared {
         Ok(self.verified_catalog(false).await?.catalog)
     }
 
-    /// The same, with a timestamp of the cluster at which it was current.
+    /// Returns the catalog, with a timestamp of the cluster at which it was current.
     pub(crate) async fn verified_catalog(&self, now: bool) -> Result<Current> {
         let arrived = self.database.catalog_epoch();
         if now {

@@ -22,9 +22,9 @@ use trandb_sql_exec::lazy::LazySet;
 pub struct Open {
     pub store: Box<SqlTransaction>,
     pub begin: Begin,
-    /// Its commit validates its reads, even if it has become read-only since it began.
+    /// The commit validates the reads, even if the transaction has become read-only since it began.
     pub(crate) validates_reads: bool,
-    /// It was not started by `BEGIN`, and ends with its statement.
+    /// The transaction was not started by `BEGIN`, and ends with its statement.
     pub(crate) is_implicit: bool,
     /// A statement has read or written something.
     pub has_run: bool,
@@ -41,7 +41,7 @@ pub struct Open {
     pub(crate) ddl: DdlState,
     pub savepoints: Vec<Savepoint>,
     pub(crate) descriptors: Descriptors,
-    /// Its pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.
+    /// The pending `LISTEN`, `UNLISTEN` and `NOTIFY` actions.
     pub(crate) channel_actions: ChannelActions,
     /// The size of its notifications, once it has any.
     pub(crate) notification_memory: Option<(usize, Charge)>,

@@ -128,7 +128,7 @@ pub struct Session {
     pub(crate) forwarded: Option<Box<Forwarded>>,
     /// A setting that is reported to clients has changed.
     pub(crate) has_new_settings: bool,
-    /// Its time zone, within which it has to be polled.
+    /// The session's time zone, within which it has to be polled.
     pub zone: OwnZone,
     /// The time zone, date order and output style that `zone` was last given.
     zone_settings: (String, DateOrder, OutputStyle),
@@ -198,7 +198,7 @@ impl Session {
         }
     }
 
-    /// Its transaction status.
+    /// The session's transaction status.
     pub fn status(&self) -> Status {
         match &self.open {
             _ if self.is_failed => Status::Failed,
@@ -261,7 +261,7 @@ impl Session {
         self.shared.statement_bytes_max
     }
 
-    /// Its settings.
+    /// The session's settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -304,7 +304,7 @@ impl Session {
         self.environment_as(self.authority(), catalog)
     }
 
-    /// The same for a caller that has the result of [`Self::authority`] already.
+    /// Like [`Self::environment`], for a caller that has the result of [`Self::authority`] already.
     pub(crate) fn environment_as(&self, authority: Arc<Authority>, catalog: Arc<Catalog>) -> Environment {
         let now = self.shared.database.now();
         let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
@@ -416,7 +416,7 @@ impl Session {
         boxed(|| async move {
             let mut script = script_in(dialect, text, &|_| false)?;
             if !script.long_names.is_empty() {
-                // Release 7e9e899 stored long names whole.
+                // A catalog of cluster version 1 may have names that exceed the limit.
                 let environment = self.environment(Box::pin(self.catalog(false)).await?);
                 let stored = environment.catalog.long_names();
                 script = script_in(dialect, text, &|name| {

@@ -18,7 +18,7 @@ use trandb_sql_types::error::{Result, SqlError};
 pub struct NodeState {
     /// The node's copy of the catalog.
     catalog: Mutex<CatalogCache>,
-    /// Its cached views for the databases other than the built-in one.
+    /// The catalog's cached views for the databases other than the built-in one.
     pub(crate) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
     /// A version of the catalog, and a snapshot that had it.
     pub(crate) catalog_since: Mutex<Option<(i64, u64)>>,

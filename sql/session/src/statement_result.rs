@@ -48,7 +48,7 @@ pub trait Receiver: Send {
 pub enum StatementResult {
     /// Rows.
     Rows {
-        /// Their columns.
+        /// The rows' columns.
         fields: Vec<Field>,
         /// The rows.
         rows: Vec<Row>,

@@ -400,7 +400,7 @@ impl Transactions for Memory {
         Box::pin(std::future::ready(self.write(&mutations).map(|written| written < mutations.len())))
     }
 
-    /// It misses a key that was written with its old value.
+    /// This implementation misses a key that was written with its old value.
     fn changed_keys<'a>(
         &'a self,
         keyspace: &'a str,
@@ -507,7 +507,7 @@ impl AccessControl for Memory {
         authority.get_or_insert_with(derive).clone()
     }
 
-    /// It does not wait for the commit: the tests on real nodes cover that.
+    /// This implementation does not wait for the commit: the tests on real nodes cover that.
     fn change_roles(&self, changes: Vec<RoleChange>, _: Option<(TxnId, i64)>) -> BoxFuture<'_, Result<()>> {
         let mut state = self.state();
         changes.into_iter().for_each(|change| state.roles.apply(change));

@@ -47,7 +47,7 @@ struct Synced {
     /// For each file, the point before which its changes are durable.
     files: BTreeMap<FileId, Clock>,
     dirs: BTreeMap<PathBuf, Clock>,
-    /// The same for each partition of the engine.
+    /// For each partition of the engine, the point before which its changes are durable.
     engine: BTreeMap<PartitionId, Clock>,
 }
 

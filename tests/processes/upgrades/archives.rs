@@ -431,7 +431,7 @@ fn single_nodes_of_1219198_open_and_its_backups_restore() {
     ["1219198-one", "1219198-encrypted", "1219198-three"].into_iter().for_each(restores);
 }
 
-/// Its users have privileges, policies, objects and settings through the built-in roles, which get other names in SQL.
+/// The archive's users have privileges, policies, objects and settings through the built-in roles, which get other names in SQL.
 #[test]
 #[ignore = "ci"]
 fn the_users_of_1219198_keep_their_rights() {

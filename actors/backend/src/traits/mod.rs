@@ -71,7 +71,7 @@ impl<T> Backend for T where
 
 /// Access to the database on behalf of SQL.
 pub trait SqlIdentity {
-    /// The same database under the internal identity of SQL, which checks privileges itself. A request then needs only a valid user,
+    /// The backend under the internal identity of SQL, which checks privileges itself. A request then needs only a valid user,
     /// counts against that user's limits, and may change the keyspaces of SQL.
     fn for_sql(&self) -> Arc<dyn Backend>;
 

@@ -22,7 +22,7 @@ use trandb_runtime::fault::reach;
 /// The interval at which the hold on the primary is moved.
 const HOLD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The same after a change of keyspaces or users, of which the primary retains only a limited number.
+/// The hold's interval after a change of keyspaces or users, of which the primary retains a limited number.
 const JOURNAL_HOLD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval at which a stopped standby tries again, in case the cause was removed at the primary.

@@ -76,7 +76,7 @@ impl Standby<'_> {
         let has_origin = matches!(asked, ReplicationRequest::Changes { origin: Some(_), .. });
         let response = match self.client().replicate(asked, node).await.map_err(Error::at_primary)? {
             ReplicationResponse::Verified(response) => *response,
-            // The primary was rolled back to a release without timelines.
+            // The primary has not checked the origin, so it has no timelines.
             _ if has_origin => {
                 return Err(Error::foreign_position(Foreign::OtherHistory));
             }

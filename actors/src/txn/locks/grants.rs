@@ -28,7 +28,7 @@ const MARGIN_MAX: Duration = Duration::from_millis(200);
 /// How long a transaction keeps its place in a lock's queue after a limited wait, besides the round trip that it needs to ask again.
 const PLACE_KEPT: Duration = Duration::from_millis(100);
 
-/// The same after a client's request has timed out. It covers the pause that `Retry-After` asks for.
+/// How long a transaction keeps its place after a client's request timed out. Covers the `Retry-After` pause.
 pub(super) const REQUEUE_MAX: Duration = Duration::from_secs(3);
 
 impl Locks<'_> {

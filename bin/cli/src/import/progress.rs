@@ -17,7 +17,7 @@ struct Saved {
     /// The target cluster. Progress is valid only for the same cluster and keyspace.
     cluster: String,
     keyspace: String,
-    /// A keyspace that is created again has another id. Earlier releases did not record it.
+    /// A keyspace that is created again has another id. A progress file may lack it.
     #[serde(default)]
     keyspace_id: Option<KeyspaceId>,
     /// The number of leading rows that are stored.

@@ -5,7 +5,7 @@ use crate::failure::{FAILED, Failure};
 use postgres::Client;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Only the `trandb migrate` of an earlier release writes to the second table, and it fails without it.
+/// The second table lists incomplete migrations. It is only read here, but other clients may require it.
 const CREATE: &str = "
     CREATE SCHEMA IF NOT EXISTS trandb_migrations;
     CREATE TABLE IF NOT EXISTS trandb_migrations.applied (
@@ -39,7 +39,7 @@ pub(super) struct Record {
 pub(super) enum State {
     Pending,
     Applied,
-    /// An earlier release has committed it, but not confirmed its indexes and constraints.
+    /// The migration is committed, but its indexes and constraints are not confirmed.
     Incomplete,
     Edited,
     Renamed,

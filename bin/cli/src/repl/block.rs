@@ -13,14 +13,14 @@ use std::process::ExitCode;
 /// A line that is not a command.
 pub(super) struct Invalid {
     pub(super) reason: String,
-    /// It resembles `begin`, so the following lines must not run outside a transaction.
+    /// The line resembles `begin`, so the following lines must not run outside a transaction.
     pub(super) may_mean_begin: bool,
 }
 
 /// The state of the current block.
 #[derive(Default)]
 pub(super) struct Block {
-    /// Its first line that failed.
+    /// The block's first line that failed.
     failed_line: Option<u64>,
 }
 

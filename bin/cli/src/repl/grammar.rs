@@ -79,7 +79,7 @@ fn is_sql(words: &[Word]) -> bool {
 /// The line parser. It is expensive to build, so each session builds it once.
 pub(crate) struct Grammar {
     commands: clap::Command,
-    /// It is the demo's prompt, which also runs SQL.
+    /// Whether this is the demo's prompt, which also runs SQL.
     has_nodes: bool,
 }
 

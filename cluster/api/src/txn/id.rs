@@ -10,7 +10,7 @@ use std::fmt;
 /// `<begin>-<node>`, both decimal. The larger ID is the younger transaction.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TxnId {
-    /// Its first read timestamp. For a write-only transaction it may be slightly earlier.
+    /// The transaction's first read timestamp. For a write-only transaction it may be slightly earlier.
     pub begin: Timestamp,
     /// The node of its coordinator.
     pub node: NodeId,

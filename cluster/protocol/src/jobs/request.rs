@@ -30,7 +30,7 @@ pub enum JobRequest {
     Standby,
     /// Changes how this standby reaches its primary, or copies the primary again. Returns its job.
     ChangeStandby(Box<StandbyChange>),
-    /// [`Self::Submit`] with options, which a node of an earlier release refuses.
+    /// [`Self::Submit`] with options. A node that does not know them refuses this variant.
     SubmitWith {
         /// A random number that only the client knows.
         token: u128,

@@ -45,7 +45,7 @@ pub enum ReplicationRequest {
         at: Timestamp,
         /// None for the first page.
         start: Option<ScanPosition>,
-        /// The number of the standby's cluster version. Standbys of release 1595379 send none.
+        /// The number of the standby's cluster version. Zero if the request lacks it, as below version 8.
         #[serde(default)]
         version: u32,
     },
@@ -98,7 +98,7 @@ pub enum ReplicationResponse {
     Metadata(Box<MetadataChange>),
     /// To [`ReplicationRequest::Hold`].
     Done,
-    /// The response of a primary that has checked the request's origin. Earlier releases ignore the origin.
+    /// The response of a primary that has checked the request's origin. A bare response means no check.
     Verified(Box<Self>),
     /// To [`ReplicationRequest::Switchover`].
     Switchover(SwitchoverReply),

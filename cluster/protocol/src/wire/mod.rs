@@ -122,7 +122,7 @@ pub enum Request {
     Put {
         /// The key.
         key: Bytes,
-        /// Its new value.
+        /// The new value.
         value: Bytes,
         /// The precondition.
         #[serde(default, skip_serializing_if = "Condition::is_any")]
@@ -214,9 +214,9 @@ pub struct Welcome {
     pub protocol: u32,
     /// The node.
     pub node: NodeId,
-    /// Its cluster; none while it is still forming.
+    /// The node's cluster; none while it is still forming.
     pub cluster: Option<ClusterId>,
-    /// Its release version, for display.
+    /// The node's release version, for display.
     pub version: String,
     /// Requests that may be in flight on one connection; beyond it the node stops reading.
     pub in_flight_max: u32,
@@ -379,7 +379,7 @@ pub struct PartitionView {
     /// The keyspace to which it is dedicated, if any.
     #[serde(default)]
     pub keyspace: Option<String>,
-    /// Its first key, if the keyspace is ordered.
+    /// The partition's first key, if the keyspace is ordered.
     #[serde(default)]
     pub first_key: Option<Bytes>,
     /// None for the system group, and until its leader has reported.

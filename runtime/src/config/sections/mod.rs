@@ -68,7 +68,7 @@ impl Config {
         self.optional_addr(&self.postgres.addr, POSTGRES_DISTANCE)
     }
 
-    /// The same for gRPC.
+    /// The address of the gRPC listener, and whether a failure to bind it is fatal. `None` if it is disabled.
     pub fn grpc_addr(&self) -> Option<(String, bool)> {
         self.optional_addr(&self.grpc.addr, GRPC_DISTANCE)
     }

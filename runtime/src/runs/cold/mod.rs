@@ -3,7 +3,7 @@
 //! A node adds and deletes runs only in a subdirectory that it can prove to own ([`claim`]). Otherwise it first *forks*: it creates a new
 //! subdirectory with hard links to its runs, and leaves the old one as it is.
 //!
-//! Earlier releases use the subdirectory that is named after the instance, and know no owners. While they can open the data directory, a node
+//! The *ownerless* subdirectory is named after the instance. While the data directory's version predates owners, a node
 //! stays there, and deletes only the runs that the same process has written. It forks when the upgrade is finalized.
 //!
 //! **Caveat:** the owner cannot know of copies, and deletes runs that they may list. Such a copy then refuses to start.
@@ -70,7 +70,7 @@ pub struct ColdTier {
 }
 
 struct State {
-    /// None in the subdirectory of earlier releases.
+    /// None in the ownerless subdirectory.
     claim: Option<Claim>,
     tables: Tables,
     /// The finished runs that this node needs.
@@ -79,7 +79,7 @@ struct State {
     unfinished: BTreeSet<u64>,
     /// The runs that this process has written and not deleted.
     created: BTreeSet<u64>,
-    /// Leaving the subdirectory of earlier releases has failed. The next start tries again.
+    /// Leaving the ownerless subdirectory has failed. The next start tries again.
     stays: bool,
 }
 
@@ -159,7 +159,7 @@ impl ColdTier {
         state.claim.is_none() && !state.stays && state.unfinished.is_empty() && is_finalized()
     }
 
-    /// Whether [`Self::maintain`] would leave the subdirectory of earlier releases.
+    /// Whether [`Self::maintain`] would leave the ownerless subdirectory.
     pub(super) fn is_fork_due(&self) -> bool {
         self.state.try_lock().is_ok_and(|state| self.can_leave(&state))
     }
@@ -173,7 +173,7 @@ impl ColdTier {
         self.renew(&mut state, 0).map_err(failed)
     }
 
-    /// Makes sure that this node owns its subdirectory, and returns the token. None in the subdirectory of earlier releases.
+    /// Makes sure that this node owns its subdirectory, and returns the token. None in the ownerless subdirectory.
     fn own(&self, state: &mut State) -> io::Result<Option<u64>> {
         match &state.claim {
             Some(claim) => match claim.verify(&self.data_dir, &self.cold_dir)? {

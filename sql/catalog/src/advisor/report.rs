@@ -110,7 +110,7 @@ pub struct Report {
     pub is_under_pressure: bool,
     /// A node has not responded.
     pub is_partial: bool,
-    /// The costliest entries of each other node's `pg_stat_statements`. Earlier releases neither send nor read them.
+    /// The costliest entries of each other node's `pg_stat_statements`. A node's report may lack them.
     pub costliest: Vec<Counted>,
 }
 

@@ -129,7 +129,7 @@ pub struct DatabaseAccess {
     /// The options of its placement policy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub placement: Vec<(String, String)>,
-    /// An option that nodes of release 0.1.4 read. It must survive a rolling upgrade unchanged.
+    /// An option that only nodes at cluster version 12 read. It must survive a rolling upgrade unchanged.
     #[serde(skip_serializing_if = "super::is_default")]
     pub has_strict_sequences: bool,
     /// The corrections that the database's stored values depend on.
@@ -180,7 +180,7 @@ pub enum AccessData {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct AccessRecord {
     pub id: ObjectId,
-    /// It belongs to a temporary object.
+    /// The record belongs to a temporary object.
     #[serde(skip)]
     pub is_temporary: bool,
     pub data: AccessData,

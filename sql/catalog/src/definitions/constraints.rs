@@ -8,9 +8,9 @@ use trandb_sql_types::value::Value;
 /// A secondary index, or the primary index that stores a table's rows.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Index {
-    /// Its OID.
+    /// The index's OID.
     pub id: ObjectId,
-    /// Its name.
+    /// The index's name.
     pub name: String,
     /// The keyspace that holds it.
     pub keyspace: Arc<str>,
@@ -19,10 +19,10 @@ pub struct Index {
     /// No two rows have the same key, unless it contains a NULL.
     #[serde(default)]
     pub is_unique: bool,
-    /// It belongs to a constraint.
+    /// The index belongs to a constraint.
     #[serde(default)]
     pub is_constraint: bool,
-    /// It is being built: it is written, and not read.
+    /// The index is being built: it is written, and not read.
     #[serde(default)]
     pub is_building: bool,
     /// The first state of a build: writers remove entries and add none. A node that does not know the index yet would leave an entry behind when
@@ -41,13 +41,13 @@ pub struct Index {
     /// The advisor has created it. Only plans and writes see it: see [`Table::all_indexes`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_automatic: bool,
-    /// Its access method and related options.
+    /// The access method and related options.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: IndexOptions,
     /// Set for a deferrable constraint. Its entries may be equal, so `is_unique` is false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deferral: Deferral,
-    /// It is a deferrable primary key. Rows may share its values for a time, so they are stored by a row ID.
+    /// The index is a deferrable primary key. Rows may share its values for a time, so they have row IDs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_deferrable_primary: bool,
     /// Stored rows violate its uniqueness or its exclusion constraint, so `is_unique` is false. It refuses new violations. Needs cluster version 13.
@@ -63,7 +63,7 @@ pub enum LoadState {
     None,
     /// Only its builder writes it.
     Loading,
-    /// It may have entries of rows that have changed since the snapshot.
+    /// The index may have entries of rows that have changed since the snapshot.
     Cleaning,
 }
 
@@ -115,7 +115,7 @@ pub struct IndexColumn {
     /// The declared collation, if that is not the column's.
     #[serde(default, skip_serializing_if = "is_default")]
     pub collation: Option<ObjectId>,
-    /// It follows from the collation, the access method and the operator class.
+    /// The key order, which follows from the collation, the access method and the operator class.
     #[serde(default, skip_serializing_if = "is_default")]
     pub order: super::KeyOrder,
 }
@@ -129,9 +129,9 @@ impl IndexColumn {
 /// A check constraint.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Check {
-    /// Its OID.
+    /// The constraint's OID.
     pub id: ObjectId,
-    /// Its name.
+    /// The constraint's name.
     pub name: String,
     /// The expression.
     pub expression: String,
@@ -149,9 +149,9 @@ pub struct Check {
 /// A foreign key constraint.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ForeignKey {
-    /// Its OID.
+    /// The constraint's OID.
     pub id: ObjectId,
-    /// Its name.
+    /// The constraint's name.
     pub name: String,
     /// The referencing columns.
     pub columns: Vec<u32>,
@@ -172,7 +172,7 @@ pub struct ForeignKey {
     /// The foreign key of the partitioned table that it is a copy of.
     #[serde(default, skip_serializing_if = "is_default")]
     pub parent: Option<ObjectId>,
-    /// Its columns are either all NULL or none of them.
+    /// The referencing columns must be all NULL or all not NULL.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_match_full: bool,
     /// The columns that `ON DELETE SET NULL` or `SET DEFAULT` changes. Empty for all.
@@ -213,9 +213,9 @@ pub enum OnChange {
     Restrict,
     /// The referencing row is updated or deleted too.
     Cascade,
-    /// Its columns become NULL.
+    /// The referencing columns become NULL.
     SetNull,
-    /// Its columns get their defaults.
+    /// The referencing columns get their defaults.
     SetDefault,
 }
 

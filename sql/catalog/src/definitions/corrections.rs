@@ -243,7 +243,7 @@ fn computed(object: &Object) -> Vec<&str> {
     }
 }
 
-/// The other objects that these expressions refer to.
+/// The other objects that an object's stored or enforced expressions refer to.
 fn referenced_by_computed(object: &Object) -> impl Iterator<Item = ObjectId> {
     let is_continuous = object.as_table().is_some_and(|table| table.continuous.is_some());
     let of_computed = object.dependencies().unwrap_or_default().iter().filter(move |dependency| {

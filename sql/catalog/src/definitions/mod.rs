@@ -97,7 +97,7 @@ pub const TEMPORARY: ObjectId = 13_001;
 /// The schema of the views of the extension `timescaledb`. It exists only with the extension.
 pub const TIMESCALEDB_INFORMATION: ObjectId = 15_930;
 
-/// Whether a field is left out of its record. So a record that uses no newer feature is one that earlier releases can read.
+/// Whether a field is left out of its record, so that a node can read records that use no newer feature.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -53,7 +53,7 @@ pub struct Partitions {
     by_value: SharedSet<ByValue>,
     /// The partition that lists NULL. While a change is being applied, there may be two.
     with_null: SharedSet<ObjectId>,
-    /// Those of the key columns. The values in the bounds are collated.
+    /// The collators of the key columns. The values in the bounds are collated.
     collators: Vec<Option<Collator>>,
 }
 
@@ -135,7 +135,7 @@ impl Partitions {
             .or_else(|| self.default_partition())
     }
 
-    /// The same without the default partition.
+    /// Returns the partition whose bounds hold a key, ignoring the default partition.
     fn bounding(&self, key: &[Value]) -> Option<ObjectId> {
         use PartitionBound::{Default, Hash, List, Range};
         let has_null = key.iter().any(Value::is_null);

@@ -35,7 +35,7 @@ pub struct Publication {
     pub name: String,
     pub owner: RoleId,
     pub all_tables: bool,
-    /// Its schemas, each with the OID of the membership.
+    /// The published schemas, each with the OID of the membership.
     pub schemas: BTreeMap<ObjectId, ObjectId>,
     pub operations: BTreeSet<Operation>,
     /// The changes of partitions are published as those of their topmost published ancestor.
@@ -56,7 +56,7 @@ impl Publication {
 /// Whether a database has a [change log](crate::change_log).
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeLog {
-    /// It has no publications, or those of an earlier cluster version.
+    /// The database has no publications, or only those from before cluster version 12.
     #[default]
     Off,
     /// Writers write it, but some may not know that yet.
@@ -189,7 +189,7 @@ impl Catalog {
         }
     }
 
-    /// Those of the current database, the oldest first.
+    /// The publications of the current database, the oldest first.
     pub fn publications(&self) -> &[Publication] {
         self.publisher().map_or(&[], |database| &database.publications)
     }

@@ -26,7 +26,7 @@ pub enum Object {
 }
 
 impl Object {
-    /// Its OID.
+    /// The object's OID.
     pub fn id(&self) -> ObjectId {
         match self {
             Self::Schema(schema) => schema.id,
@@ -40,7 +40,7 @@ impl Object {
         }
     }
 
-    /// Its schema and name, or `None` for a schema.
+    /// The object's schema and name, or `None` for a schema.
     pub fn qualified_name(&self) -> Option<(ObjectId, String)> {
         match self {
             Self::Schema(_) => None,

@@ -106,10 +106,10 @@ pub struct Routine {
     pub dependencies: Vec<super::Dependency>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub aggregate: Option<super::aggregates::AggregateDefinition>,
-    /// In its body, columns without an alias have PostgreSQL's names, and not those of release b65120c.
+    /// In the body, columns without an alias have PostgreSQL's names instead of the legacy ones.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_standard_names: bool,
-    /// Its body was defined after release 0.1.4, so it has no syntax that PostgreSQL rejects.
+    /// The body has no syntax that PostgreSQL rejects. A record without this field may have such syntax.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_standard_syntax: bool,
 }
@@ -171,7 +171,7 @@ impl Routine {
         self.id == 0
     }
 
-    /// Whether its body is a user's text that names columns as release b65120c did.
+    /// Whether the body is a user's text in which columns without an alias have their legacy names.
     pub fn has_release_names(&self) -> bool {
         !self.has_standard_names && !self.is_anonymous() && !self.is_built_in() && !self.has_standard_body()
     }

@@ -50,7 +50,7 @@ impl Catalog {
         found.filter_map(|(.., id)| self.own_object(*id)).collect()
     }
 
-    /// The same for all names with a prefix, by name. An object may be repeated.
+    /// The objects that have or contain a name with this prefix, by name. An object may be repeated.
     pub fn with_name_prefix(&self, prefix: &str) -> Vec<&Object> {
         let from = self.indexes.names.seek(|(known, ..)| &**known < prefix);
         from.take_while(|(known, ..)| known.starts_with(prefix))
@@ -105,7 +105,7 @@ impl Catalog {
         self.linked_to_any(ids.flat_map(|id| [Link::Uses(id), Link::HasType(id)]))
     }
 
-    /// Those of [`Self::users_of`], and its children, its sequences, and the tables with foreign keys to it.
+    /// An object's [`Self::users_of`], children and sequences, and the tables with foreign keys to it.
     pub fn referrers_of(&self, object: &Object) -> Vec<&Object> {
         let id = object.id();
         let mut all = self.linked_to_any([Link::References(id), Link::OwnedBy(id)].into_iter());
@@ -127,7 +127,7 @@ impl Catalog {
         self.objects.changed_keys(&other.objects, Object::is_same_record).into_iter().copied().collect()
     }
 
-    /// Its objects among those of [`Self::changed_ids`].
+    /// This catalog's objects among those of [`Self::changed_ids`].
     pub fn changed_objects(&self, other: &Self) -> Vec<&Object> {
         self.changed_ids(other).into_iter().filter_map(|id| self.own_object(id)).collect()
     }

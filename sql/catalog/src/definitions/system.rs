@@ -4,7 +4,7 @@ use super::types::standard;
 use super::{INFORMATION_SCHEMA, ObjectId, PG_CATALOG};
 use trandb_sql_types::data_types::{Modifier, Type};
 
-/// The relations of `pg_catalog` that releases before cluster version 11 lack.
+/// The relations of `pg_catalog` that cluster version 11 adds.
 const ADDED: &str = "pg_available_extension_versions pg_backend_memory_contexts pg_config pg_cursors pg_file_settings \
     pg_hba_file_rules pg_ident_file_mappings pg_largeobject pg_locks pg_prepared_statements pg_prepared_xacts \
     pg_publication_tables pg_replication_origin pg_replication_origin_status pg_replication_slots pg_rules \

@@ -55,7 +55,7 @@ pub struct Table {
     /// The parts that belong to an online schema change. Needs cluster version 12.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hidden: Option<Box<super::Hidden>>,
-    /// A counter that nodes of release 0.1.4 raise and compare. It must survive a rolling upgrade unchanged.
+    /// A counter that nodes raise and compare below cluster version 13. It must survive a rolling upgrade.
     #[serde(default, skip_serializing_if = "is_default")]
     pub generation: u32,
     /// The dependencies of its stored definitions. None below cluster version 2.

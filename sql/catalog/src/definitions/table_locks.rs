@@ -43,7 +43,7 @@ pub struct LockHolder {
     pub excludes: Excluded,
 }
 
-/// A field that release 0.1.4 requires in the record. It has no meaning.
+/// A field that the record must have below cluster version 13. It has no meaning.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Unused {
     #[default]

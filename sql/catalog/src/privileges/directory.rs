@@ -243,7 +243,7 @@ impl Directory {
         if let Some(access) = catalog.stored_access(id) {
             return Cow::Borrowed(access);
         }
-        // Schemas from before cluster version 6 could be used by all roles.
+        // A schema from before cluster version 6 is usable by all roles.
         let usable_schema = |owner| {
             let mut items = AclKind::Schema.default_acl(owner);
             acl::grant(&mut items, AclItem::new(PUBLIC_ROLE, owner, Privileges::USAGE));

@@ -1,7 +1,7 @@
 //! The privileges that key-value grants imply.
 //!
-//! A grant on all keyspaces, such as that of `reader`, covers all tables and sequences. Cluster version 1 had no access control lists, and
-//! stored `GRANT` as a key-value grant on `sql-TABLE` or on a sequence's key in the catalog. Such grants stay valid after an upgrade,
+//! A grant on all keyspaces, such as that of `reader`, covers all tables and sequences. Cluster version 1 has no access control lists, and
+//! stores `GRANT` as a key-value grant on `sql-TABLE` or on a sequence's key in the catalog. Such grants stay valid after an upgrade,
 //! until the next `GRANT` or `REVOKE` for their role converts them.
 
 use super::{Acl, Grant, Privileges};

@@ -9,7 +9,7 @@
 //! | `ddl/access/` | schema changes, and statements about roles and privileges |
 //! | `session/access/redaction.rs`, `session/access/identity.rs` | `ANALYZE`, error details, connections and `SET ROLE` |
 //!
-//! Privileges are stored in the catalog. Below cluster version 6 the cluster stored them, and those stay valid until they are revoked.
+//! Privileges are stored in the catalog. Those from before cluster version 6 are in the system group, and valid until revoked.
 
 pub mod acl;
 mod authority;

@@ -236,7 +236,7 @@ impl Editor<'_> {
         self.revoke_in_cluster(roles, &revoked).await
     }
 
-    /// Describes a record's reference to a role. Privileges that earlier releases dropped with their grantee do not count.
+    /// Describes a record's reference to a role. Privileges that are dropped with their grantee do not count.
     fn reference_to(&self, role: RoleId, record: &Object) -> Option<String> {
         let blocks = |access: &ObjectAccess, dropped: Privileges| {
             let is_kept = |item: &AclItem| {

@@ -370,7 +370,7 @@ pub trait ClusterSessions: Send + Sync {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(std::future::ready(Vec::new()))
     }
-    /// The same, and the sessions of jobs that have table locks, under negative process IDs. Also returns whether all nodes have answered.
+    /// The sessions of all reachable nodes, and of jobs with table locks, under negative process IDs. Also returns whether all nodes have answered.
     /// With a lock, it first waits for its release, for a second at most.
     fn sessions_and_jobs(&self, _awaited: Option<WeakLock>) -> BoxFuture<'_, (Vec<Activity>, bool)> {
         Box::pin(std::future::ready((Vec::new(), false)))
@@ -495,7 +495,7 @@ pub trait Scratch: Send + Sync {
 /// The keyspaces of all tables and indexes, whether the catalog refers to them or not.
 #[derive(Debug, Default)]
 pub struct TableKeyspaces {
-    /// Their names.
+    /// The keyspaces' names.
     pub names: Vec<String>,
     /// A time in milliseconds, which follows the cluster time but waits for old transactions.
     pub now_ms: u64,

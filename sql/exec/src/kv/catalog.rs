@@ -188,7 +188,7 @@ async fn read_changed(
     Ok(catalog)
 }
 
-/// `DROP OWNED` of cluster version 6 could drop a schema without its contents. These get a schema in the built-in database, where a
+/// A catalog of cluster version 6 may have objects without a schema. These get a schema in the built-in database, where a
 /// superuser can recover or drop them.
 fn adopt_orphans(catalog: &mut Catalog, mut schemas: BTreeSet<ObjectId>) {
     schemas.retain(|id| *id >= FIRST_ID && catalog.object(*id).is_none());

@@ -106,7 +106,7 @@ pub struct Progress {
     pub apply_errors: i64,
     pub sync_errors: i64,
     pub last_error: Option<String>,
-    /// The log that `lsn` belongs to. Releases before cluster version 12 drop this field and the following ones.
+    /// The log that `lsn` belongs to. This field and the following ones are absent below cluster version 12.
     #[serde(default)]
     pub timeline: Option<Timeline>,
     /// The slot has sent no other transaction between this one and `lsn`. None if that is unknown.

@@ -21,8 +21,8 @@ fn key(prefix: &str, numbers: &[i64]) -> Bytes {
     format!("{prefix}/{}", numbers.join("/")).into()
 }
 
-/// The mode in which a lock's key is held. `Update` does not conflict with the `KeyShare` lock that release
-/// 0.1.4 takes on the built-in database's key for the locks of other databases.
+/// The mode in which a lock's key is held. `Update` does not conflict with the `KeyShare` lock that a node
+/// may take on the built-in database's key for the locks of other databases, below cluster version 13.
 pub(crate) fn key_mode(mode: AdvisoryMode) -> LockMode {
     if mode == AdvisoryMode::Shared { LockMode::Share } else { LockMode::Update }
 }

@@ -92,13 +92,13 @@ static NO_OUTER: LazyLock<Outer> = LazyLock::new(Outer::default);
 
 /// The execution context of a statement.
 pub struct Exec<'a> {
-    /// Its transaction.
+    /// The statement's transaction.
     pub store: nested::HostStore<'a>,
     /// The cluster, for operations outside of transactions.
     pub database: Arc<dyn Database>,
     /// The session.
     pub environment: &'a Environment,
-    /// Its parameters.
+    /// The statement's parameters.
     pub params: &'a [Value],
     /// The node's sequences.
     pub sequences: Arc<Sequences>,
@@ -106,11 +106,11 @@ pub struct Exec<'a> {
     pub locks: Locks,
     /// Set when the statement is cancelled.
     pub is_cancelled: Arc<AtomicBool>,
-    /// Its memory limit in bytes.
+    /// The statement's memory limit in bytes.
     pub memory_max: usize,
     /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
     pub written: Option<Written>,
-    /// It continues a suspended query. So it skips the rows to lock that its transaction has changed meanwhile.
+    /// A suspended query is resumed, so it skips rows to lock that its transaction has changed meanwhile.
     is_resumed: bool,
     /// While an `INSERT` computes the defaults of a row: the rows of its batch that still need theirs.
     defaults_left: usize,

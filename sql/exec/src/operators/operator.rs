@@ -41,7 +41,7 @@ pub struct Operator<'p> {
 }
 
 enum State<'p> {
-    /// Its rows have not been computed yet.
+    /// The operator's rows have not been computed yet.
     Waiting(&'p Plan),
     /// The rows are in memory.
     Rows(std::vec::IntoIter<Row>),

@@ -16,7 +16,7 @@ pub(super) trait Queued: Sized {
     /// The definitions that items refer to. They stay in memory.
     type Shared: Default;
 
-    /// Its approximate size in memory.
+    /// The item's approximate size in memory.
     fn bytes(&self) -> usize;
 
     fn into_row(self, shared: &mut Self::Shared) -> Row;
@@ -131,7 +131,7 @@ impl<T: Queued> Queue<T> {
         self.items.is_empty() && self.spilled.is_empty()
     }
 
-    /// Its size in memory.
+    /// The queue's size in memory.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

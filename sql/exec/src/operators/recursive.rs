@@ -21,7 +21,7 @@ pub(super) struct Recursive<'p> {
     is_deferred: Option<fn(&Expr) -> bool>,
     /// The step has CTEs, through which its subqueries may read the working table.
     has_ctes: bool,
-    /// Its rows.
+    /// The rows of the current iteration.
     fresh: RowCollector,
     /// The statement memory charged for the working table.
     last_bytes: usize,

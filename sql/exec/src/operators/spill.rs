@@ -28,7 +28,7 @@ pub(super) struct SpilledRows {
 /// Rows that are read together.
 #[derive(Clone, Copy)]
 pub(super) struct Part {
-    /// Their block number on disk.
+    /// The rows' block number on disk.
     number: usize,
     pub(super) rows: usize,
 }
@@ -123,7 +123,7 @@ pub(super) enum Shared {
     Here(Arc<Vec<Row>>),
     /// Each reader has a clone.
     Disk(SpilledRows),
-    /// They belong to the statement that has fired a trigger.
+    /// The rows belong to the statement that has fired a trigger.
     Transition(Arc<dyn TransitionRows>),
 }
 

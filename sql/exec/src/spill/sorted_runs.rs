@@ -80,7 +80,7 @@ struct Block {
     first: Bytes,
     last: Bytes,
     filter: Box<[u64]>,
-    /// Its number in the file.
+    /// The block's number in the file.
     number: usize,
 }
 
@@ -88,9 +88,9 @@ struct Block {
 pub(crate) struct Run {
     file: File,
     blocks: Vec<Block>,
-    /// Its size on disk.
+    /// The run's size on disk.
     pub(crate) bytes: usize,
-    /// Its size in memory.
+    /// The size of the run's index in memory.
     pub(crate) index_bytes: usize,
 }
 

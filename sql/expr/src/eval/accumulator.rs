@@ -54,7 +54,7 @@ impl Accumulator {
         if let [time] = &self.list[..] {
             return Value::Record(Arc::new([Value::Int(self.count), self.value, time.clone()]));
         }
-        // The previous release pushes the variance of floating-point numbers down, and expects their plain squares.
+        // For floating-point numbers, the wire form of a partial variance has the plain sum of squares.
         let squares = match (&self.value, self.squares) {
             (Value::Float(sum), Value::Float(squares)) => {
                 Value::Float(squares + sum * sum / self.count as f64)

@@ -177,7 +177,7 @@ const TEXTS: Type = Type::Array(&Text);
 /// A variant is a position in [`Ctype::ALL`], or this one for the database's collation.
 const DEFAULT: usize = Ctype::ALL.len();
 
-/// The variant for stored definitions with a pattern or a flag that only releases up to 0.1.4 accepted. It is never pushed down.
+/// The variant for stored definitions with a pattern or flag that PostgreSQL rejects. Never pushed down.
 const FALLBACK: usize = DEFAULT + 1;
 
 fn run_variant<T>(
@@ -286,7 +286,7 @@ static ROWS_VARIANTS: [&[RowsFunction]; DEFAULT] =
 static ROWS_FALLBACKS: &[RowsFunction] = &rows_functions::<FALLBACK>();
 
 impl Function {
-    /// Its variant that falls back to the engine of earlier releases. None if it takes no regular expression.
+    /// The variant that falls back to the legacy engine. None if the function takes no regular expression.
     pub fn with_fallback(&self) -> Option<&'static Self> {
         FALLBACKS.iter().find(|variant| (variant.name, variant.args) == (self.name, self.args))
     }

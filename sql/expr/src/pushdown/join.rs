@@ -23,7 +23,7 @@ pub struct Parent {
     pub is_optional: bool,
     /// A further condition on the joined row.
     pub on: Option<Expr>,
-    /// The columns of its key, if there are several. An older node cannot decode the field, and leaves the fragment to its sender.
+    /// The columns of its key, if there are several. A node that cannot decode the field leaves the fragment to its sender.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key: Vec<Part>,
     /// It is a semi join, or with [`Self::is_optional`] an anti join. Fields are encoded by position, so this needs [`Self::key`].

@@ -54,7 +54,7 @@ pub struct Fragment {
     /// Unless it is the default, a fragment is encoded as a pair of this and the rest.
     #[serde(skip)]
     pub semantics: Semantics,
-    /// The rows are counted after each step, for `EXPLAIN ANALYZE`. An older node cannot decode the field, and leaves the fragment to its
+    /// The rows are counted after each step, for `EXPLAIN ANALYZE`. A node that cannot decode the field leaves the fragment to its
     /// sender.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counts_steps: bool,

@@ -33,7 +33,7 @@ impl Backfills {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Also forgets the builds whose index is gone.
+    /// Returns the key at which an index's build continues, and forgets the builds whose index is gone.
     fn resume(&self, index: &Index, catalog: &Catalog) -> Bytes {
         let mut positions = self.positions();
         let tables = || catalog.marked_records(Mark::AutomaticIndex).filter_map(Object::as_table);

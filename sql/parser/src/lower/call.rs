@@ -169,7 +169,7 @@ impl Lowering<'_> {
                 } else {
                     "btrim"
                 };
-                // Release 7e9e899 cannot read a stored `LEADING` or `TRAILING` without characters.
+                // The stored form has no `LEADING` or `TRAILING` without characters: those are plain calls.
                 let has_syntax = args.len() == 2 || args.len() == 1 && name == "btrim";
                 (name, if has_syntax { CallSyntax::Trim } else { CallSyntax::Plain }, args)
             }

@@ -63,7 +63,7 @@ impl<'a> Lowering<'a> {
         self.long_names
     }
 
-    /// Whether PostgreSQL's rules apply without exception. A stored text may have forms that earlier releases accepted.
+    /// Whether PostgreSQL's rules apply without exception. A stored text may have forms that PostgreSQL rejects.
     fn is_strict(&self) -> bool {
         self.dialect == Dialect::Postgres
     }

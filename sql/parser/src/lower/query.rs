@@ -406,7 +406,7 @@ impl Lowering<'_> {
     }
 }
 
-/// PostgreSQL reads `INTERVAL '7' DAYS` as seven seconds with the alias `days`. Earlier releases and other systems read seven days.
+/// PostgreSQL reads `INTERVAL '7' DAYS` as seven seconds with the alias `days`. Other systems read seven days.
 fn refuse_unit_as_alias(target: Node<'_>) -> Result<()> {
     let Some(unit) = target.tokens().last().filter(|last| is_interval_unit(last.text())) else {
         return Ok(());

@@ -236,7 +236,7 @@ impl Display for Call {
             (CallSyntax::Substring, [whole, start, length @ ..]) => {
                 return write!(f, "{name}({whole} FROM {start}{})", clause(" FOR ", length, ""));
             }
-            // In a stored definition, `TRIM` in capitals gives its column the name that release 7e9e899 did.
+            // In a stored definition, `TRIM` in capitals gives its column its name of cluster version 1.
             (CallSyntax::Trim, [whole]) => return write!(f, "trim({whole})"),
             (CallSyntax::Trim, [whole, characters]) => {
                 let side = match name.name() {

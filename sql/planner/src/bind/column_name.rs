@@ -1,7 +1,7 @@
 //! The name of an output column that has no alias.
 //!
-//! Stored definitions keep the names of release b65120c, by which they may refer to their own subqueries. A new definition gets an alias
-//! wherever PostgreSQL's name differs, so its text means the same to both releases. A function whose body is a string keeps the old names
+//! Stored definitions keep the legacy names, by which they may refer to their own subqueries. A new definition gets an alias
+//! wherever PostgreSQL's name differs, so its text means the same under both rules. A function whose body is a string keeps the old names
 //! until it is replaced.
 
 use super::Binder;

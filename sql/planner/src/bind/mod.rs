@@ -11,7 +11,7 @@
 //! | `hints.rs` | the types of parameters, from their values |
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
-//! | `legacy.rs`, `legacy_regex.rs` | the rules of earlier releases, for stored definitions |
+//! | `legacy.rs`, `legacy_regex.rs` | the legacy rules, for stored definitions |
 //! | `scope.rs` | name resolution |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |

@@ -130,7 +130,7 @@ impl Binder<'_> {
         Ok(query)
     }
 
-    /// A view of an earlier release keeps its types, even if a call now resolves to another overload or a catalog column has another type.
+    /// A view keeps its stored types, even if a call resolves to another overload or a catalog column has another type.
     fn keep_column_types(&self, query: &mut Query, view: &View) -> Result<()> {
         let mut exprs = columns(&query.fields);
         for ((expr, field), (_, oid, _)) in exprs.iter_mut().zip(&mut query.fields).zip(&view.columns) {

@@ -131,7 +131,7 @@ impl<'a> Binder<'a> {
         self.call_bound("::catalog_xmin", [end].into_iter().chain(places).map(column).collect()).map(Some)
     }
 
-    /// Whether a variable or a table has this name. Earlier releases had no `xmin`, so these keep their meaning.
+    /// Whether a variable or a table has this name. Such a name takes precedence over a system column.
     fn is_other_than_column(&self, name: &str, scope: &Scope<'_>) -> bool {
         let no_column = Err(SqlError::new(state::UNDEFINED_COLUMN, name));
         scope.with_table(name).is_some() || self.variable(&Ident::quoted(name).into(), no_column).is_ok()

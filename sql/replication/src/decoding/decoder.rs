@@ -21,7 +21,7 @@ pub struct Decoder {
     pub(super) options: Options,
     pub(super) subscribed: Subscribed,
     pub(super) database: ObjectId,
-    /// It has sent the transactions up to here. The catalog and the tables are those of this position.
+    /// The transactions up to here have been sent. The catalog and the tables are those of this position.
     pub(super) position: u64,
     pub(super) catalog: Arc<Catalog>,
     pub(super) tables: PublishedTables,

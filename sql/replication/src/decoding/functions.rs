@@ -212,7 +212,7 @@ struct Rows {
     rows_max: Option<usize>,
     bytes_left: usize,
     progress: Progress,
-    /// That of the last row, which a description shares.
+    /// The LSN of the last row, which a description shares.
     lsn: u64,
 }
 

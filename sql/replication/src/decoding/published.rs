@@ -145,7 +145,7 @@ impl PublishedTable {
         Ok(if has_key { published } else { published.with_full_identity() })
     }
 
-    /// The same, with whole old rows.
+    /// A copy that publishes whole old rows.
     pub(super) fn with_full_identity(&self) -> Self {
         let mut relation = Relation { replica_identity: b'f', ..Relation::clone(&self.relation) };
         relation.columns.iter_mut().for_each(|column| column.key = true);

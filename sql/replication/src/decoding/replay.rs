@@ -105,7 +105,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// It has no records if it belongs to another database.
+    /// Surveys the records of a transaction, which has none if it belongs to another database.
     async fn survey(&self, mut reader: LogReader, history: &dyn Replication) -> Result<Survey> {
         let mut survey = Survey::default();
         while let Some(stored) = reader.next(history).await? {

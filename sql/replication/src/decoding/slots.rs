@@ -27,7 +27,7 @@ const DROP_RETRY_MICROS: u64 = 200_000;
 
 /// The result of a replication command.
 pub enum Reply {
-    /// It is complete.
+    /// The command is complete.
     Done(Box<StatementResult>),
     /// The caller streams the changes, and then calls [`finish_slot`].
     Stream(Arc<dyn OwnedSlot>, Box<Decoder>),

@@ -15,7 +15,7 @@ use trandb_sql_types::value::scalars::Lsn;
 pub enum Consumer {
     /// A subscription of PostgreSQL, which commits its position with its rows.
     ApplyWorker,
-    /// It may ask for any earlier position.
+    /// Any other client, which may ask for any earlier position.
     Other,
 }
 

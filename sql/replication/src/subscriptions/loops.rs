@@ -64,10 +64,10 @@ impl Origins {
 /// A transaction whose commit time may be one of this database.
 pub(super) struct Suspect {
     time: i64,
-    /// It has an origin, so it may be one that this database has passed on.
+    /// The transaction has an origin, so it may be one that this database has passed on.
     is_forwarded: bool,
     probe: Option<RingProbe>,
-    /// It has changed a table that this database publishes.
+    /// The transaction has changed a table that this database publishes.
     is_passed_on: bool,
     sent: BTreeMap<ObjectId, Sent>,
 }

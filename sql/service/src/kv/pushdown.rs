@@ -72,7 +72,7 @@ struct Request {
     #[serde(rename = "errand")]
     fragment: Bytes,
     rest: Rest,
-    /// The partitions to continue with. An older node ignores them.
+    /// The partitions to continue with. A node may ignore them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     others: Vec<Rest>,
 }

@@ -69,7 +69,7 @@ impl Source {
         }
     }
 
-    /// The same for a session that runs forwarded statements.
+    /// This source, for a session that runs forwarded statements.
     pub(crate) fn for_worker(self) -> Self {
         Self { worker: Some(Arc::default()), ..self }
     }
@@ -192,7 +192,7 @@ impl Transactions for Source {
         })
     }
 
-    /// It is that of a new transaction ID.
+    /// Returns the timestamp of a new transaction ID.
     fn fresh_timestamp(&self) -> BoxFuture<'_, Result<Timestamp>> {
         boxed(|| async move {
             match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {

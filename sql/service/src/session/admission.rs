@@ -76,12 +76,12 @@ impl SessionOptions {
 
 /// The kind of a session's client.
 pub enum Profile {
-    /// It has authenticated for this session, and can use all statements.
+    /// The client has authenticated for this session, and can use all statements.
     Dedicated {
         /// The name under which it has authenticated.
         user_name: String,
     },
-    /// It has authenticated earlier, and may give the session to another caller between transactions.
+    /// The client authenticated earlier, and may give the session to another caller between transactions.
     Pooled {
         /// Whether it can handle `COPY` as a prepared statement.
         prepares_copy: bool,

@@ -1,7 +1,7 @@
 //! Cancel requests. Behind a load balancer a request may reach any node, so a node that does not know the key relays it
 //! to all others.
 //!
-//! It travels like a `NOTIFY`, in a database that no client can connect to. A node of an earlier release ignores it.
+//! It travels like a `NOTIFY`, in a database that no client can connect to. A node without this feature ignores it.
 
 use crate::engine::SqlEngine;
 use futures_util::future::BoxFuture;

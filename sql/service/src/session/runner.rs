@@ -122,7 +122,7 @@ impl Runner {
         Ok(())
     }
 
-    /// The same on a replication connection, where the text may also be one replication command.
+    /// Runs a text on a replication connection, where it may also be one replication command.
     pub(super) async fn run_replication_script(
         &mut self,
         client: &mut dyn Client,

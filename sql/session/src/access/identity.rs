@@ -18,7 +18,7 @@ impl Session {
         self.acting.clone().unwrap_or_else(|| self.chosen_authority())
     }
 
-    /// The same outside of functions.
+    /// The current user's privileges outside of functions.
     fn chosen_authority(&self) -> Arc<Authority> {
         let known = self.settings.known();
         self.shared.database.authority().for_session(&self.user, &known.session_user, &known.current_user)

@@ -25,7 +25,7 @@ pub struct DatabaseCopy {
     pub entries: Vec<(Bytes, Bytes)>,
     /// The old and the new name of each keyspace that is to be loaded.
     pub keyspaces: Vec<(String, String)>,
-    /// The same for those that start empty, because the rows of their table contain OIDs and are rewritten.
+    /// The old and new names of keyspaces that start empty, as their rows contain OIDs and are rewritten.
     pub rewritten: Vec<(String, String)>,
     /// For those with rows or batches among them, the temporary keyspace that is loaded instead.
     pub loaded_as: BTreeMap<Arc<str>, Arc<str>>,
@@ -39,7 +39,7 @@ pub struct DatabaseCopy {
     pub(crate) objects: Vec<Object>,
     pub(super) role_values: BTreeMap<RoleId, RoleId>,
     first: ObjectId,
-    /// It is made from a template, not from a backup.
+    /// The copy is made from a template, not from a backup.
     is_clone: bool,
 }
 

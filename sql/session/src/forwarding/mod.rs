@@ -52,7 +52,7 @@ pub struct Request {
     sequences: SequenceValues,
     /// Values that an earlier attempt has drawn.
     spares: SequenceValues,
-    /// Always empty. The fields are positional, and earlier releases have this one.
+    /// Always empty. The fields are positional, so the wire form needs this one.
     unused: Vec<ObjectId>,
 }
 

@@ -104,7 +104,7 @@ fn start_time(call: &Call<'_>) -> Value {
     call.session.shared.node.start_time.get().copied().map_or(Value::Null, Value::Timestamp)
 }
 
-/// The other fields describe PostgreSQL's files.
+/// Returns the system identifier. The other fields describe PostgreSQL's files, and are NULL.
 fn control_system(call: &Call<'_>) -> Value {
     let identifier = call.session.shared.database.system_identifier().map_or(Value::Null, Value::Int);
     Value::Record([Value::Null, Value::Null, identifier, Value::Null].into())

@@ -96,7 +96,7 @@ fn run_text<'a>(
     })
 }
 
-/// The same for a statement that returns rows.
+/// Runs statements in the open transaction, as the current role. Returns the rows of the last one.
 pub async fn query_text(session: &mut Session, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
     Ok(run_text(session, text, params).await?.into_rows()?.1)
 }

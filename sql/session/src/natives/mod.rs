@@ -13,7 +13,7 @@ use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 
-/// These read at the snapshot of the calling statement. All others are volatile.
+/// Routines that read at the snapshot of the calling statement. All others are volatile.
 const STABLE: &[&str] = &["lo_get"];
 
 pub type Body = for<'a> fn(Call<'a>) -> BoxFuture<'a, Result<Value>>;

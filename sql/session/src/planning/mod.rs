@@ -54,13 +54,13 @@ pub(crate) struct Plans {
     pub(crate) generic: Arc<Planned>,
     /// The bound statement, if each execution optimizes it.
     logical: Option<Planned>,
-    /// It calls a function that reads at its snapshot.
+    /// The statement calls a function that reads at its snapshot.
     pub(crate) calls_stable: bool,
-    /// It calls a built-in routine that runs in the session.
+    /// The statement calls a built-in routine that runs in the session.
     pub(crate) calls_native: bool,
     /// The domain of each parameter that has one.
     pub(crate) param_domains: Vec<Modifier>,
-    /// It holds the value of a literal such as `'now'`, so it must not be cached.
+    /// The plan holds the value of a literal such as `'now'`, so it must not be cached.
     pub(crate) reads_clock: bool,
     /// If set, each execution must call [`begin_watched`](automatic_indexes::begin_watched).
     pub(crate) watch: Option<Watch>,

@@ -58,26 +58,26 @@ pub struct Prepared {
     pub params: Vec<Type>,
     /// The modifiers of the first parameters, which hold their declared or inferred domains.
     pub(crate) domains: Vec<Modifier>,
-    /// Its result columns, or `None` if it returns no rows.
+    /// The statement's result columns, or `None` if it returns no rows.
     pub fields: Option<Vec<Field>>,
     /// The client has received the column descriptions once, and decodes all results by them.
     keeps_fields: bool,
     plan: Mutex<Option<(PlanKey, Arc<Plans>)>>,
-    /// Its plan is newer than its parameter types and columns.
+    /// The statement's plan is newer than its parameter types and columns.
     pub(crate) is_replanned: AtomicBool,
     /// How often it was planned since the count was last read.
     plans: AtomicU64,
     /// The bits of its latest plan's estimate of rows. NaN without one.
     estimated_rows: AtomicU64,
-    /// Its text without constants.
+    /// The statement's text without constants.
     text: OnceLock<Text>,
-    /// Its complete text.
+    /// The statement's complete text.
     pub(crate) source: Option<Arc<str>>,
     /// The text of the `PREPARE` that has named it.
     pub(crate) prepare_command: Option<Box<str>>,
     /// When it got its name.
     pub(crate) named_at: i64,
-    /// Its memory, once it has a name.
+    /// The memory charged for the statement, once it has a name.
     charge: Option<Charge>,
 }
 
@@ -153,13 +153,13 @@ impl Prepared {
         statement_bytes(text) + plan.as_ref().map_or(0, |(_, plans)| plans.bytes())
     }
 
-    /// Its text without constants.
+    /// The statement's text without constants.
     pub fn text(&self) -> &Text {
         let text = || self.statement.as_ref().map(Statement::command).unwrap_or_default();
         self.text.get_or_init(|| without_constants(&text()))
     }
 
-    /// Its complete text if that was kept, or else [`Self::text`].
+    /// The statement's complete text if that was kept, or else [`Self::text`].
     pub(crate) fn full_text(&self) -> &str {
         self.source.as_deref().unwrap_or_else(|| &self.text().text)
     }
@@ -490,7 +490,7 @@ impl Session {
         self.planned_as(&self.authority(), prepared, catalog, is_new)
     }
 
-    /// The same for a caller that has the result of [`Self::authority`] already.
+    /// The current plan of a statement, for a caller that has the result of [`Self::authority`] already.
     pub(crate) fn planned_as(
         &self,
         authority: &Arc<Authority>,

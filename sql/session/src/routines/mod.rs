@@ -62,7 +62,7 @@ pub struct Nesting {
     pub(crate) forbids_writes: bool,
     /// Only `CALL` and `DO` enclose it, outside of a transaction block.
     pub may_commit: bool,
-    /// It is a native routine, called by a job or by a query that is a transaction of its own. It may work in separate transactions.
+    /// The routine is native and may use separate transactions: a job or a single-query transaction calls it.
     pub may_detach: bool,
     /// What the function needs of its running query.
     pub(crate) demand: Demand,

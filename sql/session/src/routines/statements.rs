@@ -71,7 +71,7 @@ impl Session {
         outcome
     }
 
-    /// The same, but a `CALL` in the text may commit if the running routine may.
+    /// Runs the statements of a text, in which a `CALL` may commit if the running routine may.
     pub async fn run_non_atomic(
         &mut self,
         text: &str,

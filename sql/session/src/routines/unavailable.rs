@@ -57,7 +57,7 @@ impl AccessControl for Unavailable {
         Ok(())
     }
 
-    /// It can change nothing. The calling statement is audited by its own session.
+    /// A detached session can change nothing. The calling statement is audited by its own session.
     fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
 }
 

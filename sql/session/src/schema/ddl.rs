@@ -36,7 +36,7 @@ struct Attempt {
     notices: Vec<String>,
     /// The catalog that it ran on, which has no hidden objects.
     before: Arc<Catalog>,
-    /// It has left indexes to build or constraints to check.
+    /// The attempt has left indexes to build or constraints to check.
     has_deferred: bool,
 }
 

@@ -140,7 +140,7 @@ const SETTINGS: &[Definition] = &[
     ("wal_sender_timeout", "1min", Fixed),
 ];
 
-/// These have no effect, like most in `listed.rs`. Earlier releases let every role set them, to more values than PostgreSQL does.
+/// These have no effect, like most in `listed.rs`. Every role may set them, to more values than in PostgreSQL.
 pub(super) const LENIENT: &[Definition] = &[
     ("deadlock_timeout", "1000", Duration),
     ("effective_cache_size", "4GB", Memory),

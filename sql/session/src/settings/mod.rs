@@ -205,7 +205,7 @@ impl Settings {
         Self { known, defaults: all.clone(), all, roles }
     }
 
-    /// The same, with the settings that describe a node.
+    /// The settings of a new session, including those that describe a node.
     pub(crate) fn on(database: &dyn Database, user: &str) -> Self {
         let mut of_node = SettingValues::default();
         database.server_settings().into_iter().for_each(|(name, value)| of_node.insert(name, value));
@@ -336,7 +336,7 @@ impl Settings {
         changes(&base.all, &self.all)
     }
 
-    /// The same for the values that `RESET` restores.
+    /// Like `changes_from`, for the values that `RESET` restores.
     pub(crate) fn default_changes_from(&self, base: &Self) -> Changes {
         changes(&base.defaults, &self.defaults)
     }

@@ -108,7 +108,7 @@ impl Session {
         Ok(StatementResult::Rows { fields, rows, tag, names, taken })
     }
 
-    /// The same for a function's query or change, which needs no command tag.
+    /// Runs a function's query or change, which needs no command tag, in the open transaction.
     pub(crate) async fn run_in_function(
         &mut self,
         prepared: &Prepared,

@@ -79,7 +79,7 @@ pub(super) fn float_text(number: f64, ty: Type) -> String {
     text_with(shortest_in_postgres, number, ty)
 }
 
-/// The same with the digits of cluster version 11.
+/// The shortest text that round-trips, with the digits of cluster version 11.
 pub(super) fn legacy_float_text(number: f64, ty: Type) -> String {
     text_with(shortest, number, ty)
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A type for a receiver that has no catalog. Only cluster version 6 knows more than OIDs.
+/// A type for a receiver that has no catalog. Below cluster version 6 it is always an OID.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum TypeOnWire {

@@ -32,7 +32,7 @@ pub(crate) fn seed() -> u64 {
     seed
 }
 
-/// These make checkpoints, purges and new segments frequent. They apply both to in-process nodes and to separate processes.
+/// Settings for frequent checkpoints, purges and new segments, for in-process nodes and separate processes.
 const CHECKPOINT_INTERVAL_MS: u64 = 100;
 const KEPT_ENTRIES: u64 = 16;
 const HISTORY_MS: u64 = 1000;

@@ -85,12 +85,12 @@ pub(super) fn named(name: &str) -> Option<&'static Collation> {
     BYTEWISE.iter().find(has_name).or_else(|| LINGUISTIC.values().find(has_name))
 }
 
-/// Finds the spellings of earlier releases, which ignored the schema, and those of other platforms, such as `en_US.UTF-8`.
+/// Finds stored spellings that ignore the schema, and those of other platforms, such as `en_US.UTF-8`.
 pub(super) fn with_alias(name: &str) -> Option<&'static Collation> {
     legacy_id(name).and_then(with_id).or_else(|| named(&format!("{}.utf8", name.strip_suffix(".UTF-8")?)))
 }
 
-/// Stores a column's collation as its OID, or by name if earlier releases know it.
+/// Stores a column's collation as its OID, or by name if it needs no cluster version 11.
 pub(in crate::definitions) mod by_legacy_name {
     use super::{LEGACY, ObjectId, legacy_id};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

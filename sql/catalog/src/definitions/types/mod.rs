@@ -196,7 +196,7 @@ impl Catalog {
             })
     }
 
-    /// An enum with this name in any schema. Stored definitions of earlier releases may lack the schema, or have an outdated one.
+    /// An enum with this name in any schema. A stored definition may lack the schema, or have an outdated one.
     pub fn type_in_any_schema(&self, name: &str) -> Option<u32> {
         let names = [Some(name), name.strip_prefix('_'), name.strip_suffix("[]")].into_iter().flatten();
         let owners = names

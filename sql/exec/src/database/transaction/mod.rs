@@ -40,13 +40,13 @@ pub struct KvTransaction {
     coordinator: Option<Box<dyn Transaction>>,
     /// Set for an autocommit query.
     query: Option<Box<dyn SnapshotReader>>,
-    /// Its database has no data, so its cursors have no snapshots.
+    /// The transaction's database has no data, so its cursors have no snapshots.
     is_detached: bool,
     snapshots: Snapshots,
     has_written: bool,
     /// The values that it has written to the change log, including those that were rolled back.
     logged: u64,
-    /// It has asked for a lock, and so may have seen more than its snapshot.
+    /// The transaction has asked for a lock, and so may have seen more than its snapshot.
     has_locked: bool,
     /// See [`Transaction::set_pipelined`].
     pub(crate) is_pipelined: bool,
@@ -213,7 +213,7 @@ impl KvTransaction {
         }
     }
 
-    /// Its coordinator, for an operation that needs no statement snapshot.
+    /// The coordinator, for an operation that needs no statement snapshot.
     async fn coordinator(&mut self) -> Result<&mut dyn Transaction> {
         if self.coordinator.is_none() {
             Box::pin(self.begin_coordinator()).await?;
@@ -221,7 +221,7 @@ impl KvTransaction {
         Ok(&mut **self.coordinator.as_mut().expect("it has begun"))
     }
 
-    /// Its coordinator, for an operation that may read at the statement's snapshot or at a later time.
+    /// The coordinator, for an operation that may read at the statement's snapshot or at a later time.
     async fn at_snapshot(&mut self) -> Result<&mut dyn Transaction> {
         if self.coordinator.is_none() {
             Box::pin(self.begin_coordinator()).await?;

@@ -24,7 +24,7 @@ pub struct Definitions {
     /// The relations and routines that the statement uses.
     objects: Arc<[ObjectId]>,
     fits_snapshot: bool,
-    /// They fit the latest rows up to this version of the catalog.
+    /// The definitions fit the latest rows up to this version of the catalog.
     fits_version: i64,
 }
 

@@ -58,7 +58,7 @@ fn region_of(put: &Mutation) -> Region {
 
 /// A batch of writes, grouped by write path. A write that can be rejected keeps its position in the batch.
 pub(super) struct Split {
-    /// They go to the coordinator.
+    /// The writes that go to the coordinator.
     pub(super) ordinary: (Vec<usize>, Vec<Mutation>),
     direct: (Vec<usize>, Vec<Mutation>),
     deferred: Vec<Mutation>,

@@ -191,7 +191,7 @@ impl SqlTransaction {
         self.has_one_statement
     }
 
-    /// Its first statement runs others.
+    /// Notes that the transaction's first statement runs others.
     pub fn has_several_statements(&mut self) {
         self.has_one_statement = false;
     }

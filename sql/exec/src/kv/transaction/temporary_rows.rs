@@ -96,7 +96,7 @@ impl Stack {
 
 struct State {
     keyspaces: BTreeMap<Arc<str>, Stack>,
-    /// Those with layers above [`COMMITTED`].
+    /// The keyspaces with layers above [`COMMITTED`].
     written: BTreeSet<Arc<str>>,
     /// The sums of [`Stack::bytes`].
     bytes: (usize, usize),

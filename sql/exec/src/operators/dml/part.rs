@@ -48,7 +48,7 @@ pub(super) struct Part<'a> {
     pub(super) filter: Option<&'a Expr>,
     /// The rows of `COPY FROM`, which come before those of the plan.
     pub(super) incoming: Vec<Row>,
-    /// It is not in a `WITH`.
+    /// The change is not in a `WITH`.
     pub(super) is_whole_statement: bool,
     pub(super) writer: Writer<'a>,
     pub(super) changed: Changed,

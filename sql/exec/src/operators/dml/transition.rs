@@ -35,7 +35,7 @@ impl TransitionTable {
         bytes
     }
 
-    /// Its size in memory.
+    /// The table's size in memory.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

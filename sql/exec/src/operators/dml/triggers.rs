@@ -42,7 +42,7 @@ impl TriggerQueue {
         self.causes.is_empty()
     }
 
-    /// Its size in memory.
+    /// The queue's size in memory.
     pub(super) fn bytes(&self) -> usize {
         self.causes.bytes()
             + self.transitions.values().map(|(old, new)| old.bytes() + new.bytes()).sum::<usize>()

@@ -217,7 +217,7 @@ pub(in crate::operators) async fn insert(
     insert_version(table, row, version, exec).await
 }
 
-/// The same with a given version.
+/// Inserts a row with a given version.
 pub(in crate::operators) async fn insert_version(
     table: &Arc<Table>,
     row: &[Value],
@@ -248,7 +248,7 @@ fn is_identical(old: &Value, new: &Value) -> bool {
     ) && old == new
 }
 
-/// The same for some columns of two rows.
+/// Whether some columns of two rows certainly have the same encoding.
 pub(super) fn are_identical(
     table: &Table,
     mut ids: impl Iterator<Item = u32>,

@@ -59,7 +59,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// The same on a new row of one of its tables.
+    /// Evaluates the policies or check options of one kind on a new row of one of the target's tables.
     async fn check_new(
         &self,
         kind: CheckedRow,

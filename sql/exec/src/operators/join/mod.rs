@@ -52,7 +52,7 @@ pub(super) struct JoinState<'p> {
     outer: Outer,
     left: Left<'p>,
     has_begun: bool,
-    /// It has built its hash table, or decided against one.
+    /// The join has built its hash table, or decided against one.
     has_method: bool,
     /// The right rows until they are read. None for a lateral join.
     unread: Option<Operator<'p>>,
@@ -72,9 +72,9 @@ pub(super) struct JoinState<'p> {
     /// None for rows that are looked up.
     right: Option<Right>,
     is_over: bool,
-    /// It evaluates volatile expressions, and its consumer wants their effects row by row.
+    /// The join evaluates volatile expressions, and its consumer wants their effects row by row.
     is_lazy: bool,
-    /// Those of joins above, if this one may be co-located.
+    /// The runtime filters of joins above, if this one may be co-located.
     runtime_filters: Vec<Step>,
     /// The results, if the partition leaders run the join.
     sent: Option<RunningFragment<'p>>,

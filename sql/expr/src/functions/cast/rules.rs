@@ -45,7 +45,7 @@ pub fn can_cast(from: Type, to: Type) -> Option<CastKind> {
         (Type::Timestamptz, Type::Timestamp | Type::Date | Type::Time)
         | (Type::Timestamp, Type::Date | Type::Time) => Assignment,
         (Type::Interval, Type::Time) => Assignment,
-        // Refreshes a materialized view of an earlier release, in which `relfrozenxid` was an `oid`.
+        // Refreshes a stored materialized view in which `relfrozenxid` is an `oid`.
         (Type::Xid, Type::Oid) => Assignment,
         (from, to) if from.is_object_number() && to.is_object_number() => Implicit,
         (from, to) if from.is_integer() && to.is_object_number() => Implicit,

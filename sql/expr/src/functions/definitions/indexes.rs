@@ -33,7 +33,7 @@ pub(crate) fn key_text(table: &Table, id: u32, is_pretty: bool, environment: &En
     collated_key_text(table, &IndexColumn::ascending(id), is_pretty, environment)
 }
 
-/// The same with its `COLLATE` clause.
+/// Returns a key column or its expression, with its `COLLATE` clause.
 fn collated_key_text(
     table: &Table,
     part: &IndexColumn,

@@ -122,7 +122,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     local(variadic("json_build_object", &[Plain], Plain, join_members)),
     local(variadic("json_build_array", &[Plain], Plain, join_elements)),
-    // The binder does not choose the next five. Nodes of the previous release push them down.
+    // The binder does not choose the next five. Plan fragments may call them below cluster version 13.
     f("json_time", &[Type::Timestamptz], Text, |args, _| {
         Ok(as_text(Some(&to_json(&args[0], Type::Timestamptz))))
     }),

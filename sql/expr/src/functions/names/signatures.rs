@@ -39,7 +39,7 @@ fn only(found: &[u32], kind: &str, text: &str) -> Result<i64> {
     }
 }
 
-/// A user's functions come first, because earlier releases found no others.
+/// A user's functions come first, so that a built-in function does not change what a name refers to.
 pub(super) fn find_routine(
     text: &str,
     ty: Type,

@@ -49,7 +49,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     stable(f("current_time", &[Int4], Timetz, |args, environment| {
         Ok(Value::scalar(TimeTz::at(now(args, environment), present().ahead(environment.now))))
     })),
-    // Plan fragments of the previous release call `LOCALTIME` by this name. The binder always passes a precision.
+    // `LOCALTIME` in plan fragments below cluster version 13. The binder always passes a precision.
     stable(f("current_time", &[], Time, |args, environment| {
         Ok(Value::Time(local_now(args, environment).rem_euclid(DAY)))
     })),

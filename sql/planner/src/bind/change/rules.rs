@@ -103,7 +103,7 @@ pub fn computed(table: &Table, environment: &Environment) -> Result<Vec<(usize, 
     columns
         .filter_map(|(place, column)| Some((place, column.generated.as_ref()?)))
         .map(|(place, text)| {
-            // Some functions of `smallint` and `real` returned a wider type in release 7e9e899. Its indexes keep their key type.
+            // A stored index may have a wider key type than its function of `smallint` or `real` returns.
             let column = &table.columns[place];
             let stored_type =
                 matches!(column.ty(), Type::Float8 | Type::Numeric).then(|| (column.ty(), column.modifier()));

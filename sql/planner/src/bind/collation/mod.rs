@@ -128,7 +128,7 @@ impl Binder<'_> {
         if first.precedence() != second.precedence() {
             return Ok(std::cmp::max_by_key(first, second, |derivation| derivation.precedence()));
         }
-        // Earlier releases let the bytewise collations be mixed.
+        // Stored definitions may mix the bytewise collations.
         if ids[0] == ids[1] || ids.iter().all(|id| catalog.is_legacy_order(*id)) {
             return Ok(first);
         }

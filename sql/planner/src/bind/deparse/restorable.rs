@@ -1,4 +1,4 @@
-//! Finds the stored definitions that a dump could not restore, because they have a form that only releases up to 0.1.4 accepted.
+//! Finds the stored definitions that a dump could not restore, because PostgreSQL's syntax lacks their form.
 
 use super::{Stored, unrestricted};
 use trandb_sql_expr::functions::Environment;

@@ -9,7 +9,7 @@ use trandb_sql_types::data_types::Type::{self, *};
 /// Functions that PostgreSQL does not have, and whose names are therefore free.
 const INTERNAL: [&str; 4] = ["json_time", "jsonb_assign", "row_id", "similar_to"];
 
-/// Functions that release b65120c lacks. A user's function of such a name keeps its calls.
+/// Built-in functions that yield to a user's function of the same name, so that it keeps its calls.
 const ADDED: [&str; 4] = ["any_value", "crypt", "gen_random_bytes", "gen_salt"];
 
 const NUMBERS: [Type; 6] = [Int2, Int4, Int8, Numeric, Float4, Float8];

@@ -20,11 +20,11 @@ pub(super) struct Image {
     pub(super) version: RowVersion,
     /// See [`RowVersion::identity`].
     pub(super) identity: u32,
-    /// Its key in each unique index.
+    /// The row's key in each unique index.
     pub(super) unique_keys: Vec<(ObjectId, Bytes)>,
-    /// Its values in exclusion constraints.
+    /// The row's values in exclusion constraints.
     pub(super) excluding: Vec<Value>,
-    /// Its transaction has inserted and deleted it.
+    /// One transaction has both inserted and deleted the row.
     pub(super) is_transient: bool,
     /// By [`Operation`]: whether it is published. A filter's error counts only for an operation that occurs.
     matches: [Result<bool>; 3],
@@ -39,7 +39,7 @@ impl Image {
         self.version != RowVersion::inserted_by(self.version.xmin().into())
     }
 
-    /// Its approximate size in memory.
+    /// The image's approximate size in memory.
     pub(super) fn weight(&self) -> usize {
         let data = self.tuple.iter().map(|datum| match datum {
             Datum::Text(bytes) | Datum::Binary(bytes) => bytes.len(),

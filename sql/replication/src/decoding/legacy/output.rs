@@ -17,7 +17,7 @@ pub(super) struct NetOutput<'a> {
     count: u64,
     /// The latest change. Its LSN depends on whether another one follows.
     pending: Option<Message>,
-    /// It inserts a row that the next change deletes, so it needs a lower LSN than a delete.
+    /// The pending change inserts a row that the next one deletes, so it needs a lower LSN than a delete.
     is_transient: bool,
 }
 

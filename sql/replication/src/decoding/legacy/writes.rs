@@ -10,7 +10,7 @@ use trandb_sql_types::error::Result;
 /// Previous versions that are read at once.
 const LOOKUPS_MAX: usize = 256;
 
-/// Their expected size. Large rows are read a few at a time.
+/// The expected size of the versions that are read at once. Large rows are read a few at a time.
 const LOOKUP_BYTES: usize = 1 << 20;
 
 impl Scan {

@@ -54,7 +54,7 @@ pub(crate) async fn discard_staged(session: &mut Session, all: Vec<Staged>, lock
     drop(discard_in(session, &tables, &discard, locks_records).await);
 }
 
-/// The tables with objects that a statement is building, or has abandoned. Cluster version 11 did not hide its unfinished indexes.
+/// The tables with objects that a statement is building, or has abandoned. Unfinished indexes of cluster version 11 are not hidden.
 pub fn unfinished_tables(catalog: &Catalog) -> impl Iterator<Item = ObjectId> {
     let has_visible = |table: &&Arc<Table>| table.all_indexes().any(|index| index.is_building);
     let visible = catalog.marked_tables(Mark::UnfinishedIndex).filter(has_visible);

@@ -85,7 +85,7 @@ pub(crate) async fn lock_tables(session: &mut Session, lock: &LockTables) -> Res
             break;
         }
         retain_unlocked(session, &mut tables, request);
-        // A node of release 0.1.4 removes the lock records of views.
+        // Below cluster version 13, a node may remove the lock records of views.
         if turns::require_schema_locks(session).is_err() {
             tables.retain(|id| catalog.table(*id).is_some());
         }

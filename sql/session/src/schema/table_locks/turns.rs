@@ -15,7 +15,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The waits of a statement that may give up its place in a queue.
 pub(crate) struct Turns {
-    /// Its `steps` are those of each request in this turn. Its timeout covers all turns.
+    /// The current wait: `steps` applies to each request in this turn, and the timeout to all turns.
     wait: Wait,
     /// The request that has given up.
     refused: Option<(Vec<ObjectId>, TableRequest)>,

@@ -28,7 +28,7 @@ pub struct Wait {
     pub(super) steps: Option<u32>,
     /// The wait for other strong locks counts towards these steps, and not only the wait for weak ones.
     pub(super) limits_keys: bool,
-    /// It terminates the sessions that it waits for.
+    /// The waiter terminates the sessions that it waits for.
     pub(super) terminates: bool,
 }
 
