@@ -96,7 +96,8 @@ pub enum CipherError {
     KeyWrong(PathBuf),
     /// The directory contains unencrypted data.
     #[error(
-        "{} was created without encryption and would still hold plaintext data: start with an empty directory, which is rebuilt from the other nodes",
+        "{} was created without encryption and would still hold plaintext data: start with an empty directory, which is rebuilt from the other nodes. \
+        If it was encrypted, put its file KEYS back",
         .0.display()
     )]
     Plain(PathBuf),

@@ -26,7 +26,7 @@ pub enum DataDirError {
         known: u32,
     },
     /// The directory contains unrelated files.
-    #[error("{} is not a data directory and is not empty: it contains {found:?}", path.display())]
+    #[error("{} is not a data directory and is not empty: it contains {found:?}, but no file VERSION", path.display())]
     Foreign {
         /// The directory.
         path: PathBuf,

@@ -123,7 +123,7 @@ fn foreign_directory_is_refused_and_unchanged() {
     fs::write(parent.path().join("letter.txt"), "dear").expect("writes");
     let error = open(parent.path()).expect_err("not ours");
     assert_eq!(error.exit_code(), 78);
-    assert!(error.to_string().ends_with("it contains \"letter.txt\""), "{error}");
+    assert!(error.to_string().contains("it contains \"letter.txt\""), "{error}");
     assert!(!parent.path().join(LOCK).exists());
 
     // Data without a version is not mistaken for an interrupted creation.

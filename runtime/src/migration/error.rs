@@ -31,7 +31,7 @@ pub enum MigrationError {
         .0.display()
     )]
     Mixed(PathBuf),
-    /// A group's log is not in the format of the release that wrote it.
+    /// A group's log is malformed, or does not continue its checkpoint.
     #[error("{0}: {1}")]
     Damaged(PartitionId, String),
     /// The node was stopped at a point that the current Raft library cannot safely continue from. Nothing was changed.

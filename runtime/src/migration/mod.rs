@@ -4,9 +4,10 @@
 //! The file `CHECKPOINTS` says where the checkpoints are. Earlier releases refuse the texts that this one writes.
 //!
 //! ```text
-//! plan the log ▶ mark as migrating ▶ move or copy the runs ▶ copy the metas ▶ convert the log ▶ mark as current
+//! check and plan ▶ mark as migrating ▶ move or copy the runs ▶ copy the metas ▶ convert the log ▶ mark as current
 //! ```
 //!
+//! An incomplete directory is refused before its first change, so that it opens once the missing files are put back.
 //! The old engine is only read, so the next start repeats an interrupted migration. The node [removes
 //! it](remove_old_engines) once it has found the new checkpoints complete.
 //!
@@ -32,7 +33,7 @@ use crate::datadir::{self, DataDir, DataDirError, read_control_file, replace};
 use crate::disk::{Disk, RealDisk};
 use crate::engine::guard::{Fault, Guard};
 use crate::engine::sled::{RUNS_DIR, SLED_DIR, open_db};
-use crate::engine::{Engine, EngineError, MemoryEngine, SledEngine};
+use crate::engine::{Engine, EngineError, MemoryEngine, SledEngine, Tables};
 use crate::fault::reach;
 use crate::wal::{Record, Wal, WalOptions};
 use std::collections::BTreeMap;
@@ -40,6 +41,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 use trandb_cluster::PartitionId;
+use trandb_cluster::run::{RunInfo, Tier};
+use trandb_cluster::stored::earlier::FOUNDING;
 use trandb_cluster::version::ClusterVersion;
 
 const MARKER: &str = "CHECKPOINTS";
@@ -89,6 +92,8 @@ enum Layout {
     None,
     Old(Old),
     Migrating(Old),
+    /// The current engine is there, but the marker was deleted.
+    Unmarked,
     Current,
 }
 
@@ -142,6 +147,9 @@ impl Migration<'_> {
     fn open(&self, kind: EngineKind) -> Result<Arc<dyn Engine>, MigrationError> {
         let (dir, layout) = (self.directory.path(), self.layout()?);
         Ok(match (layout, kind) {
+            (Layout::None, EngineKind::Memory) if datadir::format_of(dir)? > ClusterVersion::V2 => {
+                Arc::new(MemoryEngine::new())
+            }
             (Layout::None, _) => {
                 self.convert_log(self.plan_log(&BTreeMap::new())?)?;
                 if kind == EngineKind::Memory {
@@ -151,6 +159,13 @@ impl Migration<'_> {
                 Arc::new(SledEngine::open(dir, self.cipher.clone())?)
             }
             (_, EngineKind::Memory) => return Err(MigrationError::Volatile(dir.into())),
+            (Layout::Unmarked, _) if self.old_engine()?.is_some() => {
+                return Err(MigrationError::Mixed(dir.into()));
+            }
+            (Layout::Unmarked, _) => {
+                self.mark(CURRENT)?;
+                Arc::new(SledEngine::open(dir, self.cipher.clone())?)
+            }
             (Layout::Current, _) => Arc::new(SledEngine::open(dir, self.cipher.clone())?),
             (Layout::Old(_), _) if self.has_files(SLED_DIR)? || self.has_files(RUNS_DIR)? => {
                 return Err(MigrationError::Mixed(dir.into()));
@@ -163,15 +178,10 @@ impl Migration<'_> {
         let dir = self.directory.path();
         let Some(text) = read_control_file(dir, MARKER)? else {
             if self.has_files(SLED_DIR)? {
-                return Ok(Layout::Current);
+                return Ok(Layout::Unmarked);
             }
             // The first releases had no marker.
-            for old in Old::ALL {
-                if self.has_files(old.dir())? {
-                    return Ok(Layout::Old(old));
-                }
-            }
-            return Ok(Layout::None);
+            return Ok(self.old_engine()?.map_or(Layout::None, Layout::Old));
         };
         let named = |name: &str| Old::ALL.into_iter().find(|old| old.name() == name);
         let layout = match text.lines().next().unwrap_or_default() {
@@ -185,12 +195,25 @@ impl Migration<'_> {
         layout.ok_or_else(|| DataDirError::corrupt(dir.join(MARKER), format!("it contains {text:?}")))
     }
 
+    fn old_engine(&self) -> Result<Option<Old>, DataDirError> {
+        for old in Old::ALL {
+            if self.has_files(old.dir())? {
+                return Ok(Some(old));
+            }
+        }
+        Ok(None)
+    }
+
     fn migrate(&self, from: Old) -> Result<SledEngine, MigrationError> {
         let (dir, guard) = (self.directory.path(), Guard::new(from.name()));
         let old = self.open_old(from)?;
         let valid = old
             .as_ref()
             .map_or(Ok(BTreeMap::new()), |old| guard.call("read old checkpoints", || old.valid()))?;
+        let listed = checkpoints::listed_runs(&valid).map_err(|fault| fault.into_error("read"))?;
+        if from == Old::Fjall {
+            self.require_run_files(&listed)?;
+        }
         let log = self.plan_log(&valid)?;
 
         tracing::info!(from = from.name(), "migrating the data directory of an earlier release");
@@ -200,7 +223,6 @@ impl Migration<'_> {
         let new = SledEngine::open(dir, self.cipher.clone())?;
         if let Some(old) = &old {
             guard.call("migrate checkpoints", || {
-                let listed = checkpoints::listed_runs(&valid)?;
                 if from == Old::Sled {
                     checkpoints::copy_runs(old, &listed, &*new.runs())?;
                     // A process that was killed may have written a whole file without syncing it.
@@ -228,11 +250,32 @@ impl Migration<'_> {
         Ok(Some(OldCheckpoints { engine, cipher: self.cipher.clone() }))
     }
 
+    /// Checks that the warm runs are in fjall's directory, or have been moved.
+    fn require_run_files(&self, listed: &[RunInfo]) -> Result<(), DataDirError> {
+        let dir = self.directory.path();
+        let [old, new] = [dir.join(Old::Fjall.dir()), dir.into()].map(|dir| Tables::new(dir.join(RUNS_DIR)));
+        let mut ids = listed.iter().filter(|run| run.tier == Tier::Warm).map(RunInfo::file);
+        match ids.find(|&id| !old.path(id).exists() && !new.path(id).exists()) {
+            Some(id) => Err(DataDirError::corrupt(old.path(id), "the file is missing")),
+            None => Ok(()),
+        }
+    }
+
     /// Moves the runs that are files already.
     fn move_run_files(&self, from: Old) -> io::Result<()> {
         let (dir, old_dir) = (self.directory.path(), self.directory.path().join(from.dir()));
-        if old_dir.join(RUNS_DIR).try_exists()? {
-            fs::rename(old_dir.join(RUNS_DIR), dir.join(RUNS_DIR))?;
+        let (old, new) = (old_dir.join(RUNS_DIR), dir.join(RUNS_DIR));
+        if old.try_exists()? {
+            // A relative link would dangle in its new place.
+            let moved =
+                if old.is_symlink() { Err(io::Error::other("it is a link")) } else { fs::rename(&old, &new) };
+            moved.map_err(|error| {
+                let (old, new) = (old.display(), new.display());
+                io::Error::new(
+                    error.kind(),
+                    format!("cannot move {old} ({error}): move it to {new}, and start again"),
+                )
+            })?;
             RealDisk.sync_dir(dir)?;
             RealDisk.sync_dir(&old_dir)?;
             reach("migration-runs-moved");
@@ -240,23 +283,41 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// None unless openraft has written the log.
+    /// Checks that the log continues the checkpoints. None unless openraft has written the log.
     fn plan_log(
         &self,
         valid: &BTreeMap<PartitionId, OldCheckpoint>,
     ) -> Result<Option<LogPlan>, MigrationError> {
         let dir = self.directory.wal_dir();
         // Opening a missing log would create one, and hide its loss.
-        let is_empty = is_empty(&dir).map_err(|error| self.failed(error))?;
-        if is_empty || datadir::format_of(self.directory.path())? > ClusterVersion::V2 {
-            return Ok(None);
+        if is_empty(&dir).map_err(|error| self.failed(error))? {
+            return match self.directory.identity().cluster {
+                Some(_) => Err(DataDirError::corrupt(dir, "no segment is left").into()),
+                None => Ok(None),
+            };
         }
-        let (log, recovered) = Wal::open(Arc::new(RealDisk), &dir, self.wal)?;
-        let batches = openraft::plan(&recovered.groups, &log.reader(), |id| {
+        let position = |id| {
             let meta = valid.get(&id).map(OldCheckpoint::meta).transpose();
             Ok(meta.map_err(|fault| fault.of(id).into_error("read"))?.map(|mut meta| meta.position().clone()))
-        })?;
-        Ok((!batches.is_empty()).then_some((log, batches)))
+        };
+        let (log, recovered) = Wal::open(Arc::new(RealDisk), &dir, self.wal)?;
+        if datadir::format_of(self.directory.path())? <= ClusterVersion::V2 {
+            let batches = openraft::plan(&recovered.groups, &log.reader(), position)?;
+            if !batches.is_empty() {
+                return Ok(Some((log, batches)));
+            }
+        }
+        for (&id, group) in &recovered.groups {
+            if let Some((purged, _)) = group.purged
+                && purged > position(id)?.map_or(0, |at| at.id.index).max(FOUNDING.index)
+            {
+                return Err(MigrationError::Damaged(
+                    id,
+                    format!("the storage engine lost a checkpoint up to index {purged}"),
+                ));
+            }
+        }
+        Ok(None)
     }
 
     fn convert_log(&self, plan: Option<LogPlan>) -> Result<(), MigrationError> {

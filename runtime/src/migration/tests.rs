@@ -107,6 +107,12 @@ fn an_edited_marker_loses_nothing() {
         directory.open(EngineKind::Sled).expect("opens").partitions().expect("lists"),
         [PartitionId(1)]
     );
+    assert!(directory.0.path().join(MARKER).exists());
+
+    // A copy from before the migration was restored over the directory.
+    drop(open_db(&directory.0.path().join(Old::Sled.dir())).expect("opens"));
+    fs::remove_file(directory.0.path().join(MARKER)).expect("is there");
+    assert_eq!(directory.refusal(EngineKind::Sled).0, 78);
 }
 
 #[test]

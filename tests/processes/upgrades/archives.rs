@@ -287,6 +287,27 @@ fn a_full_disk_stops_a_migration_with_nothing_lost() {
 }
 
 #[test]
+#[ignore = "ci"]
+fn an_incomplete_directory_opens_once_its_files_are_back() {
+    for (name, parts) in [
+        ("1219198-one", &["engine-fjall", "engine-fjall/runs", "wal"][..]),
+        ("1219198-sled", &["engine", "engine/db"]),
+        ("7ea5f26-one", &["wal"]),
+    ] {
+        let mut release = Release::stopped(name);
+        let (node, aside) = (&mut release.nodes[0], release.folder.path().join("aside"));
+        for part in parts.iter().map(|part| node.data_dir().join(part)).collect::<Vec<_>>() {
+            fs::rename(&part, &aside).expect("is in the archive");
+            node.restart_with(&[]);
+            assert_eq!(node.wait_exit(), Some(65), "{}", node.log());
+            fs::rename(&aside, &part).expect("is ours");
+        }
+        node.restart_with(&[]);
+        release.check_across_a_restart();
+    }
+}
+
+#[test]
 fn one_node_of_7ea5f26_opens() {
     opens_alone("7ea5f26-one");
 }
