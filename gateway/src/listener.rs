@@ -6,7 +6,7 @@
 //!                 └── shutdown ── Drain ───┘
 //! ```
 //!
-//! On shutdown the socket is closed, every session is asked to finish its requests in flight and its SQL transaction. Shortly before
+//! On shutdown the socket is closed unless the protocol has cancel requests. Every session is asked to finish its requests in flight and its SQL transaction. Shortly before
 //! `drain_ms` have passed the remaining SQL sessions are terminated, and then all sessions are aborted. The failure of a session affects no other.
 
 use super::connection::{Closed, Connection, Slot, Slots};
@@ -42,6 +42,10 @@ pub(crate) trait Protocol: Send + Sync + 'static {
     fn name(&self) -> &'static str;
     /// Serves one connection to its end, as the pump of `actor`.
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed>;
+    /// Whether the socket stays open during the drain. The protocol must then refuse new sessions itself.
+    fn accepts_while_draining(&self) -> bool {
+        false
+    }
     /// Whether a connection over the limit may take a reserved slot. The returned stream still yields all that the client has sent.
     fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
         Box::pin(std::future::ready((stream, false)))
@@ -201,10 +205,19 @@ async fn accept(
     shutdown: CancellationToken,
 ) {
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+    let mut is_draining = false;
     loop {
         let accepted = tokio::select! {
             biased;
-            () = shutdown.cancelled() => break,
+            () = shutdown.cancelled(), if !is_draining => {
+                if !protocol.accepts_while_draining() {
+                    break;
+                }
+                // The actor aborts this task when the drain has ended.
+                let _ = actor.cast(ListenerMessage::Drain);
+                is_draining = true;
+                continue;
+            }
             accepted = listener.accept_client() => accepted,
         };
         let max = connections_max(&config);

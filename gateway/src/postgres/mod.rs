@@ -58,6 +58,7 @@ struct Postgres {
     address: Option<SocketAddr>,
     engine: SqlEngine,
     places: Places,
+    shutdown: CancellationToken,
 }
 
 impl Protocol for Postgres {
@@ -68,11 +69,20 @@ impl Protocol for Postgres {
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
         let Connection { stream, from, port, certified, keepalive, close, slot } = connection;
         let endpoints = Endpoints { client: Some((from, port).into()), server: self.address };
-        let (wire, origin) = (Wire::new(stream, keepalive, close), Origin::Postgres(certified, endpoints));
+        let origin = if self.shutdown.is_cancelled() {
+            Origin::Draining
+        } else {
+            Origin::Postgres(certified, endpoints)
+        };
+        let wire = Wire::new(stream, keepalive, close);
         Box::pin(
             connection::serve(wire, from, origin, actor, self.engine.clone(), self.places.clone())
                 .inspect(|_| drop(slot)),
         )
+    }
+
+    fn accepts_while_draining(&self) -> bool {
+        true
     }
 
     fn screen(&self, stream: BoxedStream) -> BoxFuture<'static, (BoxedStream, bool)> {
@@ -97,8 +107,12 @@ pub fn serve_postgres(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let GatewayOptions { config, places, .. } = options;
-        let protocol =
-            Arc::new(Postgres { address: listener.local_addr().ok(), engine: engine.clone(), places });
+        let protocol = Arc::new(Postgres {
+            address: listener.local_addr().ok(),
+            engine: engine.clone(),
+            places,
+            shutdown: shutdown.clone(),
+        });
         tokio::select! {
             biased;
             () = engine.serve_relayed_cancels() => {}

@@ -36,6 +36,8 @@ pub(super) enum Origin {
     Postgres(Option<CertifiedUser>, Endpoints),
     /// The client has switched protocols, after authenticating as this user.
     Native(Option<SignedIn>),
+    /// The node is stopping, and accepts only cancel requests.
+    Draining,
 }
 
 /// Opens a session. None if the client only cancelled a statement, or disconnected.
@@ -55,6 +57,12 @@ pub(super) async fn begin(
 
     let endpoints = if let Origin::Postgres(_, endpoints) = &origin { Some(*endpoints) } else { None };
     let (user, profile) = match origin {
+        Origin::Draining => {
+            return Err(End::Fatal(SqlError::new(
+                state::CANNOT_CONNECT_NOW,
+                "the database system is shutting down",
+            )));
+        }
         Origin::Native(user) => (user, Profile::Pooled { prepares_copy: true }),
         Origin::Postgres(certified, _) => {
             let Some(name) = startup.parameters.get("user").filter(|name| !name.is_empty()) else {

@@ -132,8 +132,9 @@ fn the_expressions_of_a_table_keep_their_meaning() {
         ("@index", r"regexp_replace(name, '\p{Ll}', '', 'g')"),
         ("@when", "new.name == 'Skipped'"),
     ];
+    let mut session = upgraded(&statements, &texts);
     check(
-        &mut upgraded(&statements, &texts),
+        &mut session,
         &[
             ("INSERT INTO u VALUES ('Zoë'), ('Skipped') RETURNING *", "Zoë|7 days|Z"),
             ("INSERT INTO u VALUES ('Z1')", "ERROR:  23514"),
@@ -149,6 +150,9 @@ fn the_expressions_of_a_table_keep_their_meaning() {
             ("SELECT pg_get_expr(adbin, adrelid) IS NULL FROM pg_attrdef WHERE adnum = 2", "f"),
         ],
     );
+    let dumped = "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c'";
+    let error = crate::harness::run(&mut session, dumped).err().expect("fails").to_string();
+    assert!(error.contains("u_"), "it names the constraint: {error}");
 }
 
 #[test]

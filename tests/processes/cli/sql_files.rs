@@ -99,7 +99,8 @@ fn a_failed_file_rolls_back_or_reports_its_committed_part() {
 
     failed(database.file("CREATE ROLE halfway;\nCOPY missing FROM STDIN;\n", &[]), "42P01");
     database.query("CREATE ROLE halfway");
-    failed(database.file("\nDROP ROLE halfway;\nSELECT 1/0;", &[]), "were not undone: line 2");
+    failed(database.file("\nDROP ROLE halfway;\nSELECT 1/0;", &[]), "rolled back");
+    database.query("DROP ROLE halfway");
     succeeded(
         database.file(
             "CREATE PROCEDURE p() BEGIN ATOMIC\nINSERT INTO t VALUES (1);\nEND;\nCREATE ROLE later;",

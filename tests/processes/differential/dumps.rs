@@ -221,6 +221,17 @@ fn a_dump_of_all_databases_replaces_them_and_their_roles() {
 
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
+fn table_patterns_select_and_exclude_graphs() {
+    let cluster = node_in("eu");
+    let programs = Programs::of_trandb(&cluster, "ada");
+    programs.sql("trandb", "CREATE TABLE v (id int PRIMARY KEY); CREATE PROPERTY GRAPH g VERTEX TABLES (v)");
+    let has_graph = |args| programs.dump("trandb", args).contains("PROPERTY GRAPH");
+    let patterns = [&["-t", "v", "-t", "g"][..], &["-t", "public.*"], &["-t", "v"], &["-T", "g"]];
+    assert_eq!(patterns.map(has_graph), [true, true, false, false]);
+}
+
+#[test]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn policies_are_restored_without_tables_and_beside_others_or_left_out() {
     let (cluster, elsewhere, folder) = (node_in("eu"), node_in("us"), tempfile::tempdir().expect("a folder"));
     let [eu, us] = [&cluster, &elsewhere].map(|cluster| Programs::of_trandb(cluster, "ada"));

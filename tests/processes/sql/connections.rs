@@ -180,8 +180,23 @@ fn shutdown_waits_for_open_transactions() {
     copy.send(&query("COPY t FROM STDIN"));
     assert_eq!(copy.receive().0, b'G');
 
+    let mut waiter = Raw::connect(&stopping, &[]);
+    waiter.query("BEGIN", "C BEGIN, Z T");
+
     cluster.nodes[0].sigterm();
     idle.expect_fatal("57P01");
+    Raw::start(&stopping, 0, &[("user", "trandb")]).expect_fatal("57P03");
+    waiter.send(&query("SELECT pg_sleep(600)"));
+    let key = waiter.key.clone();
+    std::thread::scope(|scope| {
+        let replies = scope.spawn(|| waiter.replies());
+        while !replies.is_finished() {
+            stopping.cancel(&key, false);
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        assert_eq!(replies.join().expect("answered"), "E 57014, Z E");
+    });
+    drop(waiter);
     block.query("INSERT INTO t VALUES (100)", "C INSERT 0 1, Z T");
     block.query("COMMIT", "C COMMIT, Z I");
     batch.sync(&[], "Z I");

@@ -1,8 +1,6 @@
 //! Runs scripts statement by statement, and tracks the state of the transaction.
 //!
-//! A script of several statements is one transaction unless it has its own `BEGIN` and `COMMIT`. Statements about roles are not
-//! transactional below cluster version 6, so those at the start run before the transaction. If the script then fails, the roles that it
-//! created are dropped, and the other changes are reported.
+//! A script of several statements is one transaction unless it has its own `BEGIN` and `COMMIT`.
 
 use super::super::args::Format;
 use super::super::failure::{CORRUPT, FAILED, Failure, IO, USAGE};
@@ -31,8 +29,6 @@ pub(crate) enum Kind {
     Commit,
     Rollback,
     RollbackToSavepoint,
-    /// Changes users, roles or privileges. It begins no transaction, which below cluster version 6 would refuse it.
-    Access,
     /// Changes only the session.
     Setting,
     CopyIn,
@@ -50,7 +46,6 @@ impl Kind {
             ["COMMIT" | "END", ..] => Self::Commit,
             ["ROLLBACK", ..] if words.contains(&"TO") => Self::RollbackToSavepoint,
             ["ROLLBACK" | "ABORT", ..] => Self::Rollback,
-            ["GRANT" | "REVOKE", ..] | ["CREATE" | "ALTER" | "DROP", "ROLE" | "USER", ..] => Self::Access,
             ["SET", "LOCAL" | "TRANSACTION" | "CONSTRAINTS", ..] => Self::Query,
             ["SET" | "RESET" | "SHOW" | "DISCARD", ..] => Self::Setting,
             ["COPY", ..] if has(["FROM", "STDIN"]) => Self::CopyIn,
@@ -85,19 +80,11 @@ pub(super) struct Session {
     transaction: Transaction,
     /// The open transaction has run more than queries.
     has_changes: bool,
-    /// Statements of this script that a rollback does not undo.
-    irreversible: Vec<Irreversible>,
-}
-
-struct Irreversible {
-    line: u64,
-    created_role: Option<String>,
 }
 
 impl Session {
     pub(super) fn new(client: Client, reconnect: Reconnect, format: Format, autocommit: bool) -> Self {
-        let (transaction, irreversible) = (Transaction::None, Vec::new());
-        Self { client, reconnect, format, autocommit, transaction, has_changes: false, irreversible }
+        Self { client, reconnect, format, autocommit, transaction: Transaction::None, has_changes: false }
     }
 
     /// Runs a script up to its first error, and prints the results.
@@ -107,7 +94,6 @@ impl Session {
         origin: Origin<'_>,
         out: &mut dyn Write,
     ) -> Result<(), Failure> {
-        self.irreversible.clear();
         let Err(mut failure) = self.run_all(&mut Script::new(input), origin, out) else { return Ok(()) };
         match self.transaction {
             // The server has not seen a statement that the client refused.
@@ -118,25 +104,12 @@ impl Session {
         Err(failure)
     }
 
-    /// Undoes as much of a failed script as possible, and appends the outcome to the failure's message.
+    /// Rolls back the open transaction, and adds that to the failure's message.
     pub(super) fn roll_back(&mut self, failure: &mut Failure) {
         // Without a connection the server rolls back by itself.
         if std::mem::replace(&mut self.transaction, Transaction::None) != Transaction::None {
             let _ = self.client.batch_execute("ROLLBACK");
             failure.message += "\ntrandb: the transaction was rolled back";
-        }
-        let mut remaining = Vec::new();
-        for Irreversible { line, created_role } in std::mem::take(&mut self.irreversible).into_iter().rev() {
-            if created_role
-                .is_none_or(|role| self.client.batch_execute(&format!("DROP ROLE {role}")).is_err())
-            {
-                remaining.insert(0, line.to_string());
-            }
-        }
-        if !remaining.is_empty() {
-            failure.message +=
-                "\ntrandb: changes of roles and privileges before the transaction were not undone: line ";
-            failure.message += &remaining.join(", ");
         }
     }
 
@@ -172,17 +145,9 @@ impl Session {
         }
         if self.transaction == Transaction::Implicit {
             self.transaction = Transaction::None;
-            self.client.batch_execute("COMMIT").map_err(|error| self.commit_failed(&error))?;
+            self.client.batch_execute("COMMIT").map_err(|error| failure(&error))?;
         }
         Ok(())
-    }
-
-    fn commit_failed(&mut self, error: &postgres::Error) -> Failure {
-        // The transaction may have been committed all the same, and then its roles are needed.
-        if error.code().is_none_or(|state| state.code() == "40003") {
-            self.irreversible.clear();
-        }
-        failure(error)
     }
 
     /// Runs one statement. An error comes with the number of the statement's characters before its cause.
@@ -216,7 +181,7 @@ impl Session {
             self.client.batch_execute("BEGIN").map_err(in_server)?;
             (self.transaction, self.has_changes) = (Transaction::Implicit, false);
         }
-        self.has_changes |= matches!(kind, Kind::CopyIn | Kind::Access | Kind::Other);
+        self.has_changes |= matches!(kind, Kind::CopyIn | Kind::Other);
 
         match kind {
             Kind::Begin if self.transaction == Transaction::Implicit => {
@@ -239,14 +204,13 @@ impl Session {
                         error.code().is_some_and(|state| matches!(state.code(), "25001" | "2D000"));
                     let (mut failure, position) = in_server(error);
                     // The statement cannot run in a transaction block, or is a procedure that commits.
-                    if (needs_autocommit || kind == Kind::Access) && self.transaction == Transaction::Implicit
-                    {
+                    if needs_autocommit && self.transaction == Transaction::Implicit {
                         failure.message +=
                             "\nhint: With --autocommit, each statement is its own transaction.";
                     }
                     (failure, position)
                 })?;
-                self.track(statement, kind);
+                self.track(kind);
                 print(answers, self.format, out).map_err(in_client)
             }
         }
@@ -299,8 +263,7 @@ impl Session {
             return ended.map_err(|error| failure(&error));
         }
         let before = std::mem::replace(&mut self.transaction, Transaction::None);
-        ended.map_err(|error| self.commit_failed(&error))?;
-        self.irreversible.clear();
+        ended.map_err(|error| failure(&error))?;
         if statement.words.ends_with(&["AND", "CHAIN"].map(str::to_owned)) {
             (self.transaction, self.has_changes) = (Transaction::Explicit, false);
         }
@@ -314,20 +277,12 @@ impl Session {
     }
 
     /// Notes the effect of a statement that has succeeded.
-    fn track(&mut self, statement: &Statement, kind: Kind) {
+    fn track(&mut self, kind: Kind) {
         match (kind, self.transaction) {
             (Kind::Begin, Transaction::None) => {
                 (self.transaction, self.has_changes) = (Transaction::Explicit, false)
             }
             (Kind::RollbackToSavepoint, Transaction::Failed) => self.transaction = Transaction::Explicit,
-            (Kind::Access, Transaction::None) if !self.autocommit => {
-                let created_role = match &statement.words[..] {
-                    [_, _, _, comma, ..] if comma == "," => None,
-                    [verb, _, name, ..] if verb == "CREATE" && name != "IF" => Some(name.clone()),
-                    _ => None,
-                };
-                self.irreversible.push(Irreversible { line: statement.line, created_role });
-            }
             _ => {}
         }
     }

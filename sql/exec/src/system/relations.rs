@@ -34,7 +34,7 @@ pub(super) struct Class<'a> {
 }
 
 /// A dump sees a graph as a view, and a continuous aggregate as a table, whose rows it copies.
-fn of_object(object: &Object, is_dump: bool) -> Vec<Class<'_>> {
+fn of_object(object: &Object, is_dump: bool, may_be_dump: bool) -> Vec<Class<'_>> {
     let class =
         Class { id: relation_of(object), schema: object.schema(), object: Some(object), ..Class::default() };
     match object {
@@ -66,7 +66,7 @@ fn of_object(object: &Object, is_dump: bool) -> Vec<Class<'_>> {
         Object::View(view) => {
             vec![Class {
                 name: &view.name,
-                kind: if object.is_graph() && !is_dump { 'g' } else { 'v' },
+                kind: if object.is_graph() && !may_be_dump { 'g' } else { 'v' },
                 columns: view.columns.len(),
                 ..class
             }]
@@ -97,7 +97,8 @@ pub(super) fn classes(listing: Listing<'_>) -> impl Iterator<Item = Class<'_>> {
         }
     });
     let is_dump = listing.environment.is_dump();
-    system.chain(listing.objects().flat_map(move |object| of_object(object, is_dump)))
+    let may_be_dump = listing.environment.may_be_dump();
+    system.chain(listing.objects().flat_map(move |object| of_object(object, is_dump, may_be_dump)))
 }
 
 pub(super) fn views(listing: Listing<'_>) -> impl Iterator<Item = &View> {

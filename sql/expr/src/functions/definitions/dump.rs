@@ -22,6 +22,11 @@ impl Environment {
         self.has_empty_path_without("synchronize_seqscans")
     }
 
+    /// Like `is_dump`, but also while `pg_dump` expands the patterns of `-t` and `-T`, for which it resets `search_path`.
+    pub fn may_be_dump(&self) -> bool {
+        self.settings.get("synchronize_seqscans").is_some_and(|value| value == "off")
+    }
+
     /// Whether the session has the settings with which every dump begins.
     pub fn is_restore(&self) -> bool {
         self.has_empty_path_without("check_function_bodies")
