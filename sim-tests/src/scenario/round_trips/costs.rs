@@ -11,7 +11,7 @@ use crate::plan::{COLOCATED, Plan};
 use crate::scenario::{Scenario, Script};
 use crate::workload::{Board, Session};
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 use trandb_client::Client;
 
 /// The scenario.
@@ -62,32 +62,27 @@ const OPERATIONS: [(&str, Work, [Cost; 2]); 4] = [
     ("session", Work::Session, [[540.0, 0.5], [550.0, 0.5]]),
 ];
 
-/// The runs of one measurement, and the time that it lasts. The heartbeats in that time vary by a few, which many runs make negligible.
-const RUNS: u32 = 120;
-const PERIOD: Duration = Duration::from_secs(2);
+/// The runs of one measurement. They are few, so that some measurements fall between two heartbeats.
+const RUNS: u32 = 4;
 
-/// The lowest of so many measurements counts. The first fills the caches, and periodic work can add to another.
-const MEASUREMENTS: usize = 3;
+/// The lowest of so many measurements counts. The first fills the caches, and periodic work adds to others.
+const MEASUREMENTS: usize = 40;
 
-/// The counts of a [`PERIOD`] that includes `work`.
-async fn count(board: &Board, work: impl Future<Output = turmoil::Result>) -> turmoil::Result<Cost> {
-    let (until, messages) = (Instant::now() + PERIOD, board.coverage.messages(None));
-    let before = allocations();
-    work.await?;
-    if Instant::now() > until {
-        return Err("the runs have outlasted their measurement".into());
-    }
-    sleep_until(until).await;
-    Ok([allocations() - before, board.coverage.messages(None) - messages].map(|count| count as f64))
-}
-
-async fn lowest(mut measure: impl AsyncFnMut() -> turmoil::Result<Cost>) -> turmoil::Result<Cost> {
-    let mut lowest = [f64::MAX; 2];
+/// The lowest counts during `work`, and its shortest duration.
+async fn lowest(
+    board: &Board,
+    mut work: impl AsyncFnMut() -> turmoil::Result,
+) -> turmoil::Result<(Cost, Duration)> {
+    let (mut lowest, mut shortest) = ([f64::MAX; 2], Duration::MAX);
+    let totals = || [allocations(), board.coverage.messages(None)];
     for _ in 0..MEASUREMENTS {
-        let cost = measure().await?;
-        lowest = [lowest[0].min(cost[0]), lowest[1].min(cost[1])];
+        let (began, before) = (Instant::now(), totals());
+        work().await?;
+        let after = totals();
+        lowest = [0, 1].map(|kind| lowest[kind].min((after[kind] - before[kind]) as f64));
+        shortest = shortest.min(began.elapsed());
     }
-    Ok(lowest)
+    Ok((lowest, shortest))
 }
 
 async fn repeat(
@@ -128,11 +123,13 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     {
         let (mut session, client) = (Session::new(&cluster, node), cluster.client(node, plan.seed)?);
         for (name, work, budgets) in OPERATIONS {
-            let busy =
-                lowest(async || count(&board, repeat(work, (&cluster, node), &mut session, &client)).await)
-                    .await?;
-            // Measured at once, because groups that have fallen asleep would send no heartbeats.
-            let idle = count(&board, async { Ok(()) }).await?;
+            let (busy, duration) =
+                lowest(&board, async || repeat(work, (&cluster, node), &mut session, &client).await).await?;
+            let wait = async || {
+                sleep(duration).await;
+                Ok(())
+            };
+            let (idle, _) = lowest(&board, wait).await?;
             let [allocations, messages] = [0, 1].map(|kind| (busy[kind] - idle[kind]) / f64::from(RUNS));
             let [allocations_max, messages_max] = budgets[place];
             println!(
