@@ -151,7 +151,7 @@ fn the_expressions_of_a_table_keep_their_meaning() {
         ],
     );
     let dumped = "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c'";
-    let error = crate::harness::run(&mut session, dumped).err().expect("fails").to_string();
+    let error = crate::harness::run(&mut session, dumped).expect_err("fails").to_string();
     assert!(error.contains("table u cannot be dumped"), "{error}");
 }
 

@@ -5,6 +5,7 @@ use super::{Binder, Field, Scope};
 use std::collections::BTreeSet;
 use trandb_sql_expr::functions::system::constraint_of;
 use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan};
+use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, GroupBy};
 
