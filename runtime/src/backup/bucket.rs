@@ -149,7 +149,9 @@ impl<'a> Bucket<'a> {
     }
 
     fn google(&self, environment: &Environment) -> Result<GoogleCloudStorageBuilder, String> {
-        let mut builder = GoogleCloudStorageBuilder::new().with_bucket_name(self.name);
+        // Bulk deletion needs the JSON API, which compatible servers lack.
+        let mut builder =
+            GoogleCloudStorageBuilder::new().with_bucket_name(self.name).with_disable_bulk_delete(true);
         if let Some(endpoint) = environment.endpoint(&["GOOGLE_BASE_URL"])? {
             builder = builder.with_config(GoogleConfigKey::BaseUrl, endpoint);
         }
