@@ -3,6 +3,7 @@
 import contextlib
 import os
 import random
+import subprocess
 import tarfile
 import threading
 from pathlib import Path
@@ -162,10 +163,33 @@ def old_results_are_migrated_beside_writers(lab):
     old.server.kill()
 
 
+def old_results_are_migrated_after_a_restore(lab):
+    old, backup = at_version_11(lab), lab.folder / "old-backup"
+    old.sql(
+        r"CREATE TABLE prices (text text, part text GENERATED ALWAYS AS (substring(text, '\d+|\d+\.\d+')) STORED)",
+        "INSERT INTO prices VALUES ('10.50')",
+        r"CREATE VIEW words AS SELECT 'a cat' ~ '\bcat' AS is_found",
+    )
+    assert old.value("SELECT part FROM prices") == "10"
+    client = [lab.program.with_name("trandb"), "--addr", f"127.0.0.1:{old.server.native[0]}", "--user", "ada"]
+    subprocess.run([*client, "backup", "create", backup], env={"TRANDB_PASSWORD": "example"}, check=True, capture_output=True)
+    old.server.kill()
+
+    for name, scope in [("old", []), ("copy", ["--database", "old", "--as", "copy"])]:
+        cluster = lab.new_cluster(1)
+        cluster.trandb("restore", backup, *scope)
+        restored = Database(cluster, name)
+        restored.wait_for("SELECT part FROM prices", [("10.50",)])
+        assert restored.value("TABLE words")
+        assert restored.sql("SELECT correction FROM trandb_pending_corrections WHERE correction <> 'stemmers' LIMIT 1") == []
+        cluster.kill()
+
+
 if __name__ == "__main__":
     main([
         slots_continue_under_load,
         a_subscription_continues_with_a_backlog,
         unread_transactions_without_a_change_log_are_delivered,
         old_results_are_migrated_beside_writers,
+        old_results_are_migrated_after_a_restore,
     ])
