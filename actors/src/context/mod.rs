@@ -280,7 +280,7 @@ impl NodeContext {
     }
 
     pub(crate) fn has_other_nodes(&self) -> bool {
-        self.other_nodes().next().is_some()
+        self.hub.has_peer_besides(self.node)
     }
 
     /// The leader of a group, as far as this node knows.

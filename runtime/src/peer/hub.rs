@@ -237,6 +237,10 @@ impl Hub {
         lock(&self.wanted).clone()
     }
 
+    pub(super) fn wants_other_than(&self, node: NodeId) -> bool {
+        lock(&self.wanted).keys().any(|peer| *peer != node)
+    }
+
     /// Applies `change` to a peer's state and publishes the result.
     pub(super) fn change_state(&self, node: NodeId, change: impl FnOnce(PeerState) -> PeerState) {
         self.states.send_if_modified(|states| {

@@ -161,6 +161,11 @@ impl PeerHub {
         self.hub.wanted()
     }
 
+    /// Whether [`PeerHub::peers`] has another node than this one.
+    pub fn has_peer_besides(&self, node: NodeId) -> bool {
+        self.hub.wants_other_than(node)
+    }
+
     /// The shortest time for which this node, or any peer linked since startup, promises a leader not to vote for another candidate. A
     /// lease of at most this length is safe even if nodes have different settings.
     pub fn shortest_lease(&self) -> Duration {

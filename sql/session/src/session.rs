@@ -103,6 +103,8 @@ pub struct Session {
     pub(crate) table_user: OnceLock<Registration>,
     /// The locks of the statements that it has described to its client, which its next transaction takes over.
     pub(crate) parse_locks: HeldTables,
+    /// The empty set that its transactions share until they change the schema.
+    pub(crate) no_changes: Arc<BTreeSet<ObjectId>>,
     /// Identifies its latest transaction with table locks.
     pub(crate) lock_number: u32,
     /// If it builds the hidden objects of another session's statement, the transactions of that session.
@@ -167,6 +169,7 @@ impl Session {
             locks: Locks::default(),
             table_user: OnceLock::new(),
             parse_locks: HeldTables::default(),
+            no_changes: Arc::default(),
             building_for: None,
             retained_types: Mutex::default(),
             slots: BTreeMap::new(),

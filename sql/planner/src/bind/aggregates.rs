@@ -147,7 +147,8 @@ impl Binder<'_> {
             let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             self.refuse_if_strict(state::INVALID_COLUMN_REFERENCE, message)?;
         }
-        if call.is_distinct {
+        // The arguments of `json_agg` have been converted to JSON by now.
+        if call.is_distinct && ty != Type::Json {
             self.require_equality(&args)?;
         }
         checked(Aggregate { kind, args, distinct: call.is_distinct, filter, order, ty })

@@ -148,7 +148,7 @@ impl Session {
             written_by: catalog.clone(),
             catalog,
             has_new_catalog: begin.at.is_some() && !is_stale,
-            changed: Arc::default(),
+            changed: self.no_changes.clone(),
             logged: Default::default(),
             ddl: Default::default(),
             savepoints: Vec::new(),

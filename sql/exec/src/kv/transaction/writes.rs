@@ -173,6 +173,9 @@ impl SqlTransaction {
 
     /// Flushes the buffer, together with the commit if possible.
     pub(super) async fn write_last(&mut self) -> Result<()> {
+        if self.buffered.is_empty() {
+            return Ok(());
+        }
         if self.is_one_write() {
             let done = self.destinations.write_autocommit(&self.buffered[0].0).await?;
             if let Some(done) = done {
