@@ -238,7 +238,8 @@ fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
 #[ignore = "ci"]
 fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
     let pinned = vec![("TRANDB_MEMORY__PINNED_KEYSPACES", "*".to_owned())];
-    let cluster = Cluster::start_with(1, &["--memory-limit", "200MiB"], pinned);
+    // The code of a debug build takes about 85 MiB of the limit.
+    let cluster = Cluster::start_with(1, &["--memory-limit", "224MiB"], pinned);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     let fill = |table: &str| {
         format!("INSERT INTO {table} SELECT repeat(md5(n::text), 2000) FROM generate_series(1, 16) n")
