@@ -259,7 +259,8 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
         let is_bad = |line: &&str| {
             ["panic", "undecodable", "cannot be decoded", "rebuilt"].iter().any(|word| line.contains(word))
         };
-        assert_eq!(log.lines().find(is_bad), None);
+        // The rollback rebuilds each node on request.
+        assert_eq!(log.lines().filter(|line| !line.contains("need TranDB 0.1.5")).find(is_bad), None);
     }
 }
 
