@@ -3,7 +3,7 @@
 //! Each archive holds the directories `n0`… of nodes that were killed with SIGKILL, and `expected.json`: what that release answered.
 
 use crate::faults::power_cuts::Mount;
-use crate::harness::{Node, Ports, eventually, trandb};
+use crate::harness::{HOOKS, Node, Ports, eventually, trandb};
 use base64::Engine;
 use postgres::{NoTls, SimpleQueryMessage};
 use serde::Deserialize;
@@ -80,8 +80,10 @@ impl Release {
         let setting = |name: &String| {
             SETTINGS.into_iter().find(|known| *known == name.as_str()).expect("a known setting")
         };
-        let environment: Vec<_> =
+        let mut environment: Vec<_> =
             expected.env.iter().map(|(name, value)| (setting(name), value.clone())).collect();
+        // The tests that delay the first start inject faults, which an optimized node cannot.
+        environment.extend(wrapper.first().map(|_| (HOOKS, "1".to_owned())));
         let start = |(at, ports): (usize, Ports)| {
             let own = folder.path().join(at.to_string());
             fs::create_dir(&own).expect("the folder is ours");
