@@ -1,4 +1,4 @@
-//! What a command needs from its options and its environment: a client, credentials, folders and a runtime.
+//! Builds the client, credentials, folders and runtime of a command from its options and environment.
 
 use super::args::{ADDR_DEFAULT, Global};
 use super::failure::{self, Failure};

@@ -148,7 +148,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Validates a table's checks, and its foreign keys that involve a generated column. Those that its rows violate become `NOT VALID`.
+    /// Validates a table's checks, and its foreign keys that involve a generated column. A violated constraint becomes `NOT VALID`.
     pub async fn revalidate_table(&mut self, id: ObjectId) -> Result<()> {
         let table = self.table_copy(id)?;
         if table.indexes.iter().any(Index::is_deferrable_key) {
@@ -194,7 +194,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Validates the checks of a domain. Those that a stored value violates, or that cannot be validated, become `NOT VALID`.
+    /// Validates the checks of a domain. A check that is violated, or cannot be validated, becomes `NOT VALID`.
     pub async fn revalidate_domain(&mut self, id: ObjectId) -> Result<()> {
         let Some(Object::Type(old)) = self.catalog.object(id).cloned() else { return Ok(()) };
         let mut new = (*old).clone();

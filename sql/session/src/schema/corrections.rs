@@ -27,7 +27,7 @@ const LOCK_TIMEOUT: &str = "2000";
 const ATTEMPTS_MAX: usize = 20;
 const PAUSE_MICROS: u64 = 2_000_000;
 
-/// What earlier attempts have found.
+/// The findings of earlier attempts.
 #[derive(Default)]
 struct Migration {
     /// The indexes that the recomputed rows violate.
