@@ -78,11 +78,11 @@ impl NodeContext {
         let (node, shortage) = short.find(|(node, _)| {
             self.unfit_at(&routes, *node).is_none() || !self.can_do_without_full(&routes, partition)
         })?;
-        let rejects = format!("{partition} rejects puts: {node}, which holds a replica, has no");
-        match shortage {
-            Unfit::OutOfMemory => Some(Error::out_of_memory(format!("{rejects} memory left"))),
-            _ => Some(Error::unavailable(format!("{rejects} disk space left"))),
-        }
+        let rejects = format!("{partition} rejects puts: {node}, which holds a replica,");
+        Some(match shortage {
+            Unfit::OutOfMemory => Error::out_of_memory(format!("{rejects} has no memory left")),
+            _ => Error::unavailable(format!("{rejects} cannot store them because its disk is full")),
+        })
     }
 
     /// Whether this node's replica of a partition refuses further entries. Its leader sends them again later.

@@ -16,7 +16,7 @@ const DISK_MIB: usize = 200;
 fn fill(node: &Node, writer: usize) -> Vec<String> {
     let (client, mut acknowledged) = (impatient_client(node), Vec::new());
     let mut value = noise(VALUE_BYTES, writer);
-    let until = Instant::now() + TEST_TIMEOUT;
+    let (until, mut last_error) = (Instant::now() + TEST_TIMEOUT, None);
     for number in (0..).take_while(|_| Instant::now() < until) {
         let key = format!("{writer}/{number}");
         value.rotate_left(1);
@@ -27,16 +27,19 @@ fn fill(node: &Node, writer: usize) -> Vec<String> {
         match result {
             Ok(()) => acknowledged.push(key),
             Err(error) if error.message.contains("disk is full") => return acknowledged,
-            Err(_) => {}
+            Err(error) => last_error = Some(error),
         }
     }
-    panic!("no put was rejected for lack of disk space");
+    panic!("no put was rejected for lack of disk space; the last error was {last_error:?}");
 }
 
-fn fill_and_free(size: usize, environment: &[(&'static str, String)]) {
+/// Starts one node for each disk.
+fn fill_and_free(disks_mib: &[usize], environment: &[(&'static str, String)]) {
+    let size = disks_mib.len();
     let folder = tempfile::tempdir().expect("a folder");
     let home = |nth: usize| folder.path().join(nth.to_string());
-    let _mounts: Vec<Mount> = (0..size).map(|nth| Mount::new(&home(nth).join("data"), DISK_MIB)).collect();
+    let _mounts: Vec<Mount> =
+        (0..size).map(|nth| Mount::new(&home(nth).join("data"), disks_mib[nth])).collect();
     let ports = Ports::free(size);
     let seeds: Vec<&str> = ports.iter().map(|ports| ports.peer.as_str()).collect();
     let arguments = ["--seeds".to_owned(), seeds.join(",")];
@@ -76,11 +79,17 @@ fn fill_and_free(size: usize, environment: &[(&'static str, String)]) {
 #[test]
 #[ignore = "ci/system: mounts a file system, which takes root"]
 fn deletes_free_a_disk_that_has_only_its_reserve_left() {
-    fill_and_free(1, &settings::environment());
+    fill_and_free(&[DISK_MIB], &settings::environment());
 }
 
 #[test]
 #[ignore = "ci/system: mounts a file system, which takes root"]
 fn deletes_free_the_disks_of_a_cluster_with_default_settings() {
-    fill_and_free(3, &[]);
+    fill_and_free(&[DISK_MIB; 3], &[]);
+}
+
+#[test]
+#[ignore = "ci/system: mounts a file system, which takes root"]
+fn a_leader_with_space_rejects_puts_while_its_followers_are_full() {
+    fill_and_free(&[2 * DISK_MIB, DISK_MIB, DISK_MIB], &[]);
 }
